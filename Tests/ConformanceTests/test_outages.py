@@ -1,6 +1,7 @@
 """Ordinary accidents must neither stop nor split a cluster, and a server that cannot serve must say why."""
 
 import contextlib
+import html
 import os
 import shutil
 import socket
@@ -40,6 +41,29 @@ def http(port, path):
             return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
+
+
+def with_admin_ports(cluster):
+    for server, port in zip(cluster, free_ports(3), strict=True):
+        server.admin_port = port
+        server.options = ["--admin-port", str(port)]
+    return cluster
+
+
+def expect_reported(server, kind):
+    """Checks that the log, mntr, /readyz, the status page and `cluster status` give the same cause and remedy."""
+
+    def is_reported():
+        found = metrics(server)
+        if found.get("not_ready_reason") != kind:
+            return None
+        detail = found["not_ready_detail"]
+        status, text = http(server.admin_port, "/readyz")
+        page = html.unescape(http(server.admin_port, "/")[1])
+        places = [server.output, text, page, aviaryctl("cluster", "status", server.data, status=(0, 1, 69))]
+        return detail if status == 503 and all(detail in place for place in places) else None
+
+    return wait_until(is_reported, 30, f"{server.name} reports {kind} everywhere")
 
 
 def grow(cluster):
@@ -120,7 +144,7 @@ def test_repair_leaves_a_sole_voters_torn_group_to_the_next_start(cluster):
 
 
 def test_a_slot_torn_on_two_disks_is_discarded_once_every_voter_has_answered(cluster):
-    leader = cluster.start().leader()
+    leader = with_admin_ports(cluster).start().leader()
     follower, absent = cluster.followers()
     value = os.urandom(65536)
     with kazoo(leader) as client:
@@ -141,6 +165,8 @@ def test_a_slot_torn_on_two_disks_is_discarded_once_every_voter_has_answered(clu
             return any("slot" in detail and f"start server {absent.number}" in detail for detail in details)
 
         wait_until(waits, 30, "the leader names the slot and the missing server")
+    waiting = next(server for server in (leader, follower) if metrics(server)["not_ready_reason"] == "undecided_slot")
+    expect_reported(waiting, "undecided_slot")
     cluster.start(absent)
     with kazoo(cluster.leader()) as client:
         assert client.get("/key")[0] == b"acknowledged"
@@ -288,6 +314,30 @@ def test_servers_whose_trees_differ_exit_with_74_and_do_not_start_again(tmp_path
         assert "no quorum agrees" in stopped.refuse(status=65)
 
 
+def test_a_removed_server_says_so_everywhere(cluster):
+    one, _, three = with_admin_ports(cluster).start()
+    change(one, "remove", 3)
+    assert "aviaryctl cluster add" in expect_reported(three, "not_member")
+
+
+def test_an_old_disk_image_is_recognized_after_a_restart_of_all_servers(cluster, tmp_path):
+    one, two, three = cluster.start()
+    three.stop()
+    shutil.copytree(three.data, tmp_path / "image", ignore=shutil.ignore_patterns("control"))
+    cluster.start(three)
+    for number in range(10):
+        write(three, f"/n{number}")
+    two.stop()
+    write(three, "/only-on-one-and-three")
+    for server in (three, one):
+        server.stop()
+    shutil.rmtree(three.data)
+    shutil.copytree(tmp_path / "image", three.data)
+    for server in (one, three):
+        server.launch()
+    assert three.process.wait(30) == 74 and "old copy" in three.output
+
+
 def test_a_rejoining_server_is_not_ready_before_it_votes(cluster):
     cluster.start()
     for server in cluster:
@@ -304,17 +354,13 @@ def test_a_rejoining_server_is_not_ready_before_it_votes(cluster):
 
 
 def test_loss_of_quorum_is_reported_everywhere(cluster):
-    one, two, three = cluster
-    port = free_ports(1)[0]
-    one.options = ["--admin-port", str(port)]
-    cluster.start()
+    one, two, three = with_admin_ports(cluster).start()
+    port = one.admin_port
     two.kill()
     three.kill()
     reason = "no quorum: 2 of 3 voters are needed"
     one.wait_for_output(f"server is not ready.*{reason}.*recover-quorum", seconds=30)
-    assert metrics(one)["not_ready_reason"] == "no_quorum" and reason in metrics(one)["not_ready_detail"]
-    status, text = http(port, "/readyz")
-    assert status == 503 and reason in text
+    assert reason in expect_reported(one, "no_quorum")
     page = http(port, "/")[1]
     assert reason in page and page.count("<b>unreachable</b>") == 2 and "<td>follower</td>" not in page
     text = aviaryctl("cluster", "status", one.data, status=69)

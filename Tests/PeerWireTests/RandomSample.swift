@@ -60,6 +60,7 @@ struct RandomSample {
             let count = UInt32.random(in: 0...40, using: &random)
             return Sample(.touches(count: count), bytes(8 * count))
         case .digest: return Sample(.digest(slot: slot(), digest: number()))
+        case .history: return Sample(.history(slot: slot(), hash: number()))
         case .formation: return Sample(.formation, [1, 2, 3])
         case .fetchSnapshot: return Sample(.fetchSnapshot(after: slot(), name(), offset: number()))
         case .snapshotPiece: return Sample(.snapshotPiece(name(), offset: number()), [1, 2, 3])
@@ -102,7 +103,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .standing, .synced:
+            .standing, .synced, .history:
             return .readIndexReply(
                 token: ReadToken(rawValue: number()), ballot: ballot(), slot: flag() ? slot() : nil)
         }

@@ -145,5 +145,6 @@ extension Sample {
                         incarnation: Incarnation(Identifier128(high: 1, low: 2)),
                         promised: Ballot(round: 3, replica: ReplicaID(rawValue: 4)), slot: Slot(rawValue: 5))))
         ),
+        ("history", Sample(.history(slot: Slot(rawValue: 6), hash: 0x7172_7374_7576_7778))),
     ]
 }

@@ -61,22 +61,9 @@ struct ServerListTests {
         #expect(MembershipCodec.decode([2] + members + [2]) == nil)
     }
 
-    /// Three voters whose servers can be changed.
-    private func changeableCluster() throws -> TestCluster {
-        let servers = try ServerList([]).changed(by: ServerChange(joining: ["1=h:1", "2=h:2", "3=h:3"]))
-        let cluster = try TestCluster.serving { $0.cluster?.servers = servers }
-        for replica in cluster.replicas {
-            for other in cluster.replicas where other !== replica {
-                replica.engine?.peerConnected(other.identity.replica)
-            }
-        }
-        cluster.pass(milliseconds: 500)
-        return cluster
-    }
-
     @Test("a removed server becomes stale in an idle cluster, so that its clients do not wait forever")
     func removedServerBecomesStale() throws {
-        let cluster = try changeableCluster()
+        let cluster = try TestCluster.changeable()
         let leader = try #require(cluster.leader?.engine)
         let removed = try #require(cluster.replicas.first { $0.engine !== leader }?.engine)
         var change = ServerChange()
@@ -90,7 +77,7 @@ struct ServerListTests {
 
     @Test("a server in neverLead serves within three seconds if no other server can be elected")
     func barredServerLeads() throws {
-        let cluster = try changeableCluster()
+        let cluster = try TestCluster.changeable()
         let leader = try #require(cluster.leader?.engine)
         let barred = try #require(cluster.replicas.first { !$0.isServing })
         let (former, own) = (leader.options.replica, barred.identity.replica)
@@ -109,7 +96,7 @@ struct ServerListTests {
 
     @Test("a replica that waits for a snapshot does not let a peer wait for its own")
     func noCircularWait() throws {
-        let cluster = try changeableCluster()
+        let cluster = try TestCluster.changeable()
         let replica = try #require(cluster.replicas.first { !$0.isServing })
         let engine = try #require(replica.engine)
         replica.isMaintenanceHeld = true
@@ -120,7 +107,7 @@ struct ServerListTests {
 
     @Test("a leader can be removed by a change that fills the list")
     func fullList() throws {
-        let cluster = try changeableCluster()
+        let cluster = try TestCluster.changeable()
         let leader = try #require(cluster.leader?.engine)
         cluster.loses = { _, receiver, _ in receiver.rawValue > 3 }
         var change = ServerChange(joining: (4...Membership.memberCountMax + 1).map { "\($0)=h:\($0):observer" })
@@ -134,7 +121,7 @@ struct ServerListTests {
 
     @Test("a departing server is not released until a quorum of the remaining voters has its chosen values")
     func release() throws {
-        let cluster = try changeableCluster()
+        let cluster = try TestCluster.changeable()
         let leader = try #require(cluster.leader?.engine)
         let others = leader.voters.filter { $0 != leader.options.replica }
         cluster.loses = { _, receiver, body in
@@ -151,7 +138,7 @@ struct ServerListTests {
 
     @Test("a leader that loses its vote before it has recovered transfers leadership")
     func removedDuringRecovery() throws {
-        let cluster = try changeableCluster()
+        let cluster = try TestCluster.changeable()
         let first = try #require(cluster.leader)
         let leader = try #require(first.engine)
         let removed = try #require(cluster.replicas.first { $0 !== first })

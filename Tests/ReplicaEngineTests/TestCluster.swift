@@ -12,6 +12,8 @@ final class TestCluster {
     var isolated: Set<ReplicaID> = []
     /// Returns true for each further message to drop.
     var loses: (_ sender: ReplicaID, _ receiver: ReplicaID, _ body: [UInt8]) -> Bool = { _, _, _ in false }
+    /// May change each message that is delivered.
+    var alters: (_ receiver: ReplicaID, _ body: inout [UInt8]) -> Void = { _, _ in }
     private(set) var messageCount = 0
 
     init(
@@ -59,6 +61,8 @@ final class TestCluster {
         if isolated.contains(sender.replica) || isolated.contains(receiver) { return }
         if loses(sender.replica, receiver, body) || self[receiver.rawValue].isStill { return }
         messageCount += 1
+        var body = body
+        alters(receiver, &body)
         do {
             try self[receiver.rawValue].engine?.receive(body.span.bytes, from: sender)
         } catch {
@@ -107,6 +111,19 @@ final class TestCluster {
         cluster.wait("a leader") { cluster.leader != nil }
         for replica in cluster.replicas { replica.open() }
         cluster.wait("sessions") { cluster.replicas.allSatisfy { $0.session != .none } }
+        return cluster
+    }
+
+    /// Three voters whose servers can be changed.
+    static func changeable() throws -> TestCluster {
+        let servers = try ServerList([]).changed(by: ServerChange(joining: ["1=h:1", "2=h:2", "3=h:3"]))
+        let cluster = try TestCluster.serving { $0.cluster?.servers = servers }
+        for replica in cluster.replicas {
+            for other in cluster.replicas where other !== replica {
+                replica.engine?.peerConnected(other.identity.replica)
+            }
+        }
+        cluster.pass(milliseconds: 500)
         return cluster
     }
 

@@ -269,6 +269,10 @@ final class TestReplica: ClientGateway, PeerOutbox {
         submit(.create) { $0.append(createRequest: path, data: data) }
     }
 
+    func set(_ path: String, to text: String) {
+        submit(.setData) { $0.append(setDataRequest: path, data: Array(text.utf8), version: -1) }
+    }
+
     /// Limits the disk's capacity, to fill it or to free space again.
     func limitDisk(toByteCount count: UInt64) { disk.limit(toByteCount: count) }
 

@@ -102,6 +102,7 @@ extension PeerFieldReader {
                 commandCount: try count(max: Limits.proposalCommandCountMax))
         case .touches: return .touches(count: try count(max: Limits.sessionCountMax))
         case .digest: return .digest(slot: try slot(), digest: try integer())
+        case .history: return .history(slot: try slot(), hash: try integer())
         case .formation: return .formation
         case .fetchSnapshot:
             return .fetchSnapshot(after: try slot(), try snapshotName(), offset: try integer())
@@ -157,7 +158,8 @@ extension PeerFieldReader {
                 token: ReadToken(rawValue: try integer()), ballot: try ballot(), slot: try optionalSlot())
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
-        case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced:
+        case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced,
+            .history:
             invariantBroken("not a consensus message", #fileID, #line)
         }
     }

@@ -37,6 +37,8 @@ package enum PeerMessage: Hashable, Sendable {
     /// Tells the receiver how far the sender knows the receiver's own log to have been synced. It is the engine's first
     /// message on a connection.
     case synced(SyncedPosition)
+    /// The running hash of the values that the sender applied in the current digest period, through `slot`.
+    case history(slot: Slot, hash: UInt64)
 }
 
 /// How far one incarnation of a replica has synced its log.

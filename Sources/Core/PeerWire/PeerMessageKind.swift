@@ -36,6 +36,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case admission = 70
     case standing = 71
     case synced = 72
+    case history = 73
 }
 
 extension PeerMessageKind {
@@ -51,6 +52,7 @@ extension PeerMessageKind {
         case .admission: self = .admission
         case .standing: self = .standing
         case .synced: self = .synced
+        case .history: self = .history
         }
     }
 

@@ -12,8 +12,8 @@ package enum PeerWire {
     /// the newest version that both support.
     package static let version: UInt16 = 3
     package static let versionMin: UInt16 = 2
-    /// The version that added `PeerMessage.synced`.
-    package static let versionWithSynced: UInt16 = 3
+    /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
+    package static let versionWithHistoryChecks: UInt16 = 3
 
     /// Appends one frame body.
     ///
@@ -33,7 +33,7 @@ package enum PeerWire {
         case .touches(let count):
             builder.append(littleEndian: count)
             expected = Int(count) * MemoryLayout<UInt64>.size
-        case .digest(let slot, let digest):
+        case .digest(let slot, let digest), .history(let slot, let digest):
             builder.append(littleEndian: slot.rawValue)
             builder.append(littleEndian: digest)
             expected = 0
@@ -81,7 +81,7 @@ package enum PeerWire {
             try check(actual, isAtMost: Limits.proposalByteCountMax, at: reader.offset)
         case .touches(let count):
             try check(actual, is: Int(count) * MemoryLayout<UInt64>.size, at: reader.offset)
-        case .digest, .fetchSnapshot, .admission, .standing, .synced:
+        case .digest, .fetchSnapshot, .admission, .standing, .synced, .history:
             try check(actual, is: 0, at: reader.offset)
         case .snapshotPiece:
             try check(actual, isAtMost: Limits.snapshotPieceByteCountMax, at: reader.offset)
@@ -114,7 +114,7 @@ package enum PeerWire {
             .readIndexReply, .askLease, .lease, .touches, .standing, .synced:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
-            .formation, .fetchSnapshot, .snapshotPiece, .admission:
+            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history:
             return false
         }
     }

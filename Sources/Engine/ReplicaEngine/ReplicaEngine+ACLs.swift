@@ -72,7 +72,7 @@ extension ReplicaEngine {
         guard pending.isEmpty, proposals.isEmpty, decisions.isEmpty else { return }
         let status = aclStatus
         guard status == .skippedByLeader || status == .checkedByLeader,
-            commandVersionToPropose >= CommandVersion.fifth
+            versions.next(self) >= CommandVersion.fifth
         else { return }
         _ = submitInternal(.noOp, session: .none, attachment: .none) { _ in }
     }
@@ -80,11 +80,11 @@ extension ReplicaEngine {
     /// Leader only: requests an upgrade to command version 5 if the batch holds a write by the SASL user `super`, whose
     /// privileges need that version. Logs a notice if the cluster cannot upgrade yet.
     func requestVersionForSASLSuper(in batch: ProposalBatch) {
-        guard max(commandVersion, wantedCommandVersion) < CommandVersion.fifth else { return }
+        guard max(commandVersion, versions.wanted) < CommandVersion.fifth else { return }
         let bytes = batch.bytes
         guard CommandVersion.hasWriteBySASLSuper(bytes.bytes, commandCount: batch.commandCount) else { return }
-        wantedCommandVersion = CommandVersion.fifth
-        guard commandVersionToPropose < CommandVersion.fifth else { return }
+        versions.want(CommandVersion.fifth)
+        guard versions.next(self) < CommandVersion.fifth else { return }
         notices.append(
             "writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a release "
                 + "before 0.3; upgrade and start all servers")

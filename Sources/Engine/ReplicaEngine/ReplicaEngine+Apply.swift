@@ -202,11 +202,12 @@ extension ReplicaEngine {
         checkpointer.schedule.noteApplied(
             commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
             nanoseconds: deferred.slotNanoseconds)
+        digests.history.add(batch, in: slot, self)
         pending.removeFirst()
         appliedSlot = slot
         appliedSequence = max(appliedSequence, sequence)
         membership.applied(slot, firstSlot: firstSlot, listChangeCount: listChangeCount, self)
-        followCommandVersion(version, since: slot)
+        versions.follow(version, since: slot, self)
         if let excess = output.exceededQuota, isProposing { notices.append(excess, now: now) }
         counters.commands += UInt64(output.executedCount)
         journal?.record(slot, lastZxid: appliedZxid, output)
@@ -235,15 +236,15 @@ extension ReplicaEngine {
         let (memberships, version) = shared.withLock { tree in
             invariant(tree.appliedSlot == slot, "another snapshot was installed than was recorded")
             appliedZxid = tree.lastZxid
-            lastStamp = max(lastStamp, tree.lastTime)
+            clock.advance(to: tree.lastTime)
             sessions.reset(highest: tree.highestSessions[options.replica.rawValue])
             membership.adopt(tree, self)
             deferred.adopt(&tree, stepSize: options.znodeCountPerStep)
             return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
         }
         guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
-        recordCommandVersion(version)
-        followCommandVersion(version, since: slot)
+        versions.record(version, self)
+        versions.follow(version, since: slot, self)
         (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
         membership.readList(self)
         reportedDamage = nil

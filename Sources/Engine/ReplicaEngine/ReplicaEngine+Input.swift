@@ -31,7 +31,7 @@ extension ReplicaEngine {
     /// The lack of space or of another resource that keeps records out of the log.
     var shortage: MaintenanceFailure? {
         if let error = log.status.shortage { return MaintenanceFailure("\(error)", isOutOfSpace: error.isOutOfSpace) }
-        return identityFailure.map { MaintenanceFailure("\($0)", isOutOfSpace: true) }
+        return versions.identityFailure.map { MaintenanceFailure("\($0)", isOutOfSpace: true) }
     }
 
     /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.
@@ -82,8 +82,7 @@ extension ReplicaEngine {
         guard refusal == .accepted else { return refusal }
         if isWrite, checkpointer.schedule.isStuck(options) { return .diskFull }
         if !isClustered, commandVersion < options.commandVersionMax {
-            let needed = CommandVersion.needed(by: kind, body)
-            if needed > 1 { wantedCommandVersion = max(wantedCommandVersion, needed) }
+            versions.want(CommandVersion.needed(by: kind, body))
         }
         let header = CommandHeader(kind: kind, session: session, attachment: attachment, sequence: sequence)
         take(header, identities: identities, body: body)

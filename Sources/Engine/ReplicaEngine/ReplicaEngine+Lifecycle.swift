@@ -109,6 +109,7 @@ extension ReplicaEngine {
         receiver.cancel()
         maintenance.stop()
         processMaintenance()
+        syncedPositions.close(self)
         journal?.stop()
         journal?.flush()
         var failure = stopReason
@@ -169,6 +170,7 @@ extension ReplicaEngine {
     private func lastCheckpoint() -> String? {
         do throws(MaintenanceFailure) {
             guard appliedSlot > checkpointer.schedule.checkpointSlot else { return nil }
+            let allowsRuns = versions.allowsRuns(self)
             guard !deferred.isWithinSlot else { return "a slot is partly applied; the next start will replay it" }
             guard isAppliedDurable else {
                 return "cannot write the transaction log; the next start will fetch the missing slots"

@@ -70,6 +70,7 @@ extension ReplicaEngine {
         case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer, self)
         case .touches: receiveTouches(payload, from: peer)
         case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer, self)
+        case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer, self)
         case .fetchSnapshot(let after, let name, let offset):
             snapshotSender.receive(
                 SnapshotOffers.PieceRequest(receiver: peer, after: after, name: name, offset: offset), self)
@@ -103,7 +104,7 @@ extension ReplicaEngine {
         reports.connectionChanged(replica, now: now)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)
-        reportClock(to: replica)
+        clock.report(to: replica, self)
         return nil
     }
 
@@ -171,8 +172,8 @@ extension ReplicaEngine {
     private func receiveTouches(_ payload: RawSpan, from peer: ReplicaID) {
         for offset in stride(from: 0, through: payload.byteCount - 8, by: 8) {
             let number = payload.integer(at: offset, UInt64.self)
-            if number < Self.sessionNumberMin {
-                clocks.heard(WallClockTime(rawValue: Int64(number)), of: peer, own: wallClock(), now: now)
+            if number < ClusterClock.sessionNumberMin {
+                clock.receive(WallClockTime(rawValue: Int64(number)), from: peer, now: now)
             } else if isLeading {
                 touch(SessionID(rawValue: number))
             }
@@ -190,7 +191,7 @@ extension ReplicaEngine {
         if case .leader(_, isServing: true) = role {
             leadingSince = now
             sessions.beginLeading(self)
-            lastStamp = max(lastStamp, shared.withLock { $0.lastTime })
+            clock.advance(to: shared.withLock { $0.lastTime })
         }
         let previous = forwarder.leader
         guard forwarder.follow(leader, ballot: ballot) else { return }

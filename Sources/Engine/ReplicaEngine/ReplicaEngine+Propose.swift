@@ -16,11 +16,10 @@ extension ReplicaEngine {
     /// Proposes the first waiting batch in the next slot. Returns false if consensus refuses it, because too many
     /// proposed slots are not chosen yet.
     private func propose(_ batch: ProposalBatch) -> Bool {
-        lastStamp = max(lastStamp, clusterTime())
         requestVersionForSASLSuper(in: batch)
-        let version = commandVersionToPropose
+        let version = versions.next(self)
         batch.stamp(
-            lastStamp, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
+            clock.stamp(self), commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
             aclSetting: version >= CommandVersion.fifth ? options.aclSetting : nil)
         effects.removeAll()
         let value = batch.descriptor
@@ -148,7 +147,7 @@ extension ReplicaEngine {
     /// Appends the queued records to the log until it refuses one.
     func appendRecords() {
         do throws(LogRefusal) {
-            while let held = records.next, held.batch.map(mayLog) ?? true {
+            while let held = records.next, held.batch.map({ versions.mayLog($0, self) }) ?? true {
                 if records.taken(at: try append(held)) { noteBacklog() }
             }
         } catch {

@@ -63,9 +63,10 @@ extension ReplicaEngine {
         }
         membership.removed.tick(now: now, nextSlot: appliedSlot.next, memberships: consensus.memberships)
         sessions.reportTouches(self)
-        reportClock()
+        clock.tick(self)
         reports.tick(self)
         digests.tick(self)
+        syncedPositions.tick(self)
         admission.tick(self)
         leaderPolicy.stepDownIfUnfit(self)
         forwarder.releaseCompleted(self)

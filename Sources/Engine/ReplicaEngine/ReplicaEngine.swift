@@ -26,8 +26,6 @@ package final class ReplicaEngine {
 
     package let options: EngineOptions
     package internal(set) var identity: DirectoryIdentity
-    /// Why the last write of the identity file failed; nil if it succeeded.
-    var identityFailure: EngineError?
     /// The report of recovery and replay at startup.
     package let replay: ReplayReport
     /// The tree, for readers on other threads.
@@ -44,7 +42,6 @@ package final class ReplicaEngine {
     /// Signalled whenever the log or a maintenance thread makes progress. The driver waits on it during startup and
     /// shutdown.
     let progress: WakeSignal
-    let wallClock: @Sendable () -> WallClockTime
 
     @safe @exclusivity(unchecked) var consensus: ConsensusReplica
     var isLeading: Bool { inPlace(&consensus) { $0.isLeader } }
@@ -92,11 +89,6 @@ package final class ReplicaEngine {
     var reportedDamage: Slot?
     /// The log position of the last applied slot's value.
     @safe @exclusivity(unchecked) var appliedSequence = LogSequence.none
-    /// The active command version; see `ReplicaEngine+Versions.swift`.
-    @safe @exclusivity(unchecked) package internal(set) var commandVersion: UInt16
-    /// The highest command version that a request has needed. A standalone server activates a version only on such
-    /// demand.
-    var wantedCommandVersion: UInt16 = 1
     /// The most recently assigned zxid.
     @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid
     /// `appliedZxid` as it appears in replies. It is computed here because another module would check exclusivity at
@@ -108,7 +100,6 @@ package final class ReplicaEngine {
     let openTick: Tick
     /// When this replica last began to serve as the leader.
     var leadingSince = Tick(rawValue: 0)
-    @safe @exclusivity(unchecked) var lastStamp: WallClockTime
     @safe @exclusivity(unchecked) package internal(set) var counters = EngineCounters()
     /// The reason why the engine stopped permanently; nil while it runs.
     @safe @exclusivity(unchecked) package internal(set) var stopReason: String?
@@ -129,10 +120,11 @@ package final class ReplicaEngine {
     let forwarder = Forwarder()
     let snapshotSender: SnapshotSender
     let receiver: SnapshotReceiver
-    let digests = DigestExchange()
+    let digests: DigestExchange
     let syncedPositions = SyncedPositions()
     let notices = Notices()
-    @safe @exclusivity(unchecked) var clocks = PeerClocks()
+    let clock: ClusterClock
+    let versions: CommandVersions
     var freshness = Freshness()
     var nominees = Nominees()
     var electionTimeout: ElectionTimeout
@@ -166,22 +158,18 @@ package final class ReplicaEngine {
         receiver = SnapshotReceiver(parts.directory, parts.identity, commandVersionMax: parts.options.commandVersionMax)
         electionTimeout = ElectionTimeout(milliseconds: parts.consensus.electionTimeoutMilliseconds)
         progress = parts.progress
-        wallClock = parts.wallClock
+        clock = ClusterClock(lastStamp: parts.lastStamp, wallClock: parts.wallClock)
+        digests = DigestExchange(parts.directory, isClustered: isClustered)
         consensus = parts.consensus
         gateways = Gateways(parts.options.replica, runNumber: parts.runNumber)
         appliedSlot = parts.appliedSlot
-        commandVersion = parts.shared.withLock { $0.commandVersion }
-        // An existing tree may hold quota znodes from before quota usage was tracked. Tracking needs command version 2,
-        // so request that version.
-        let hasQuotas = parts.shared.withLock { (try? $0.hasQuotas()) == true }
-        if hasQuotas { wantedCommandVersion = CommandVersion.second }
+        versions = CommandVersions(parts.shared)
         chosenSlot = parts.chosenSlot
         pending = PendingValues(after: parts.appliedSlot)
         appliedZxid = parts.appliedZxid
         replay = parts.replay
         now = parts.now
         openTick = parts.now
-        lastStamp = parts.lastStamp
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
     }
 

@@ -8,7 +8,7 @@ package import SystemPackage
 /// A replica's data directory: its layout, and the locks that keep other processes out.
 ///
 /// ```
-/// LOCK  identity  identity.copy  life  log/  store/  snapshots/
+/// LOCK  identity  identity.copy  life  peers  log/  store/  snapshots/
 /// ```
 ///
 /// The log may be in a separate directory.

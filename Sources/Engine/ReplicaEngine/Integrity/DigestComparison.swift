@@ -20,6 +20,7 @@ struct DigestComparison {
     private struct Row {
         var slot: Slot
         var own: UInt64?
+        var isDisputed = false
         /// One entry for each peer that has reported.
         var others: [(replica: ReplicaID, digest: UInt64)] = []
     }
@@ -29,11 +30,14 @@ struct DigestComparison {
     /// Comparisons up to and including this slot are finished or abandoned.
     private var lastEvaluated = Slot.none
     /// A voter's digest differs from this replica's, and no quorum has agreed on a digest since.
-    private(set) var isDisputed = false
+    var isDisputed = false
 
     /// Whether a peer has sent its digest for `slot`, and this replica has not recorded its own digest for that slot
     /// yet.
     func lacksOwn(at slot: Slot) -> Bool { rows.contains { $0.slot == slot && $0.own == nil } }
+
+    /// Whether a voter's digest for `slot` differs from this replica's, and no quorum agrees on one.
+    func isDisputed(at slot: Slot) -> Bool { rows.contains { $0.slot == slot && $0.isDisputed } }
 
     /// The number of slots under comparison at a time. A replica that lags further is not compared.
     private static let rowCountMax = 16
@@ -83,7 +87,9 @@ struct DigestComparison {
             isDisputed = false
             return entry.digest == own ? .agreed : .differs
         }
-        if voters(nil) & ~voters(own) & membership.voterMask != 0 { isDisputed = true }
+        if voters(nil) & ~voters(own) & membership.voterMask != 0 {
+            (isDisputed, rows[index].isDisputed) = (true, true)
+        }
         return voters(nil) & membership.voterMask == membership.voterMask ? .noQuorumAgrees : .undecided
     }
 }

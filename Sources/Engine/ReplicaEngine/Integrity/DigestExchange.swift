@@ -2,6 +2,7 @@ internal import Consensus
 internal import CoreTypes
 internal import PeerWire
 internal import PosixIO
+internal import SystemPackage
 internal import ZnodeTree
 
 /// Compares this replica's tree with those of the others, and acts on a mismatch.
@@ -13,14 +14,25 @@ final class DigestExchange {
     @safe @exclusivity(unchecked) private var comparison = DigestComparison()
     private var reportTick = Tick(rawValue: 0)
     private var slotAtLastTick: Slot?
+    /// Whether the store's directory has the marker `DigestMismatch.undecided`.
+    private var isDisputeRecorded: Bool
+    let history = HistoryExchange()
 
     private static let periodMilliseconds: UInt64 = 1_000
+
+    init(_ directory: DataDirectory, isClustered: Bool) {
+        isDisputeRecorded = isClustered && DigestMismatch.undecided.isRecorded(in: directory)
+        comparison.isDisputed = isDisputeRecorded
+    }
 
     /// A voter has a different digest, and no quorum has decided yet which one is right.
     var isDisputed: Bool { comparison.isDisputed }
 
     /// Called after a snapshot has replaced the tree.
-    func reset() { comparison = DigestComparison() }
+    func reset() {
+        (comparison, isDisputeRecorded) = (DigestComparison(), false)
+        history.reset()
+    }
 
     /// Called after `slot` was applied. Broadcasts this replica's digest if the slot is a multiple of
     /// `digestPeriodSlotCount`, or if a peer has already sent its digest for that slot.
@@ -51,33 +63,31 @@ final class DigestExchange {
         let digest = engine.shared.withLock { $0.digest() }
         let number = digest.znodes ^ (digest.sessions << 1 | digest.sessions >> 63)
         engine.links.broadcast(.digest(slot: slot, digest: number), engine)
+        history.report(engine)
         act(on: comparison.note(own: number, at: slot, in: engine.newestMembership, own: own), slot, engine)
     }
 
     private func act(on verdict: DigestComparison.Verdict, _ slot: Slot, _ engine: ReplicaEngine) {
         switch verdict {
-        case .undecided: break
-        case .agreed: engine.counters.agreedDigests += 1
+        case .undecided:
+            guard isDisputed, !exchange(&isDisputeRecorded, with: true) else { return }
+            DigestMismatch.undecided.record("the tree at slot \(slot.rawValue) differs from another voter's", engine)
+        case .agreed:
+            engine.counters.agreedDigests += 1
+            guard exchange(&isDisputeRecorded, with: false) else { return }
+            // If the marker survives, the next start only waits for one more comparison.
+            try? engine.directory.fileSystem.remove(DigestMismatch.undecided.path(in: engine.directory))
         case .differs:
-            let reason = "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas"
-            record(.outvoted, reason, engine)
-            engine.storeFailed(reason)
+            DigestMismatch.repair(
+                "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas", engine)
         case .noQuorumAgrees:
             let reason =
                 "digest mismatch: the replicas' trees differ at slot \(slot.rawValue), and no quorum agrees on one"
-            record(.disputed, reason, engine)
+            DigestMismatch.disputed.record(reason, engine)
             // Send the queued digest before stopping. The peers need it to conclude, like this replica, that no quorum
             // agrees.
             engine.links.flush()
             engine.stop("\(reason); \(DigestMismatch.remedy(engine.directory))")
-        }
-    }
-
-    private func record(_ mismatch: DigestMismatch, _ reason: String, _ engine: ReplicaEngine) {
-        do throws(FileError) {
-            try mismatch.record(reason, in: engine.directory)
-        } catch {
-            engine.notices.append("cannot record the digest mismatch, so a restart would serve this tree: \(error)")
         }
     }
 }

@@ -9,6 +9,9 @@ enum DigestMismatch: String, CaseIterable {
     case outvoted
     /// No quorum agrees on any tree. The replica does not start until an operator has decided.
     case disputed
+    /// Another voter has a different tree, and some voters have not reported. The replica starts, but serves only after a
+    /// quorum has confirmed its tree.
+    case undecided
 
     func path(in directory: DataDirectory) -> FilePath { directory.storePath.appending(rawValue) }
 
@@ -17,9 +20,19 @@ enum DigestMismatch: String, CaseIterable {
     }
 
     /// Writes the marker file for this mismatch, with `reason` as its content. The file is durable on return.
-    func record(_ reason: String, in directory: DataDirectory) throws(FileError) {
-        let bytes = Array("\(reason)\n".utf8)
-        try unsafe directory.fileSystem.replaceFile(path(in: directory), with: bytes.span.bytes)
+    func record(_ reason: String, _ engine: ReplicaEngine) {
+        let (directory, bytes) = (engine.directory, Array("\(reason)\n".utf8))
+        do throws(FileError) {
+            try unsafe directory.fileSystem.replaceFile(path(in: directory), with: bytes.span.bytes)
+        } catch {
+            engine.notices.append("cannot record the digest mismatch, so a restart would serve this tree: \(error)")
+        }
+    }
+
+    /// Records that a quorum has outvoted this replica, and starts replacing its store.
+    static func repair(_ reason: String, _ engine: ReplicaEngine) {
+        outvoted.record(reason, engine)
+        engine.storeFailed(reason)
     }
 
     /// Deletes the marker files of digest mismatches. Called after the store was replaced.

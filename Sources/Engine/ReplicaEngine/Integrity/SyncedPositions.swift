@@ -11,8 +11,52 @@ internal import SystemPackage
 /// remembers how far its peers had synced, and says so in the first message on every new connection. A replica whose log ends
 /// before that position stops before it handles any other message of that peer.
 final class SyncedPositions {
-    /// By replica. Kept in memory only.
+    /// By replica.
     @safe @exclusivity(unchecked) private var positions = [SyncedPosition?](repeating: nil, count: 256)
+    /// The positions that were last read from the file or handed to its writer.
+    private var saved = PeersFile()
+    private var saveTick = Tick(rawValue: 0)
+
+    /// Reads the positions that earlier runs have saved.
+    func load(_ engine: ReplicaEngine) {
+        guard let file = PeersFile.read(in: engine.directory) else {
+            let path = engine.directory.path.appending(PeersFile.name)
+            return engine.notices.append("ignoring \(path), which cannot be read; it will be written again")
+        }
+        saved = file
+        for (replica, position) in file.positions { positions[Int(replica.rawValue)] = position }
+    }
+
+    /// Saves changed positions in the background, at most once per `peersFileMilliseconds`.
+    func tick(_ engine: ReplicaEngine) {
+        guard engine.now >= saveTick, let period = engine.options.cluster?.peersFileMilliseconds else { return }
+        saveTick = engine.now.adding(milliseconds: period)
+        guard let file = unsaved(engine) else { return }
+        saved = file
+        let job: @Sendable () -> MaintenanceOutcome = { [directory = engine.directory] in
+            file.write(in: directory)
+            return .done
+        }
+        engine.maintenance.transfers.perform(job) { .done }
+    }
+
+    /// Saves the positions at shutdown, after the maintenance threads have stopped.
+    func close(_ engine: ReplicaEngine) {
+        // The last background write may have been cancelled.
+        saved = PeersFile()
+        unsaved(engine)?.write(in: engine.directory)
+    }
+
+    /// Returns nil if nothing has changed. With fsync disabled nothing is saved, because a power failure of the whole
+    /// cluster could leave every log behind the file.
+    private func unsaved(_ engine: ReplicaEngine) -> PeersFile? {
+        guard engine.options.log.syncMode != .unsafeNoSync else { return nil }
+        var file = PeersFile()
+        for case (let index, let position?) in positions.enumerated() {
+            file.positions[ReplicaID(rawValue: UInt8(index))] = position
+        }
+        return file == saved ? nil : file
+    }
 
     /// Records the slot or ballot that a message proves its sender to have synced. For example, a replica sends
     /// `accepted` only after it has synced the slots.
@@ -37,7 +81,7 @@ final class SyncedPositions {
     /// quorum.
     func remind(_ peer: ReplicaID, _ engine: ReplicaEngine) {
         guard let position = positions[Int(peer.rawValue)], engine.voters.contains(peer),
-            engine.links.versions[peer]?.messages ?? 0 >= PeerWire.versionWithSynced
+            engine.links.checksHistory(peer)
         else { return }
         engine.links.send(.synced(position), to: peer)
     }
@@ -65,7 +109,7 @@ final class SyncedPositions {
     }
 
     /// Throws if a marker file says that the data directory is an outdated copy. The marker is needed because the peers
-    /// that detected this keep their evidence only in memory, and may have restarted since.
+    /// that detected this may be down at the next start.
     static func refuseMarked(_ directory: DataDirectory) throws(EngineError) {
         guard (try? directory.fileSystem.exists(markerPath(in: directory))) == true else { return }
         throw EngineError(.damaged, "\(directory.path): the data directory is an old copy; \(remedy(directory))")
@@ -78,6 +122,7 @@ final class SyncedPositions {
     private static func remedy(_ directory: DataDirectory) -> String {
         "its vote could lose acknowledged writes; if a quorum of other voters runs, start this server with an empty data "
             + "directory; if not, keep all directories and see aviaryctl recover-quorum; to roll back the whole cluster, "
-            + "stop all servers, restore each, and delete \(markerPath(in: directory))"
+            + "stop all servers, restore each, and delete \(markerPath(in: directory)) and every server's file "
+            + PeersFile.name
     }
 }

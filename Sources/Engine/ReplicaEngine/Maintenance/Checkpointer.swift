@@ -138,7 +138,7 @@ final class Checkpointer {
     func tick(_ engine: ReplicaEngine) {
         let written = engine.log.writtenByteCount
         schedule.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
-        schedule.noteStore(byteCount: engine.store.byteCount, allowsRuns: engine.allowsRuns)
+        schedule.noteStore(byteCount: engine.store.byteCount, allowsRuns: engine.versions.allowsRuns(engine))
         upkeep.poll(engine)
         startDueWork(engine)
         guard !requests.isEmpty else { return }
@@ -211,7 +211,7 @@ final class Checkpointer {
         if schedule.heldStepCount.take() != nil { engine.counters.heldCheckpoints += 1 }
         self.frozen = nil
         schedule.checkpointTick = engine.now
-        let (delta, store, allowsRuns) = (frozen.delta, engine.store, engine.allowsRuns)
+        let (delta, store, allowsRuns) = (frozen.delta, engine.store, engine.versions.allowsRuns(engine))
         let job: @Sendable () -> MaintenanceOutcome = { [journal = engine.journal] in
             journal?.flush()
             let start = MonotonicClock.nanoseconds
@@ -234,7 +234,7 @@ final class Checkpointer {
         schedule.snapshotBegan(now: engine.now, isOwn: isOwn)
         if isOwn { schedule.formerStoreByteCount = engine.store.byteCount }
         let (store, snapshots) = (engine.store, engine.directory.snapshots)
-        let (identity, countKept, time) = (engine.identity, engine.options.snapshotCountKept, engine.wallClock())
+        let (identity, countKept, time) = (engine.identity, engine.options.snapshotCountKept, engine.clock.wallClock())
         let job: @Sendable () -> MaintenanceOutcome = {
             do throws(MaintenanceFailure) {
                 let report = try store.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)

@@ -147,7 +147,7 @@ final class Admission {
         let nextStepTick = engine.now.adding(milliseconds: Self.stepPeriodMilliseconds)
         // A new command version takes effect only with a proposal, so propose a no-op in case no client writes. Until
         // the new version is active, a member that has failed permanently cannot be removed.
-        if engine.options.cluster?.servers != nil, engine.commandVersionToPropose > engine.commandVersion {
+        if engine.options.cluster?.servers != nil, engine.versions.next(engine) > engine.commandVersion {
             stepTick = nextStepTick
             _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
             return

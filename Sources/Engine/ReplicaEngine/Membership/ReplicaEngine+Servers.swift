@@ -120,8 +120,8 @@ extension ReplicaEngine {
         guard next.hasTLSPortOrWildcard else { return }
         let isFirstUse = present.version == 0 || !present.hasTLSPortOrWildcard
         let outdated = Set((present.servers + next.servers).map(\.member.replica)).sorted().filter { replica in
-            // A message version below `versionWithSynced` identifies release 0.2 or earlier.
-            if let versions = links.versions[replica] { return versions.messages < PeerWire.versionWithSynced }
+            // A message version below `versionWithHistoryChecks` identifies release 0.2 or earlier.
+            if let versions = links.versions[replica] { return versions.messages < PeerWire.versionWithHistoryChecks }
             return isFirstUse && replica != options.replica && present[replica] != nil && next[replica] != nil
         }
         guard !outdated.isEmpty else { return }
@@ -141,7 +141,7 @@ extension ReplicaEngine {
             throw ServerChangeRefusal(
                 .badArguments, "this server was removed from the cluster: make the change on a server that is a member")
         }
-        guard commandVersionToPropose >= CommandVersion.third else {
+        guard versions.next(self) >= CommandVersion.third else {
             let missing = members.map(\.identity.replica).filter {
                 $0 != options.replica && links.commandVersion(of: $0) < CommandVersion.third
             }

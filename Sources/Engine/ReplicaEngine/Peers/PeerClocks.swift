@@ -1,6 +1,4 @@
-internal import Consensus
 internal import CoreTypes
-internal import PeerWire
 
 /// Computes the cluster's time: the leader's clock, unless it is far from the median of all clocks.
 ///
@@ -19,8 +17,6 @@ struct PeerClocks {
         }
     }
 
-    /// When to send the local clock to the peers again.
-    var nextTick = Tick(rawValue: 0)
     private var readings: [ReplicaID: Reading] = [:]
     /// The median of all clocks; nil while no peer's clock is known.
     private var common: Reading?
@@ -54,41 +50,4 @@ struct PeerClocks {
         guard let common = common?.time(at: now) else { return own }
         return abs(own.rawValue - common.rawValue) <= Self.toleranceMilliseconds ? own : common
     }
-}
-
-extension ReplicaEngine {
-    /// The time that the replicas roughly agree on.
-    func clusterTime() -> WallClockTime {
-        let own = wallClock()
-        // A new leader may not have received its peers' clocks yet, and its own could be far ahead. So it briefly uses
-        // no time later than the last proposal's timestamp. At worst, replicated time pauses during that wait.
-        let isWaiting =
-            clocks.isAlone && now < leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds) && lastStamp > .zero
-            && newestMembership.quorumCount > 1
-        return isWaiting ? min(own, lastStamp) : clocks.time(own: own, now: now)
-    }
-
-    /// Sends the wall clock to all members, once a second.
-    func reportClock() {
-        guard now >= clocks.nextTick else { return }
-        clocks.nextTick = now.adding(milliseconds: PeerClocks.periodMilliseconds)
-        clocks.compare(own: wallClock(), now: now)
-        for member in members where member.identity.replica != options.replica {
-            reportClock(to: member.identity.replica)
-        }
-    }
-
-    /// Sends this replica's wall clock to a peer. For compatibility, the time takes the place of a session ID in a
-    /// `touches` message, which normally reports active sessions. Version 0.1 finds no session with that ID, and
-    /// ignores it.
-    func reportClock(to replica: ReplicaID) {
-        let payload = scratch
-        payload.removeAll()
-        payload.append(littleEndian: UInt64(max(wallClock().rawValue, 0)))
-        links.send(.touches(count: 1), payload: payload.bytes, to: replica)
-    }
-
-    /// The lowest possible session ID, because the highest byte is the nonzero number of the replica that opened the
-    /// session. A lower value in a `touches` message is a wall-clock time.
-    static let sessionNumberMin: UInt64 = 1 << 56
 }

@@ -29,6 +29,11 @@ final class PeerLinks {
     /// 0 if the peer is not connected.
     func commandVersion(of replica: ReplicaID) -> UInt16 { versions[replica]?.commands ?? 0 }
 
+    /// Whether the peer is connected, and understands the messages `synced` and `history`.
+    func checksHistory(_ replica: ReplicaID) -> Bool {
+        versions[replica]?.messages ?? 0 >= PeerWire.versionWithHistoryChecks
+    }
+
     func send(_ message: PeerMessage, to replica: ReplicaID) { send(message, payload: RawSpan(), to: replica) }
 
     func send(_ message: PeerMessage, payload: RawSpan, to replica: ReplicaID, _ urgency: Urgency = .now) {

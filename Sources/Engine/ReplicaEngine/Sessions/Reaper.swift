@@ -34,7 +34,7 @@ final class Reaper {
             (startTick, leftCount, checkedCount) = (now, Self.deletionCountMax, 0)
         }
         let first = place ?? 0
-        let time = max(engine.lastStamp, engine.clusterTime())
+        let time = engine.clock.time(engine)
         let (found, next) = engine.shared.withLock { $0.reapCandidates(now: time, from: first, placeCount: stepCount) }
         place = next
         checkedCount += next.map { $0 - first } ?? 0

@@ -1,0 +1,185 @@
+import CoreTypes
+import PeerWire
+import Testing
+
+@testable import Consensus
+@testable import ReplicaEngine
+
+@Suite("Torn records at the end of a member's log")
+struct TornLogTests {
+    /// Lets two replicas accept a write that none learns to be chosen, and crashes all replicas.
+    private func crashDuringWrite(_ cluster: TestCluster, _ path: String) throws -> (
+        holders: [TestReplica], TestReplica
+    ) {
+        let leader = try #require(cluster.leader)
+        let others = cluster.replicas.filter { $0 !== leader }
+        cluster.loses = { sender, receiver, _ in
+            sender != leader.identity.replica || receiver == others[1].identity.replica
+        }
+        leader.create(path)
+        cluster.settle()
+        for replica in cluster.replicas { replica.crash() }
+        cluster.loses = { _, _, _ in false }
+        return ([leader, others[0]], others[1])
+    }
+
+    @Test("a slot that is torn at a quorum is discarded only after every voter has answered")
+    func tornAtQuorum() throws {
+        let cluster = try TestCluster.serving()
+        let (holders, absent) = try crashDuringWrite(cluster, "/torn")
+        for holder in holders { #expect(holder.damageLog(at: "/torn")) }
+        // The second start finds groups after the torn one.
+        for _ in 0..<2 {
+            for holder in holders {
+                holder.crash()
+                try holder.start(now: cluster.now)
+            }
+            cluster.pass(milliseconds: 3_000)
+            #expect(cluster.leader == nil)
+            #expect(holders.contains { $0.engine?.consensus.undecidedSlot?.missingVoters == [absent.identity.replica] })
+        }
+        try absent.start(now: cluster.now)
+        cluster.wait("a leader") { cluster.leader != nil }
+        cluster.expectAgreement()
+        #expect(!absent.has("/torn"))
+    }
+
+    @Test("a value that was chosen survives when every later copy of it is torn")
+    func tornAboveChosen() throws {
+        let cluster = try TestCluster.serving()
+        let (holders, absent) = try crashDuringWrite(cluster, "/chosen")
+        // A new leader proposes it again, and power fails once more.
+        for holder in holders { try holder.start(now: cluster.now) }
+        var isProposed = false
+        cluster.loses = { _, _, body in
+            guard case .consensus(.accepted)? = try? PeerWire.decode(body.span.bytes).message else { return false }
+            isProposed = true
+            return true
+        }
+        holders[0].engine?.campaign()
+        cluster.settle()
+        #expect(isProposed)
+        cluster.loses = { _, _, _ in false }
+        for holder in holders {
+            holder.crash()
+            #expect(holder.damageLog(at: "/chosen"))
+            try holder.start(now: cluster.now)
+        }
+        try absent.start(now: cluster.now)
+        cluster.wait("a leader") { cluster.leader != nil }
+        cluster.expectAgreement()
+        #expect(absent.has("/chosen"))
+    }
+
+    @Test("a torn record is not counted as chosen, although the header of its group says so")
+    func tornAndChosen() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let slow = try #require(cluster.replicas.first { $0 !== leader })
+        slow.writesLeft = 0
+        leader.create("/torn")
+        cluster.pass(milliseconds: 100)
+        slow.writesLeft = nil
+        slow.work()
+        let slot = try #require(slow.engine?.appliedSlot)
+        #expect(slow.has("/torn"))
+        slow.crash()
+        #expect(slow.damageLog(at: "/torn"))
+        try slow.start(now: cluster.now)
+        let promise = try #require(slow.engine?.consensus.makePromise(.none, firstSlot: slot))
+        #expect(promise.unknown.isEmpty && promise.entries.map(\.value) == [.torn])
+        cluster.expectAgreement()
+    }
+
+    @Test("a slot that is corrupt at a quorum, and not at the end of the logs, is never discarded")
+    func corruptAtQuorum() throws {
+        let cluster = try TestCluster.serving()
+        let (holders, absent) = try crashDuringWrite(cluster, "/corrupt")
+        for holder in holders {
+            // A start proves that the last group was intact.
+            try holder.start(now: cluster.now)
+            holder.crash()
+            #expect(holder.damageLog(at: "/corrupt"))
+        }
+        for replica in holders + [absent] { try replica.start(now: cluster.now) }
+        cluster.pass(milliseconds: 5_000)
+        #expect(cluster.leader == nil)
+        #expect(cluster.replicas.contains { $0.engine?.outage(ageMax: 1_000)?.kind == .undecidedSlot })
+    }
+
+    @Test("a sole voter recovers its corrupt last group from an observer, or discards it", arguments: [true, false])
+    func soleVoterKeepsLastGroup(isObserverUp: Bool) throws {
+        let cluster = try TestCluster.serving(count: 1, observers: 1)
+        cluster[1].create("/last")
+        cluster.settle()
+        #expect(cluster[2].has("/last"))
+        cluster[1].crash()
+        if !isObserverUp { cluster[2].wipe() }
+        #expect(cluster[1].damageLog(at: "/last"))
+        try cluster[1].start(now: cluster.now)
+        #expect(cluster[1].engine?.status.recoveryNotices.contains { $0.contains("is torn") } == true)
+        cluster.wait("a leader") { cluster.leader != nil }
+        #expect(cluster[1].has("/last") == isObserverUp)
+    }
+
+    private func shrink(_ cluster: TestCluster, to survivor: TestReplica) throws {
+        let leader = try #require(cluster.leader?.engine)
+        let leaving = cluster.replicas.filter { $0 !== survivor }.map { "\($0.identity.replica.rawValue)" }
+        leader.submit(try leader.plan(ServerChange(leaving: leaving)))
+        cluster.wait("a sole voter") { survivor.engine?.voters == [survivor.identity.replica] }
+    }
+
+    @Test("a new sole voter keeps a write that the former voters acknowledged, although its own copy is torn")
+    func tornBeforeSoleVoter() throws {
+        let cluster = try TestCluster.changeable()
+        let survivor = try #require(cluster.leader)
+        survivor.writesLeft = 0
+        survivor.create("/acknowledged")
+        cluster.settle()
+        try shrink(cluster, to: survivor)
+        // One group holds both the write and the membership.
+        survivor.writesLeft = 1
+        survivor.work()
+        survivor.crash()
+        #expect(survivor.damageLog(at: "/acknowledged"))
+        survivor.writesLeft = nil
+        try survivor.start(now: cluster.now)
+        #expect(survivor.engine?.status.recoveryNotices.contains { $0.contains("is torn") } == true)
+        cluster.wait("a leader") { survivor.isServing }
+        #expect(survivor.has("/acknowledged"))
+    }
+
+    @Test("a new sole voter discards its first value if that is torn, even if the store predates the membership")
+    func tornAsSoleVoter() throws {
+        let cluster = try TestCluster.changeable()
+        let survivor = try #require(cluster.replicas.first { !$0.isServing })
+        survivor.isMaintenanceHeld = true
+        try shrink(cluster, to: survivor)
+        cluster.wait("its leadership") { survivor.isServing }
+        for other in cluster.replicas where other !== survivor { other.crash() }
+        survivor.create("/torn")
+        cluster.settle()
+        survivor.crash()
+        #expect(survivor.damageLog(at: "/torn"))
+        try survivor.start(now: cluster.now)
+        #expect(survivor.engine?.replay.checkpointSlot == Slot.none)
+        cluster.wait("a leader", milliseconds: 3_000) { survivor.isServing }
+        #expect(!survivor.has("/torn"))
+    }
+
+    @Test("a first server whose membership record is corrupt still discards a torn tail")
+    func tornWithoutMembership() throws {
+        let cluster = try TestCluster.serving(count: 1)
+        let server = cluster[1]
+        let membership = MembershipCodec.encode(try #require(server.engine?.newestMembership))
+        for path in ["/kept", "/torn"] {
+            server.create(path)
+            cluster.settle()
+        }
+        server.crash()
+        #expect(server.damageLog(at: String(decoding: membership, as: UTF8.self)) && server.damageLog(at: "/torn"))
+        try server.start(now: cluster.now)
+        cluster.wait("a leader", milliseconds: 3_000) { server.isServing }
+        #expect(server.has("/kept") && !server.has("/torn"))
+    }
+}
