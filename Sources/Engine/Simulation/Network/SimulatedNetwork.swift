@@ -205,6 +205,13 @@ package struct SimulatedNetwork: Sendable {
 
     package func isConnected(_ replica: ReplicaID, _ peer: ReplicaID) -> Bool { connections[link(replica, peer)] != 0 }
 
+    /// Whether the link delivers every frame at full speed.
+    func isHealthy(from sender: ReplicaID, to receiver: ReplicaID) -> Bool {
+        let link = links[link(sender, receiver)]
+        let isImpaired = isFaulty && (options.lossChance > 0 || link.speed < .max)
+        return isConnected(sender, receiver) && !link.isBlocked && !link.isClogged && !isImpaired
+    }
+
     /// Ends the connection between two replicas and notifies both immediately.
     package mutating func disconnect(_ replica: ReplicaID, _ peer: ReplicaID, at now: SimulatedTime) {
         guard isConnected(replica, peer) else { return }

@@ -4,7 +4,7 @@ import DurableLog
 import ReplicaEngine
 
 /// Tests the detection of a stale data directory. After all faults have ended, it starts a voter from an old image of
-/// its disk. The voter must stop within three seconds, and must refuse to start again.
+/// its disk, in half of the runs after a crash of all servers. The voter must stop within three seconds, and must refuse to start again.
 final class OldImageTrial {
     private unowned let world: World
     private let replica: SimulatedReplica
@@ -38,6 +38,7 @@ final class OldImageTrial {
 
     func run() {
         world.crash(replica)
+        if world.generator.oneIn(2) { restartPeers() }
         replica.replaceDisk(image.image)
         replica.base = image.base
         world.start(replica)
@@ -48,5 +49,12 @@ final class OldImageTrial {
         world.start(replica)
         guard refusalCount > 1 else { return world.fail(.safety, "\(replica) restarts with an old disk image") }
         world.counters.oldImagesRefused += 1
+    }
+
+    private func restartPeers() {
+        for peer in world.replicas where peer !== replica {
+            world.crash(peer)
+            world.start(peer)
+        }
     }
 }

@@ -163,6 +163,7 @@ final class ProcessStart {
         options.cluster?.seed = world.generator.next()
         options.cluster?.snapshotPieceByteCount = plan.snapshotPieceByteCount
         options.cluster?.digestPeriodSlotCount = plan.digestPeriodSlotCount
+        options.cluster?.peersFileMilliseconds = 1_000
         return options
     }
 

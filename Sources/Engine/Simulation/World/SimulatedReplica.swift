@@ -11,6 +11,13 @@ import ZooKeeperWire
 ///
 /// It is the engine's gateway and observer.
 final class SimulatedReplica {
+    enum PowerFailure {
+        /// The write may be lost, kept or torn.
+        case ordinary
+        /// The write is torn, unless the fault model forbids that.
+        case tearing
+    }
+
     let place: Int
     /// The replica ID and incarnation of the replica's current data directory.
     var identity: ReplicaIdentity
@@ -96,8 +103,8 @@ final class SimulatedReplica {
     var hasUnreadableBlocks = false
     /// Log writes fail, or soon will, until this process ends.
     var isDiskFailing = false
-    /// The replica loses power during its next log write.
-    var isDoomed = false
+    /// If set, the replica loses power during its next log write.
+    var powerFailure: PowerFailure?
     /// The open client connections.
     var connections: [SimulatedConnection] = []
     /// Attachments of closed connections, to be detached at the end of the event-loop iteration.
@@ -174,7 +181,7 @@ extension SimulatedReplica: ClientGateway {
     }
 
     func sessionEvent(_ event: SessionEvent) {
-        world.trial?.note(event, at: self)
+        world.service?.note(event)
         world.tenant?.note(event)
         world.transactors?.note(event)
         guard let connection = connection(of: event.attachment) else { return }

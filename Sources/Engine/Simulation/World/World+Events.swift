@@ -210,7 +210,7 @@ extension World {
     }
 
     private func writeLog(_ replica: SimulatedReplica) {
-        if replica.isDoomed, crashInWrite(replica) {
+        if replica.powerFailure != nil, crashInWrite(replica) {
             return schedule(.restart(replica.place), after: generator.next() % 1_000_000)
         }
         replica.isWriteDue = false

@@ -51,6 +51,7 @@ extension World {
 
     /// Records that a client of the replica at `place` received the reply to a write.
     func noteWriteAnswered(at place: Int?) {
+        service?.noteWrite()
         if place != nil, place != hardship.ailing { lastHealthyWrite = now }
     }
 

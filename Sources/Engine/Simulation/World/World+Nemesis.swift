@@ -20,7 +20,7 @@ extension World {
         case .clog: clog(replica)
         case .disconnect: disconnect(replica)
         case .pause: pause(replica)
-        case .crash: if generator.oneIn(2) { replica.isDoomed = true } else { crashAndRestart(replica) }
+        case .crash: if generator.oneIn(2) { replica.powerFailure = .ordinary } else { crashAndRestart(replica) }
         case .blackout: if generator.oneIn(3) { blackOut() }
         case .drift: drift(replica)
         case .jump: jump(replica)
@@ -36,6 +36,7 @@ extension World {
         case .diskFull: fillDisk(replica)
         case .diskFailure: if generator.oneIn(2) { failDisk(replica) }
         }
+        service?.noteFaults()
     }
 
     private var leader: SimulatedReplica? { replicas.first { $0.engine?.mode == .leader } }
@@ -112,7 +113,10 @@ extension World {
 
     private func blackOut() {
         counters.blackouts += 1
-        for replica in replicas where hardship.ailing ?? replica.place == replica.place { crashAndRestart(replica) }
+        let isInWrite = generator.oneIn(2)
+        for replica in replicas where hardship.ailing ?? replica.place == replica.place {
+            if isInWrite { replica.powerFailure = .tearing } else { crashAndRestart(replica) }
+        }
     }
 
     private func handOver(_ replica: SimulatedReplica) {
@@ -165,7 +169,7 @@ extension World {
         for replica in replicas {
             removeReturned(from: replica)
             replica.isDiskSlow = false
-            replica.isDoomed = false
+            replica.powerFailure = nil
             clearDiskLimit(replica)
             replica.disk.inject()
             replica.clock.setDrift(partsPerMillion: 0, at: now)
@@ -194,7 +198,7 @@ package enum Nemesis: String, CaseIterable, Sendable {
     case pause
     /// A replica loses power. Its unsynced writes may be lost entirely, in part, or sector by sector.
     case crash
-    /// All replicas lose power at once.
+    /// All replicas lose power at once, or each in the middle of its next log write, which tears the same slots everywhere.
     case blackout
     /// A clock runs fast or slow from now on.
     case drift

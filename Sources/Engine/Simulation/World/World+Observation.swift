@@ -16,7 +16,8 @@ extension World {
         note(applied, at: replica)
         noteDigest(of: engine, at: replica, slot)
         expectTime(of: proposal, slot)
-        applyLong(slot, at: replica)
+        // A reconfiguration fills hundreds of slots with no-ops, which have nothing to apply.
+        if proposal.byteCount > 0 { applyLong(slot, at: replica) }
     }
 
     /// Passes a slot that a replica replayed from its log at startup to the checkers. This may be the first time that

@@ -106,7 +106,7 @@ extension World {
         replica.replaceDisk(crashed(image, at: replica))
         forget(replica)
         replica.isPaused = false
-        replica.isDoomed = false
+        replica.powerFailure = nil
     }
 
     /// Ends the process while the machine keeps running.
@@ -115,7 +115,7 @@ extension World {
         let image = replica.disk.image
         replica.replaceDisk(mayTear(image, at: replica) ? image : crashed(image, at: replica))
         replica.isPaused = false
-        replica.isDoomed = false
+        replica.powerFailure = nil
     }
 
     /// Ends the process and breaks all its connections.
@@ -157,7 +157,7 @@ extension World {
 
     /// The disk image after a crash. One of four strategies decides whether each unsynced change is kept, lost or torn.
     func crashed(_ image: DiskImage, at replica: SimulatedReplica) -> DiskImage {
-        for way in [generator.next() % 4, 0] {
+        for way in [replica.powerFailure == .tearing ? 3 : generator.next() % 4, 0] {
             let left = crashed(image, way: way)
             if mayTear(left, at: replica) { return left }
         }

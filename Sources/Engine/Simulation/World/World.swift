@@ -7,7 +7,7 @@ import ReplicaEngine
 /// and one seed determines all faults. A run has five phases:
 ///
 /// 1. *Safety*: any fault may occur. Applied slots and replies are checked as they happen.
-/// 2. *Quorum*: a bare majority is healed and must serve; see `QuorumTrial`.
+/// 2. *Quorum*: a bare majority is healed; see `QuorumTrial`. Here, as in phases 1 and 3, `ServiceWatch` requires service.
 /// 3. *Liveness*: all faults end and all replicas run. Within a simulated time limit, every client must get another
 ///    write acknowledged, all outstanding requests must be answered, and the replicas must reach the same slot.
 /// 4. *Final*: every client reads the znodes, and the checkers verify the history.
@@ -34,7 +34,9 @@ package final class World {
     private(set) var now = SimulatedTime.zero
     private(set) var stepCount: UInt64 = 0
     var phase = Phase.safety
-    private(set) var trial: QuorumTrial?
+    private var trial: QuorumTrial?
+    /// Nil in runs with an injected bug, so that the bug is caught by the checker that is meant for it.
+    private(set) var service: ServiceWatch?
     /// The time by which the current phase must end.
     private(set) var deadline = SimulatedTime.zero
     /// The earliest time at which the final phase may end. Until then, watch events may still be in flight.
@@ -120,6 +122,7 @@ package final class World {
         }
         replicas = processes.dropLast()
         spare.identity = replicas[0].identity
+        if options.mutant == nil { service = ServiceWatch(self) }
         if origin.hasTenant { tenant = Tenant(self) }
         if options.runsTransactions { transactors = Transactors(self) }
         for index in 0..<(options.clientCount * options.replicaCount) {
@@ -134,6 +137,7 @@ package final class World {
         begin()
         while failure == nil, phase != .over {
             step()
+            if phase != .final { service?.check() }
             advancePhase()
         }
         var undecidedCount = 0
@@ -209,9 +213,7 @@ package final class World {
         case .safety:
             if stepCount >= UInt64(options.stepCount * max(hardship.stepCountFactor, options.isChanging ? 3 : 1)) {
                 phase = .quorum
-                // Skip the test of a bare quorum in runs with an injected bug, so that the bug is caught by the checker
-                // that is meant for it.
-                if options.mutant == nil { trial = QuorumTrial(self) }
+                if service != nil { trial = QuorumTrial(self) }
             }
         case .quorum: if trial?.advance(self) ?? true { beginLiveness() }
         case .liveness:
