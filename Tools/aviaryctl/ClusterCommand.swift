@@ -237,6 +237,8 @@ private struct ClusterView {
 
     var leader: UInt64? { answer["leader"].flatMap { UInt64($0) } }
     var outage: String? { answer["outage"] }
+    /// Why the reporting server is not ready, even if the rest of the cluster is.
+    private var notReady: String? { answer["not_ready"] }
     var awaited: String? { answer["waiting"] }
     private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
 
@@ -264,6 +266,7 @@ private struct ClusterView {
         } else if let awaited {
             lines.append("waiting: \(awaited)")
         }
+        if outage == nil, let notReady { lines.append("not ready: \(notReady)") }
         return lines.map { shown($0.utf8) }.joined(separator: "\n")
     }
 
@@ -278,6 +281,7 @@ private struct ClusterView {
             ("version", .number(version)), ("leader", leader.map { .number($0) } ?? JSONValue.none),
             ("waiting", awaited.map { .text($0) } ?? JSONValue.none), ("servers", .list(servers)),
             ("outage", outage.map { .text($0) } ?? JSONValue.none),
+            ("not_ready", notReady.map { .text($0) } ?? JSONValue.none),
             ("policy", .list(answer.values("policy").map { .text($0) })),
         ]
     }

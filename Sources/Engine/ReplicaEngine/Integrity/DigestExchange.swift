@@ -2,7 +2,6 @@ internal import Consensus
 internal import CoreTypes
 internal import PeerWire
 internal import PosixIO
-internal import SystemPackage
 internal import ZnodeTree
 
 /// Compares this replica's tree with those of the others, and acts on a mismatch.
@@ -76,7 +75,7 @@ final class DigestExchange {
             engine.counters.agreedDigests += 1
             guard exchange(&isDisputeRecorded, with: false) else { return }
             // If the marker survives, the next start only waits for one more comparison.
-            try? engine.directory.fileSystem.remove(DigestMismatch.undecided.path(in: engine.directory))
+            try? DigestMismatch.undecided.forget(in: engine.directory)
         case .differs:
             DigestMismatch.repair(
                 "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas", engine)

@@ -37,10 +37,13 @@ enum DigestMismatch: String, CaseIterable {
 
     /// Deletes the marker files of digest mismatches. Called after the store was replaced.
     static func forget(in directory: DataDirectory) throws(FileError) {
-        for mismatch in allCases where mismatch.isRecorded(in: directory) {
-            try directory.fileSystem.remove(mismatch.path(in: directory))
-            try directory.fileSystem.syncDirectory(directory.storePath)
-        }
+        for mismatch in allCases { try mismatch.forget(in: directory) }
+    }
+
+    func forget(in directory: DataDirectory) throws(FileError) {
+        guard isRecorded(in: directory) else { return }
+        try directory.fileSystem.remove(path(in: directory))
+        try directory.fileSystem.syncDirectory(directory.storePath)
     }
 
     static func refuseDisputed(_ directory: DataDirectory) throws(EngineError) {

@@ -45,9 +45,9 @@ struct PeersFile: Equatable {
         return bytes.flatMap { PeersFile(String(decoding: $0, as: UTF8.self)) }
     }
 
-    /// Replaces the file. A failure, such as a full disk, leaves the older positions, which are still true.
-    func write(in directory: DataDirectory) {
+    /// Replaces the file. A failure leaves the older positions, which are still true.
+    func write(in directory: DataDirectory) throws(FileError) {
         let bytes = Array(text.utf8)
-        try? unsafe directory.fileSystem.replaceFile(directory.path.appending(Self.name), with: bytes.span.bytes)
+        try unsafe directory.fileSystem.replaceFile(directory.path.appending(Self.name), with: bytes.span.bytes)
     }
 }

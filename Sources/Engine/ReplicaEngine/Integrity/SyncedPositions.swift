@@ -34,17 +34,21 @@ final class SyncedPositions {
         guard let file = unsaved(engine) else { return }
         saved = file
         let job: @Sendable () -> MaintenanceOutcome = { [directory = engine.directory] in
-            file.write(in: directory)
+            do throws(FileError) { try file.write(in: directory) } catch { return .peersUnsaved(error) }
             return .done
         }
-        engine.maintenance.transfers.perform(job) { .done }
+        engine.maintenance.transfers.perform(job) { .peersUnsaved(nil) }
+    }
+
+    /// The background write has failed or was cancelled, and must be repeated.
+    func writeFailed(_ error: FileError?, _ engine: ReplicaEngine) {
+        saved = PeersFile()
+        if let error { engine.notices.append("cannot save how far the peers have synced: \(error)") }
     }
 
     /// Saves the positions at shutdown, after the maintenance threads have stopped.
     func close(_ engine: ReplicaEngine) {
-        // The last background write may have been cancelled.
-        saved = PeersFile()
-        unsaved(engine)?.write(in: engine.directory)
+        try? unsaved(engine)?.write(in: engine.directory)
     }
 
     /// Returns nil if nothing has changed. With fsync disabled nothing is saved, because a power failure of the whole

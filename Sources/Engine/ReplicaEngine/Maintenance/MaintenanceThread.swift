@@ -161,6 +161,8 @@ enum MaintenanceOutcome: Sendable {
     case prepared(PreparedStore)
     /// A requested piece was read, or a portion of the snapshot was verified.
     case offered(SnapshotOffers.Answer, SnapshotOffers.PieceRequest)
+    /// The file `peers` was not written, because of this error or because the job was cancelled.
+    case peersUnsaved(FileError?)
     /// The job has no result.
     case done
 }

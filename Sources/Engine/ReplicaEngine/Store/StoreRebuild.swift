@@ -63,9 +63,8 @@ package struct StoreRebuild {
         rebuild.findings = findings
         let notice = try rebuild.run(EngineError(.damagedStore, "a rebuild was requested"))
         do throws(FileError) {
-            // Keep the marker if a quorum disagreed with this replica's digest. The replica must still install a peer's
-            // snapshot, because its own snapshot may hold the same wrong tree.
-            if !DigestMismatch.outvoted.isRecorded(in: directory) { try DigestMismatch.forget(in: directory) }
+            // The other markers stay, because this replica's own snapshot may hold the same wrong tree.
+            try DigestMismatch.disputed.forget(in: directory)
         } catch {
             throw EngineError(file: error, purpose: "cannot remove the record of the digest mismatch")
         }

@@ -133,6 +133,7 @@ extension ZooKeeperServer {
             fields.append(("waiting", clusterOutage == nil ? awaited : "a working quorum"))
         }
         if let clusterOutage { fields.append(("outage", "\(clusterOutage)")) }
+        if let outage { fields.append(("not_ready", "\(outage)")) }
         for server in engine.serverStates {
             let place = server.entry?.text.drop { $0 != "=" }.dropFirst() ?? "-"
             fields.append(
