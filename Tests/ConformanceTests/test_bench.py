@@ -87,6 +87,11 @@ def test_a_large_tree_has_only_the_chosen_rows_and_servers(bench, servers, repli
     assert [goal["bound"] for goal in document["findings"]["goals"]] == goals
 
 
+def test_large_trees_of_three_servers_alternate(bench):
+    document = bench(f"scale large-tree --servers aviaryd --replicas 3 --rows set --sizes 100,1500 {BRIEF}")
+    assert [goal["bound"] for goal in document["findings"]["goals"]] == [0.6]
+
+
 def test_a_cold_store_has_a_hot_client_in_three_phases(bench):
     document = bench(f"scale cold-store --sizes 1500 {BRIEF}")
     assert len([subject for subject, _ in figures(document, "p99") if "hot client" in subject]) == 3

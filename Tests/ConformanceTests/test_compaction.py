@@ -17,15 +17,44 @@ def in_batches(client, numbers, add, size=500):
         assert not any(isinstance(result, Exception) for result in transaction.commit())
 
 
+def write_scattered(server, value=b"changed", creates=True):
+    """Changes so many pages that a run of them stays until the store has been idle for five seconds."""
+    changed = random.Random(1).sample(range(COUNT), 1500)
+    with kazoo(server) as client:
+        if creates:
+            in_batches(client, range(COUNT), lambda batch, path: batch.create(path, bytes(300)))
+            aviaryctl("compact", server.data)
+        in_batches(client, changed, lambda batch, path: batch.set_data(path, value), size=len(changed))
+    return changed
+
+
+def wait_for_run(server):
+    with kazoo(server) as client:
+        wait_until(lambda: client.set("/", b"") and server.figure("store_runs") > 0, 20, "a run is written")
+
+
+def test_the_offline_tools_read_runs(server):
+    server.settings["snapCount"] = 2
+    changed = write_scattered(server.start())
+    wait_for_run(server)
+    server.kill()
+    aviaryctl("verify", server.data)
+    assert aviaryctl("store", "dump", server.data).count("(7 B)") == len(changed)
+    aviaryctl("repair", server.data)
+    aviaryctl("rebuild", server.data)
+    assert aviaryctl("store", "dump", server.data).count("(7 B)") == len(changed)
+
+
+def test_a_clean_stop_writes_no_first_run(server):
+    write_scattered(server.start())
+    assert server.figure("store_runs") == 0 and server.stop() == 0
+    assert server.start().figure("store_runs") == 0
+
+
 def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
     server.settings["snapCount"] = 2
-    changed = random.Random(1).sample(range(COUNT), 1500)
-    with kazoo(server.start()) as client:
-        in_batches(client, range(COUNT), lambda batch, path: batch.create(path, bytes(300)))
-        aviaryctl("compact", server.data)
-        # The run spans more pages than one merge step, so it stays until the store has been idle for five seconds.
-        in_batches(client, changed, lambda batch, path: batch.set_data(path, b"changed"), size=len(changed))
-        wait_until(lambda: client.set("/", b"") and server.figure("store_runs") > 0, 20, "a run is written")
+    changed = write_scattered(server.start())
+    wait_for_run(server)
     server.kill()
     store = server.data / "store/znodes.mdb"
     with kazoo(server.start()) as client:

@@ -8,6 +8,7 @@ import pytest
 
 from support.cluster import Cluster
 from support.contents import Contents
+from support.control import aviaryctl
 from support.disk import SmallDisk
 from support.server import Aviary, four_letter_word, wait_until
 from support.wire import Closed, Wire
@@ -171,3 +172,20 @@ def test_a_broken_connection_is_no_answer(server, disk):
                 assert wire.get("/large").error == 0
         except Closed:
             raise AssertionError("the connection was closed instead of an answer") from None
+
+
+@pytest.mark.slow
+def test_cluster_status_reports_a_leader_that_refuses_writes(tmp_path, disk):
+    with Cluster(tmp_path, 1, observers=1) as pair:
+        voter, observer = pair
+        voter.data = disk.folder / "data"
+        voter.options = ["--replica", "1"]
+        voter.launch(wrapper=disk.wrapper)
+        pair.start(observer)
+        disk.fill(leaving=LEAVING_BYTES)
+        with Wire(voter.port, seconds=60) as wire:
+            wire.connect(timeout=40_000)
+            for name, data in (("large", DATA), ("small", b"")):
+                wire.create(f"/{name}")
+                write_until_refused(wire, Contents(), name, data)
+        assert "the leader refuses writes" in aviaryctl("cluster", "status", disk.view / "data", status=69)

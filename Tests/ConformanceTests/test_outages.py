@@ -235,6 +235,55 @@ def test_a_member_rebuilds_a_missing_store_from_its_own_snapshot(cluster):
     assert write(first, "/after") == {"before", "after"}
 
 
+@pytest.mark.parametrize("lists_all", [True, False])
+def test_the_first_server_without_store_snapshots_and_early_log_does_not_take_the_lead(cluster, lists_all):
+    for server in cluster:
+        server.settings |= {"aviary.peerLogMegabytes": 1, "aviary.snapshotMegabytes": 1}
+    first = grow(cluster)
+    oldest = min((first.data / "log").glob("log-*"))
+    with kazoo(first) as client:
+
+        def is_trimmed():
+            for _ in range(20):
+                client.set("/before", os.urandom(500_000))
+            aviaryctl("snapshot", first.data)
+            return not oldest.exists()
+
+        wait_until(is_trimmed, 60, "the log's first segment is released", pause=0)
+    first.stop()
+    (first.data / "store/znodes.mdb").unlink()
+    for snapshot in (first.data / "snapshots").iterdir():
+        snapshot.unlink()
+    if lists_all:
+        first.named = None
+    cluster.start(first)
+    first.wait_for_output("the store is now empty")
+    assert write(first, "/after") == {"before", "after"}
+    assert "leader changed leader=1 " not in first.output.rpartition("the store is now empty")[2]
+
+
+def test_a_removal_is_remembered_after_later_changes_and_a_restart(cluster):
+    one, two, three = grow(cluster), cluster[2], cluster[3]
+    change(one, "remove", 3)
+    change(one, "remove", 2)
+    with kazoo(one) as client:
+
+        def is_cut_off():
+            client.set("/", b"")
+            return int(metrics(one)["applied_slot"]) > int(metrics(two)["applied_slot"]) + 20
+
+        wait_until(is_cut_off, 30, "the removed servers stop following")
+    for server in (two, one):
+        server.stop()
+    cluster.start(one)
+    wait_for_health(one, "behind", three)
+    with kazoo(one) as client:
+        for _ in range(200):
+            client.set("/", b"written after the removal")
+    three.stop()
+    assert not any(b"after the removal" in path.read_bytes() for path in (three.data / "log").glob("log-*"))
+
+
 def test_a_removed_server_receives_no_later_writes_until_it_is_added_again(cluster):
     one, two, three = begin(cluster, 3)
     change(one, "remove", 3)
@@ -336,6 +385,28 @@ def test_an_old_disk_image_is_recognized_after_a_restart_of_all_servers(cluster,
     for server in (one, three):
         server.launch()
     assert three.process.wait(30) == 74 and "old copy" in three.output
+
+
+def test_a_bootstrap_names_the_missing_voters(cluster):
+    one, two, _ = with_admin_ports(cluster)
+    for server in (one, two):
+        server.launch().wait_for_output("waiting for the other servers")
+    wait_until(lambda: "start server 3," in http(one.admin_port, "/readyz")[1], 30, "/readyz names server 3")
+    assert "start server 3," in http(one.admin_port, "/")[1]
+
+
+def test_the_readiness_probe_waits_for_the_vote(cluster):
+    server = with_admin_ports(cluster).start().followers()[0]
+    server.stop()
+    shutil.rmtree(server.data)
+    server.launch()
+
+    def is_ready():
+        with contextlib.suppress(OSError):
+            return http(server.admin_port, "/readyz")[0] == 200
+
+    wait_until(is_ready, 30, "/readyz succeeds", pause=0.002)
+    assert metrics(server)["voting"] == "1"
 
 
 def test_a_rejoining_server_is_not_ready_before_it_votes(cluster):

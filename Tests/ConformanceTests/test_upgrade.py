@@ -9,6 +9,7 @@ from support.clients import kazoo
 from support.cluster import Cluster
 from support.disturbances import Disturbance, Load, judge
 from support.server import wait_until
+from test_compaction import wait_for_run, write_scattered
 
 CLIENTS_EACH = 4
 
@@ -81,3 +82,37 @@ def test_behind_the_last_one_there_is_no_way_back(cluster, former):
     with kazoo(cluster[1]) as client:
         client.sync("/")
         assert client.get("/before")[0] == client.get("/after")[0] == b"kept"
+
+
+def test_runs_wait_for_the_last_server(cluster, former):
+    """A killed server still rolls back. After the last upgrade, the same writes make a run."""
+    cluster.start()
+    first = cluster[1]
+    first.settings["snapCount"] = 2
+    exchange(cluster, first, None)
+    changed = write_scattered(first)
+    count = first.figure("checkpoint_count")
+    with kazoo(first) as client:
+        wait_until(lambda: client.set("/", b"") and first.figure("checkpoint_count") > count + 2, 20, "checkpoints")
+    assert first.figure("store_runs") == 0
+    first.kill()
+    first.program = former
+    with kazoo(cluster.start(first)[1]) as client:
+        assert client.get(f"/n{changed[0]}")[0] == b"changed"
+    for replica in cluster:
+        exchange(cluster, replica, None)
+    with kazoo(first) as client:
+        wait_until(lambda: client.set("/", b"") and "version activated" in first.output, 20, "the new version")
+    write_scattered(first, b"again", creates=False)
+    wait_for_run(first)
+
+
+def test_a_standalone_server_rolls_back_once_its_runs_are_merged(server, former):
+    server.settings["snapCount"] = 2
+    changed = write_scattered(server.start())
+    wait_for_run(server)
+    wait_until(lambda: server.figure("store_runs") == 0, 60, "the runs are merged")
+    assert server.stop() == 0
+    server.program, server.settings = former, {}
+    with kazoo(server.start()) as client:
+        assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}

@@ -131,7 +131,17 @@ struct DivergenceTests {
         file.positions[ReplicaID(rawValue: 2)] = SyncedPosition(
             incarnation: Incarnation(Identifier128(high: 1, low: 2)),
             promised: Ballot(round: 3, replica: ReplicaID(rawValue: 4)), slot: Slot(rawValue: 5))
-        let golden = "aviary-peers 1\npeer 2 00000000000000010000000000000002 3 4 5\ncrc32c 3eb2f827\n"
+        file.removed[ReplicaID(rawValue: 6)] = .init(incarnation: nil, firstWithheldSlot: Slot(rawValue: 7))
+        file.removed[ReplicaID(rawValue: 8)] = .init(
+            incarnation: Incarnation(Identifier128(high: 0, low: 9)), firstWithheldSlot: Slot(rawValue: 10))
+        let golden = """
+            aviary-peers 1
+            peer 2 00000000000000010000000000000002 3 4 5
+            removed 6 unknown 7
+            removed 8 00000000000000000000000000000009 10
+            crc32c 93948ee3
+
+            """
         #expect(file.text == golden && PeersFile(golden) == file)
         for offset in 0..<golden.utf8.count {
             var bytes = Array(golden.utf8)

@@ -35,6 +35,7 @@ final class ScrubbedStore: EngineStore {
         try store.prepare(from: reader, afterStep: afterStep)
     }
     func switchToPrepared() throws(MaintenanceFailure) { try store.switchToPrepared() }
+    var hasRuns: Bool { store.hasRuns }
     var maintenanceNeed: MaintenanceNeed { store.maintenanceNeed }
     func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
         try store.maintain(compacts: compacts)

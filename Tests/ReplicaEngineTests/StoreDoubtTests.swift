@@ -36,6 +36,16 @@ struct StoreDoubtTests {
         #expect(damaged.storeRepairs > 0 && damaged.scrubFindings == ["a page is damaged"])
     }
 
+    @Test("is scrubbed at different times by servers that start together", arguments: [true, false])
+    func staggered(wasClean: Bool) {
+        let (options, byteCount) = (ScrubOptions(), 1 << 30)
+        let delays = (0..<3).map { options.firstDelay(wasClean: wasClean, member: $0, of: 3, byteCount: byteCount) }
+            .sorted()
+        let duration = UInt64(byteCount / options.bytesPerSecond) * 1_000
+        #expect(delays[0] + duration <= delays[1] && delays[1] + duration <= delays[2])
+        #expect(delays[2] <= options.intervalMilliseconds)
+    }
+
     @Test("is not reported as corrupt when the scrub runs out of file descriptors")
     func descriptors() throws {
         let scratch = try ScratchDirectory("doubt")

@@ -325,6 +325,22 @@ package final class MeasuredServer {
         }
     }
 
+    /// Waits until a resumed aviaryd cluster has been confirmed by a quorum again. Its servers count the suspension as
+    /// staleness, and may otherwise close connections that they have just accepted.
+    func waitUntilConfirmed() throws {
+        guard addresses.count > 1 else { return }
+        let end = monotonicNanoseconds() + 20_000_000_000
+        while monotonicNanoseconds() < end {
+            // The reported age advances only at a server's next tick.
+            usleep(100_000)
+            let ages = addresses.map {
+                (try? SimpleClient.ask($0, word: "mntr")).flatMap { Self.parseCounters($0)["zk_state_age_ms"] }
+            }
+            if ages.allSatisfy({ $0 ?? .infinity < 300 }) { return }
+        }
+        throw BenchmarkError("\(name) has no confirmed leader 20 s after it was resumed")
+    }
+
     private func state(at address: ServerAddress) throws -> String? {
         if recipe.isEtcd { return try EtcdConnection(address, replyMilliseconds: 5000).state }
         return Placement.state(inMonitor: try SimpleClient.ask(address, word: "mntr"))

@@ -77,7 +77,7 @@ final class AlternatingTrees {
         return slices.map { $0.dropFirst().reduce(into: $0[0]) { $0.append($1) } }
     }
 
-    private func resuming<Value>(_ comparison: ServerComparison, _ body: (MeasuredServer) throws -> Value) rethrows
+    private func resuming<Value>(_ comparison: ServerComparison, _ body: (MeasuredServer) throws -> Value) throws
         -> Value
     {
         let server = comparison.servers[0]
@@ -86,6 +86,7 @@ final class AlternatingTrees {
             server.signal(SIGSTOP)
             sync()
         }
+        try server.waitUntilConfirmed()
         return try body(server)
     }
 }

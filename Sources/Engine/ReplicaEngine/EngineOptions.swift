@@ -106,7 +106,7 @@ package struct ReplicationOptions: Sendable {
     /// Replicas compare the digests of their trees, to detect divergence, at slots that are multiples of this number.
     /// It must be the same on every replica.
     package var digestPeriodSlotCount: UInt64 = 1_024
-    /// How often a replica saves how far its peers have synced; see `SyncedPositions`.
+    /// How often a replica saves how far its peers have synced; see `PeerMemory`.
     package var peersFileMilliseconds: UInt64 = 10_000
 
     /// The snapshot bytes sent to a peer per message, at most `Limits.snapshotPieceByteCountMax`. The driver copies a

@@ -39,7 +39,7 @@ extension ReplicaEngine {
             case .pieceWritten(let failure): receiver.pieceWritten(failure, self)
             case .prepared(let prepared): receiver.storeIsPrepared(prepared, self)
             case .offered(let answer, let request): snapshotSender.finished(answer, request, self)
-            case .peersUnsaved(let error): syncedPositions.writeFailed(error, self)
+            case .peersUnsaved(let error): peerMemory.writeFailed(error, self)
             case .done: break
             }
         }

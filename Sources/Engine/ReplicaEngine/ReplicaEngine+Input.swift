@@ -28,6 +28,12 @@ extension ReplicaEngine {
             isOutOfSpace: failure.isOutOfSpace)
     }
 
+    /// Whether even the smallest write would be rejected with `SubmitResult.diskFull`.
+    package var refusesWrites: Bool {
+        refusal(ofByteCount: 0, leaving: log.sessionsRoomByteCount) == .diskFull
+            || checkpointer.schedule.isStuck(options)
+    }
+
     /// The lack of space or of another resource that keeps records out of the log.
     var shortage: MaintenanceFailure? {
         if let error = log.status.shortage { return MaintenanceFailure("\(error)", isOutOfSpace: error.isOutOfSpace) }

@@ -109,7 +109,7 @@ extension ReplicaEngine {
         receiver.cancel()
         maintenance.stop()
         processMaintenance()
-        syncedPositions.close(self)
+        peerMemory.close(self)
         journal?.stop()
         journal?.flush()
         var failure = stopReason
@@ -170,7 +170,8 @@ extension ReplicaEngine {
     private func lastCheckpoint() -> String? {
         do throws(MaintenanceFailure) {
             guard appliedSlot > checkpointer.schedule.checkpointSlot else { return nil }
-            let allowsRuns = versions.allowsRuns(self)
+            // A store without runs stays so, because the operator may be stopping it to roll back.
+            let allowsRuns = versions.allowsRuns(self) && store.hasRuns
             guard !deferred.isWithinSlot else { return "a slot is partly applied; the next start will replay it" }
             guard isAppliedDurable else {
                 return "cannot write the transaction log; the next start will fetch the missing slots"

@@ -61,7 +61,7 @@ extension ReplicaEngine {
         let (payload, peer) = (body.extracting(payloadOffset...), sender.replica)
         admission.noteContact(with: sender, self)
         membership.removed.heard(from: sender)
-        syncedPositions.note(message, from: sender)
+        peerMemory.positions.note(message, from: sender)
         switch message {
         case .forward where isCutOff(peer), .fetchSnapshot where isCutOff(peer),
             .consensus(.askLease) where isCutOff(peer):
@@ -100,7 +100,7 @@ extension ReplicaEngine {
         let id = serverID ?? ServerID(replica)
         links.lastKnownIDs[replica] = id
         links.versions[replica] = PeerLinks.Versions(serverID: id, commands: commandVersion, messages: messageVersion)
-        syncedPositions.remind(replica, self)
+        peerMemory.positions.remind(replica, self)
         reports.connectionChanged(replica, now: now)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)

@@ -66,7 +66,7 @@ extension ReplicaEngine {
         clock.tick(self)
         reports.tick(self)
         digests.tick(self)
-        syncedPositions.tick(self)
+        peerMemory.tick(self)
         admission.tick(self)
         leaderPolicy.stepDownIfUnfit(self)
         forwarder.releaseCompleted(self)

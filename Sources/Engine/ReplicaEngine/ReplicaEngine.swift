@@ -121,7 +121,7 @@ package final class ReplicaEngine {
     let snapshotSender: SnapshotSender
     let receiver: SnapshotReceiver
     let digests: DigestExchange
-    let syncedPositions = SyncedPositions()
+    let peerMemory = PeerMemory()
     let notices = Notices()
     let clock: ClusterClock
     let versions: CommandVersions
@@ -130,7 +130,7 @@ package final class ReplicaEngine {
     var electionTimeout: ElectionTimeout
 
     /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
-    /// need: forwarding, read-index requests, and the timers of `clusterTick`.
+    /// need. It also reports itself differently, and activates formats later; see the article *ReplicaEngine*.
     package let isClustered: Bool
 
     init(_ parts: EngineParts) {

@@ -368,6 +368,8 @@ package final class ClusterMember {
                 """)
             return nil
         }
+        // A rebuilt store has outdated members, and advice to list only those could split the cluster.
+        guard engine.appliedSlot >= engine.recoveredSlot else { return nil }
         if let refusal = refusalOfConfiguredIDs(by: record) { return refusal }
         var refusal = formation.ownRefusal
         if record.voters.count == 1, record.contains(identity), !engine.voters.allSatisfy(configured.voters.contains) {

@@ -13,54 +13,15 @@ internal import SystemPackage
 final class SyncedPositions {
     /// By replica.
     @safe @exclusivity(unchecked) private var positions = [SyncedPosition?](repeating: nil, count: 256)
-    /// The positions that were last read from the file or handed to its writer.
-    private var saved = PeersFile()
-    private var saveTick = Tick(rawValue: 0)
 
-    /// Reads the positions that earlier runs have saved.
-    func load(_ engine: ReplicaEngine) {
-        guard let file = PeersFile.read(in: engine.directory) else {
-            let path = engine.directory.path.appending(PeersFile.name)
-            return engine.notices.append("ignoring \(path), which cannot be read; it will be written again")
-        }
-        saved = file
-        for (replica, position) in file.positions { positions[Int(replica.rawValue)] = position }
+    var all: [ReplicaID: SyncedPosition] {
+        var all: [ReplicaID: SyncedPosition] = [:]
+        for (index, position) in positions.enumerated() { all[ReplicaID(rawValue: UInt8(index))] = position }
+        return all
     }
 
-    /// Saves changed positions in the background, at most once per `peersFileMilliseconds`.
-    func tick(_ engine: ReplicaEngine) {
-        guard engine.now >= saveTick, let period = engine.options.cluster?.peersFileMilliseconds else { return }
-        saveTick = engine.now.adding(milliseconds: period)
-        guard let file = unsaved(engine) else { return }
-        saved = file
-        let job: @Sendable () -> MaintenanceOutcome = { [directory = engine.directory] in
-            do throws(FileError) { try file.write(in: directory) } catch { return .peersUnsaved(error) }
-            return .done
-        }
-        engine.maintenance.transfers.perform(job) { .peersUnsaved(nil) }
-    }
-
-    /// The background write has failed or was cancelled, and must be repeated.
-    func writeFailed(_ error: FileError?, _ engine: ReplicaEngine) {
-        saved = PeersFile()
-        if let error { engine.notices.append("cannot save how far the peers have synced: \(error)") }
-    }
-
-    /// Saves the positions at shutdown, after the maintenance threads have stopped.
-    func close(_ engine: ReplicaEngine) {
-        try? unsaved(engine)?.write(in: engine.directory)
-    }
-
-    /// Returns nil if nothing has changed. With fsync disabled nothing is saved, because a power failure of the whole
-    /// cluster could leave every log behind the file.
-    private func unsaved(_ engine: ReplicaEngine) -> PeersFile? {
-        guard engine.options.log.syncMode != .unsafeNoSync else { return nil }
-        var file = PeersFile()
-        for case (let index, let position?) in positions.enumerated() {
-            file.positions[ReplicaID(rawValue: UInt8(index))] = position
-        }
-        return file == saved ? nil : file
-    }
+    /// Restores a position that an earlier run has saved.
+    func restore(_ position: SyncedPosition, of replica: ReplicaID) { positions[Int(replica.rawValue)] = position }
 
     /// Records the slot or ballot that a message proves its sender to have synced. For example, a replica sends
     /// `accepted` only after it has synced the slots.

@@ -47,7 +47,10 @@ final class Checkpointer {
     init(_ parts: EngineParts) {
         let replay = parts.replay
         let wasClean = replay.notices.isEmpty && (replay.log.wasCleanStop || replay.log.isNew)
-        let scrubDelay = parts.options.scrub.map { wasClean ? $0.intervalMilliseconds : $0.delayMilliseconds }
+        let members = parts.consensus.memberships.last?.membership
+        let scrubDelay = parts.options.scrub?.firstDelay(
+            wasClean: wasClean, member: members?.index(of: parts.options.replica) ?? 0, of: members?.members.count ?? 1,
+            byteCount: parts.store.byteCount)
         scrubbing = ScrubSchedule(tick: parts.now.adding(milliseconds: scrubDelay ?? 0))
         (schedule.checkpointSlot, schedule.snapshotSlot) = (replay.checkpointSlot, parts.snapshotSlot)
         (schedule.checkpointTick, schedule.snapshotTick) = (parts.now, parts.now)

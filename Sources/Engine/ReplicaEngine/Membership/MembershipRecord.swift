@@ -44,8 +44,8 @@ final class MembershipRecord {
         guard let row = tree.membership, let previous = MembershipCodec.decode(row.previous),
             let newest = MembershipCodec.decode(row.newest)
         else { return }
-        // Look for removed servers in the initial and the previous membership. The memberships between those two are
-        // not stored.
+        // Look for removed servers in the initial and the previous membership. `PeerMemory` restores those of the
+        // memberships in between.
         for former in [engine.identity.firstMembership, previous] {
             followRemovals(newest, after: former, firstWithheldSlot: row.firstSlot, engine)
         }

@@ -17,6 +17,12 @@ struct RemovedServers {
         var firstWithheldSlot: Slot?
     }
 
+    /// A removed server whose grace period has ended, as `PeersFile` stores it.
+    struct CutOff: Equatable {
+        var incarnation: Incarnation?
+        var firstWithheldSlot: Slot
+    }
+
     private var entries: [ReplicaID: Entry] = [:]
 
     /// How long a removed server still receives new slots. It needs that time because it keeps serving its clients for
@@ -28,6 +34,19 @@ struct RemovedServers {
     /// The first slot that a replica may not receive; nil if it may receive all.
     func firstWithheldSlot(of replica: ReplicaID) -> Slot? {
         entries.isEmpty ? nil : entries[replica]?.firstWithheldSlot
+    }
+
+    var cutOffs: [ReplicaID: CutOff] {
+        entries.compactMapValues { entry in
+            entry.firstWithheldSlot.map { CutOff(incarnation: entry.incarnation, firstWithheldSlot: $0) }
+        }
+    }
+
+    /// Restores a removal that an earlier run has saved. One that the tree still shows is newer, and is kept.
+    mutating func restore(_ cutOff: CutOff, of replica: ReplicaID) {
+        guard entries[replica] == nil else { return }
+        entries[replica] = Entry(
+            incarnation: cutOff.incarnation, deadline: Tick(rawValue: 0), firstWithheldSlot: cutOff.firstWithheldSlot)
     }
 
     /// Records the members that a new membership leaves out.

@@ -460,7 +460,7 @@ extension ReplicaEngine {
     /// Starts as a cluster member, which waits for a leader or for its election timeout.
     fileprivate func follow() {
         membership.readList(self)
-        syncedPositions.load(self)
+        peerMemory.load(self)
         step { $0.start(at: now, into: &$1) }
         if DigestMismatch.outvoted.isRecorded(in: directory) {
             storeFailed(

@@ -1,5 +1,5 @@
 internal import Consensus
-internal import CoreTypes
+package import CoreTypes
 internal import DurableLog
 
 /// Decides whether clients may read this replica's tree while no quorum can confirm it.
@@ -11,9 +11,7 @@ package struct TreeTrust {
     private let recoveredSlot: Slot
 
     /// Records how far the log was chosen at startup. Must be called before the engine has received any message.
-    package init(_ engine: ReplicaEngine) {
-        recoveredSlot = max(engine.chosenSlot.next, engine.log.firstRetainedSlot).previous
-    }
+    package init(_ engine: ReplicaEngine) { recoveredSlot = engine.recoveredSlot }
 
     /// Why the tree must not be served; nil if it may be.
     package func doubt(_ engine: ReplicaEngine) -> String? {
@@ -29,4 +27,9 @@ package struct TreeTrust {
         // has no such evidence on disk.
         return engine.consensus.mayVote ? nil : "this server has no vote, and has not caught up since it started"
     }
+}
+
+extension ReplicaEngine {
+    /// The last slot that the transaction log shows to be chosen. A rebuilt store can be older.
+    package var recoveredSlot: Slot { max(chosenSlot.next, log.firstRetainedSlot).previous }
 }

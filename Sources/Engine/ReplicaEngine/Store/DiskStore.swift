@@ -67,6 +67,8 @@ package final class DiskStore: EngineStore {
         deaths.checkpointWasWritten()
     }
 
+    package var hasRuns: Bool { opened.withLock { $0 }?.status.runCount ?? 0 > 0 }
+
     package var maintenanceNeed: MaintenanceNeed { opened.withLock { $0 }?.maintenanceNeed ?? .none }
 
     package func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {

@@ -19,6 +19,9 @@ package protocol EngineStore: ZnodeBase {
     ///   cannot read.
     func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure)
 
+    /// Whether the store holds runs that are not merged yet.
+    var hasRuns: Bool { get }
+
     /// Whether `maintain` has work to do.
     var maintenanceNeed: MaintenanceNeed { get }
 

@@ -81,9 +81,12 @@ final class ServiceWatch {
         for place in faultTimes.indices { faultTimes[place][place] = world.now }
     }
 
-    /// Whether a leader cannot decide a torn or corrupt slot, while some replica or link is faulty.
+    /// Whether a leader cannot decide a torn or corrupt slot, while a voter or a link between voters is faulty.
     private var waitsForMissingVoter: Bool {
-        faultTimes.joined().contains(world.now)
+        let voters = world.replicas.filter { replica in
+            (newest.memberships + memberships.joined()).contains { $0.voters.contains(replica.id) }
+        }
+        return voters.contains { one in voters.contains { faultTimes[one.place][$0.place] == world.now } }
             && world.replicas.contains { $0.engine?.outage(ageMax: Self.ageMillisecondsMax)?.kind == .undecidedSlot }
     }
 

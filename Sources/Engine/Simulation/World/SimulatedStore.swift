@@ -38,6 +38,8 @@ package final class SimulatedStore: EngineStore {
         if allowsRuns { owedStepCount.add(Int(delta.meta.appliedSlot.rawValue % 5), ordering: .relaxed) }
     }
 
+    package var hasRuns: Bool { maintenanceNeed != .none }
+
     package var maintenanceNeed: MaintenanceNeed {
         let count = owedStepCount.load(ordering: .relaxed)
         return count == 0 ? .none : count > 2 ? .overdue : .due

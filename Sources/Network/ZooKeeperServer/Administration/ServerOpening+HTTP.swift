@@ -56,7 +56,10 @@ extension ServerOpening {
     /// Nil if the server is ready.
     private var reasonNotToServe: String? {
         guard let server else {
-            return isBootstrapping ? "waiting for the other servers to bootstrap the cluster" : Self.notServing
+            guard isBootstrapping, let missing = peers?.missingVoters else { return Self.notServing }
+            return "waiting for the other servers to bootstrap the cluster; start "
+                + (missing.isEmpty ? "all configured servers" : "server \(missing.listed)")
+                + ", or check the network and the server logs"
         }
         return server.stopReason ?? server.outage?.description
     }

@@ -86,6 +86,9 @@ final class ClusterPeers {
     /// Whether the cluster has yet to bootstrap, or this replica has yet to learn of it.
     var isBootstrapping: Bool { member.cluster == nil }
 
+    /// The voters that the bootstrap is waiting for.
+    var missingVoters: [ServerID] { member.missingVoters.map(member.serverID(of:)) }
+
     /// Cancels the wait for the engine to open.
     func giveUp() {
         observerWait?.cancel()

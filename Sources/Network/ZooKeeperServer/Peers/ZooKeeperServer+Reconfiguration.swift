@@ -133,6 +133,9 @@ extension ZooKeeperServer {
             fields.append(("waiting", clusterOutage == nil ? awaited : "a working quorum"))
         }
         if let clusterOutage { fields.append(("outage", "\(clusterOutage)")) }
+        if engine.mode == .leader, engine.refusesWrites, clusterOutage == nil {
+            fields.append(("outage", "the leader refuses writes: \(engine.writeRefusal.message)"))
+        }
         if let outage { fields.append(("not_ready", "\(outage)")) }
         for server in engine.serverStates {
             let place = server.entry?.text.drop { $0 != "=" }.dropFirst() ?? "-"

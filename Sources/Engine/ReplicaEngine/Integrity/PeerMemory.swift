@@ -1,0 +1,56 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import SystemPackage
+
+/// Keeps `SyncedPositions` and `RemovedServers` across restarts, in a `PeersFile`.
+final class PeerMemory {
+    let positions = SyncedPositions()
+    /// The contents that were last read from the file or handed to its writer.
+    private var saved = PeersFile()
+    private var saveTick = Tick(rawValue: 0)
+
+    func load(_ engine: ReplicaEngine) {
+        guard let file = PeersFile.read(in: engine.directory) else {
+            let path = engine.directory.path.appending(PeersFile.name)
+            return engine.notices.append("ignoring \(path), which cannot be read; it will be written again")
+        }
+        saved = file
+        for (replica, position) in file.positions { positions.restore(position, of: replica) }
+        // A server may have been added again since the file was written.
+        for (replica, cutOff) in file.removed where !engine.isMember(replica) {
+            engine.membership.removed.restore(cutOff, of: replica)
+        }
+    }
+
+    /// Saves changes in the background, at most once per `peersFileMilliseconds`.
+    func tick(_ engine: ReplicaEngine) {
+        guard engine.now >= saveTick, let period = engine.options.cluster?.peersFileMilliseconds else { return }
+        saveTick = engine.now.adding(milliseconds: period)
+        guard let file = unsaved(engine) else { return }
+        saved = file
+        let job: @Sendable () -> MaintenanceOutcome = { [directory = engine.directory] in
+            do throws(FileError) { try file.write(in: directory) } catch { return .peersUnsaved(error) }
+            return .done
+        }
+        engine.maintenance.transfers.perform(job) { .peersUnsaved(nil) }
+    }
+
+    /// The background write has failed or was cancelled, and must be repeated.
+    func writeFailed(_ error: FileError?, _ engine: ReplicaEngine) {
+        saved = PeersFile()
+        if let error { engine.notices.append("cannot save how far the peers have synced: \(error)") }
+    }
+
+    /// Saves changes at shutdown, after the maintenance threads have stopped.
+    func close(_ engine: ReplicaEngine) { try? unsaved(engine)?.write(in: engine.directory) }
+
+    /// Returns nil if nothing has changed. With fsync disabled no position is saved, because a power failure of the whole
+    /// cluster could leave every log behind the file.
+    private func unsaved(_ engine: ReplicaEngine) -> PeersFile? {
+        var file = PeersFile()
+        if engine.options.log.syncMode != .unsafeNoSync { file.positions = positions.all }
+        file.removed = engine.membership.removed.cutOffs
+        return file == saved ? nil : file
+    }
+}
