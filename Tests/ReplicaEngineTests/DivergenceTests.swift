@@ -64,7 +64,7 @@ struct DivergenceTests {
         cluster.wait("the repair", milliseconds: 20_000) { wrong.engine?.counters.installations == 1 }
         cluster.expectAgreement()
         cluster.wait("service") { cluster.replicas.allSatisfy { $0.engine?.outage(ageMax: 1_000) == nil } }
-        for replica in cluster.replicas { #expect(try !replica.disk.exists("/data/store/undecided")) }
+        for replica in cluster.replicas { #expect(try replica.disk.exists("/data/store/undecided") == false) }
     }
 
     @Test("a replica whose tree was outvoted replaces it, even if it restarts first")

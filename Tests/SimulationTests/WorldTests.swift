@@ -82,6 +82,14 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("a disk that is full from the start explains a gap in the change feed, like any full disk")
+    func feedOnFullDiskCampaign() {
+        var options = options(86_001_168, steps: 20_000)
+        options.isChanging = true
+        let report = World(options).run()
+        #expect(report.failure == nil && report.counters.fullDisks > 0, "\(report)")
+    }
+
     @Test("a session that expires before its own replica has applied its opening is known to have ended")
     func expiryBeforeOpening() {
         var options = options(17_983_263_884, steps: 20_000)

@@ -17,6 +17,7 @@ extension World {
         switch hardship.ailment {
         case .unlucky, .slowDisk: break
         case .fullDisk:
+            counters.fullDisks += 1
             replicas[place].isDiskFull = true
             replicas[place].limitDisk()
         case .slowLink: network.setSpeed(hardship.bytesPerMillisecond, of: replicas[place].id)
