@@ -4,7 +4,8 @@ import DurableLog
 import ReplicaEngine
 
 /// Tests the detection of a stale data directory. After all faults have ended, it starts a voter from an old image of
-/// its disk, in half of the runs after a crash of all servers. The voter must stop within three seconds, and must refuse to start again.
+/// its disk, in half of the runs after a crash of all servers. The voter must stop within three seconds, and must
+/// refuse to start again.
 final class OldImageTrial {
     private unowned let world: World
     private let replica: SimulatedReplica
