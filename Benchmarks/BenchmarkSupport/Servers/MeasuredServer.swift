@@ -149,7 +149,10 @@ package final class MeasuredServer {
 
     /// Waits until every replica has applied all acknowledged writes.
     func synchronize() throws {
-        for address in addresses where addresses.count > 1 {
+        guard addresses.count > 1 else { return }
+        // A follower that has fallen behind during a bulk load refuses new sessions.
+        try waitUntilReady()
+        for address in addresses {
             let client = try SimpleClient(address, replyMilliseconds: 300_000)
             try client.sync()
             try client.close()
