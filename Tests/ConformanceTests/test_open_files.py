@@ -33,6 +33,14 @@ def figures(server) -> dict[str, str]:
     return dict(line.split("\t", 1) for line in lines)
 
 
+def has_room(server) -> bool:
+    """A server without room closes a new connection, which resets it if the command has already arrived."""
+    try:
+        return b"Mode:" in four_letter_word(server.port, b"srvr")
+    except (ConnectionResetError, BrokenPipeError):
+        return False
+
+
 def test_raises_its_limit(server):
     server.start(wrapper=["prlimit", f"--nofile={LIMIT}:{LIMIT * 2}"])
     found = figures(server)
@@ -52,7 +60,7 @@ def test_more_clients_than_files(server):
         server.wait_for_output("the limit is 256")
         for connection in crowd:
             connection.close()
-        wait_until(lambda: b"Mode:" in four_letter_word(server.port, b"srvr"), 30, "there is room for others again")
+        wait_until(lambda: has_room(server), 30, "there is room for others again")
         assert first.get("/x").error == 0
 
 
