@@ -98,6 +98,40 @@ import Testing
         #expect(slots.count { $0 == 1 } == 2)
     }
 
+    @Test("on a busy link, a skipped value is resent at the next tick")
+    func skipped() {
+        var leader = SingleReplica()
+        let ballot = leader.lead()
+        for name in "abc" { leader.step(.propose(.named(name))) }
+        leader.step(.transferProgressed(.outgoing, with: ReplicaID(rawValue: 2)))
+        leader.receive(.accepted(ballot: ballot, first: 2, last: 2), from: 2)
+        let resent = leader.step(.tick(Tick(rawValue: 10))).messages.filter(\.isAccept)
+        #expect(resent == [SingleReplica.accept(1, ballot, "a", chosenThrough: .none)])
+    }
+
+    @Test("the pipeline stops growing only while every quorum needs a saturated link", arguments: [0, 1, 2], [3, 20])
+    func backlog(busyCount: Int, inFlightCount: Int) {
+        var leader = SingleReplica()
+        let ballot = leader.lead()
+        func propose(_ count: Int) -> Int {
+            (0..<count).count { _ in leader.step(.propose(.named("a"))).messages.contains { $0.isAccept } }
+        }
+        for peer in [2, 3] as [UInt8] {
+            leader.receive(.heartbeatReply(ballot: ballot, round: 0, tick: Tick(rawValue: 1)), from: peer)
+        }
+        #expect(propose(inFlightCount) == inFlightCount)
+        leader.step(.tick(Tick(rawValue: 10)))
+        for peer in ([2, 3] as [UInt8]).prefix(busyCount) {
+            leader.step(.transferProgressed(.outgoing, with: ReplicaID(rawValue: peer)))
+        }
+        leader.step(.tick(Tick(rawValue: 20)))
+        #expect(propose(10) == (busyCount < 2 ? 10 : max(8 - inFlightCount, 0)))
+        for peer in [2, 3] as [UInt8] { leader.receive(.accepted(ballot: ballot, first: 1, last: 2), from: peer) }
+        #expect(propose(10) == (busyCount < 2 ? 10 : 2))
+        leader.step(.tick(Tick(rawValue: 200)))
+        #expect(propose(10) == 10)
+    }
+
     @Test("a value in transit to a follower that answers heartbeats is not resent")
     func noRepetition() {
         for isOnItsWay in [true, false] {

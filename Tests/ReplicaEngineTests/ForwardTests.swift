@@ -63,6 +63,28 @@ struct ForwardTests {
         #expect(reply == (isLinkBusy && sequel == .nothing ? nil : "executed 0"))
     }
 
+    @Test("a write is not resent while the log is stalled")
+    func stalled() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let follower = try #require(cluster.replicas.first { $0 !== leader })
+        var forwardCount = 0
+        cluster.loses = { _, _, body in
+            switch try? PeerWire.decode(body.span.bytes).message {
+            case .consensus(.accepted): return true
+            case .forward: forwardCount += 1
+            default: break
+            }
+            return false
+        }
+        follower.create("/once")
+        for _ in 0..<40 { cluster.pass(milliseconds: 100) }
+        #expect(forwardCount == 1 && follower.replies.isEmpty)
+        cluster.loses = { _, _, _ in false }
+        for _ in 0..<10 { cluster.pass(milliseconds: 100) }
+        #expect(follower.replies == ["executed 0"])
+    }
+
     @Test("commands sent before a resend do not count as overtaking the batch")
     func sentAgain() {
         var outstanding = OutstandingBatches()

@@ -100,6 +100,14 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("writes continue after a leader with saturated links loses a proposal")
+    func lossOnSaturatedLinks() {
+        var options = options(179_854_554_141, steps: 20_000)
+        (options.voterCount, options.observerCount, options.clientCount) = (5, 1, 2)
+        let report = World(options).run()
+        #expect(report.failure == nil && report.counters.ailingReplicas == 1, "\(report)")
+    }
+
     @Test("a single server, standalone or the only member, meets all guarantees", arguments: 1...4)
     func singleServer(seed: UInt64) {
         var options = options(seed, steps: 2_000)

@@ -68,6 +68,7 @@ start_simulation() {
         "$simulate --transactions --first-seed $first --seeds 40" \
         "$simulate --transactions --growing --changing --first-seed $first --seeds 10" \
         "$simulate --growing --first-seed $first --seeds 50" \
+        "$simulate --replicas 5 --observers 1 --clients 2 --first-seed $first --seeds 100" \
         "$simulate --replicas 1 --first-seed $first --seeds 30" \
         "$simulate --replicas 1 --observers 1 --first-seed $first --seeds 20" \
         ".build/release/decoder-inputs 2000000"

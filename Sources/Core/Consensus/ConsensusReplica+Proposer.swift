@@ -5,7 +5,7 @@ extension ConsensusReplica {
     /// Proposes a value in the next slot. The caller keeps the bytes, keyed by that slot and the leader's ballot.
     ///
     /// Returns nil if this replica is not the leader, is not serving yet, or is transferring leadership. Also returns
-    /// nil if the window is full of unapplied slots or unchosen bytes.
+    /// nil if the window is full of unapplied slots or unchosen bytes, or if saturated links limit the pipeline.
     ///
     /// - Complexity: O(peers).
     package mutating func propose(_ value: ValueDescriptor, into effects: inout Effects) -> Slot? {
@@ -13,7 +13,8 @@ extension ConsensusReplica {
         let slot = leadership.nextSlot
         guard slot > leadership.inheritedThrough else { return nil }
         guard slot.rawValue <= appliedThrough.rawValue + UInt64(configuration.windowSlotCountMax),
-            slot <= leadership.promisedThrough, window.contains(slot)
+            slot <= leadership.promisedThrough, window.contains(slot),
+            unchosenSlotCount < leadership.backlogSlotCountMax
         else { return nil }
         let byteCount = leadership.byteCount + Int(value.byteCount)
         guard byteCount <= configuration.windowByteCountMax || leadership.byteCount == 0 else { return nil }

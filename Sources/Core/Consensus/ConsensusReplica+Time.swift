@@ -65,6 +65,7 @@ extension ConsensusReplica {
             sendPrepare(into: &effects)
         }
         recover(into: &effects)
+        followBacklog()
         resend(into: &effects)
         transferTick(into: &effects)
         startReadRound(into: &effects)
@@ -94,27 +95,25 @@ extension ConsensusReplica {
                 !peers[index].sent.isEmpty
                 && peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
             let hasVoted = membership.index(of: peers[index].replica).map { votes & (1 << UInt64($0)) != 0 } ?? true
-            guard let heard = peers[index].lastHeard, heard.rawValue + wait > now.rawValue, isSilent || !hasVoted
-            else { continue }
-            if isSending {
-                if !hasVoted { fillHoles(of: index, into: &effects) }
-                continue
-            }
+            guard let heard = peers[index].lastHeard, heard.rawValue + wait > now.rawValue else { continue }
+            if isSending { fillHoles(of: index, into: &effects) }
+            guard !isSending, isSilent || !hasVoted else { continue }
             peers[index].rewind(to: firstOpenSlot, now: now)
             sendAccepts(to: index, into: &effects)
         }
     }
 
-    /// Resends the unchosen slots that a peer has not acknowledged although it has acknowledged later ones. A
-    /// connection preserves order, so the skipped slots are no longer in transit. They are resent now because the
-    /// connection may stay busy with later slots for a long time. Each slot is resent only once, because the second
-    /// copy may then be in transit.
+    /// Resends the unchosen slots that a voter has not acknowledged although it has acknowledged later ones. A
+    /// connection preserves order, so the skipped slots are no longer in transit. They are resent without a timeout,
+    /// because on a busy connection the copy queues behind every slot proposed meanwhile. Each slot is resent only
+    /// once, because the second copy may then be in transit.
     private mutating func fillHoles(of index: Int, into effects: inout Effects) {
-        guard let end = peers[index].sent.first?.slot else { return }
+        guard let end = peers[index].sent.first?.slot, let incarnation = peers[index].incarnation else { return }
+        let identity = ReplicaIdentity(replica: peers[index].replica, incarnation: incarnation)
         var slot = max(firstOpenSlot, peers[index].filledThrough.next)
         while slot < end {
-            let place = memberships[ruleIndex(at: slot)].membership.index(of: peers[index].replica)
-            if let place, window[slot].votes & (1 << UInt64(place)) == 0 {
+            let place = memberships[ruleIndex(at: slot)].membership.voterIndex(of: identity)
+            if let place, !window[slot].isChosen, window[slot].votes & (1 << UInt64(place)) == 0 {
                 let accept = Accept(
                     ballot: leadership.ballot, slot: slot, value: window[slot].value, chosenThrough: chosenThrough)
                 effects.send.append(Envelope(to: peers[index].replica, .accept(accept)))

@@ -24,6 +24,29 @@ extension ConsensusReplica {
         }
     }
 
+    /// Stops the pipeline from growing while every quorum needs a link that is saturated.
+    ///
+    /// The slots in flight already keep those links busy. Further slots would only lengthen their queues, and so delay
+    /// retransmissions, commit announcements and a leadership transfer.
+    mutating func followBacklog() {
+        let (known, since) = (peers, now.rawValue - min(now.rawValue, configuration.retransmitMilliseconds))
+        func isIdle(_ index: Int) -> Bool { known[index].sendingTick?.rawValue ?? 0 <= since }
+        if known.indices.allSatisfy(isIdle) || isQuorumEverywhere(isIdle) {
+            // A broken link is idle too, so only a newly chosen slot lifts the limit.
+            if leadership.stalledSlot != firstOpenSlot { leadership.backlogSlotCountMax = .max }
+        } else if leadership.backlogSlotCountMax == .max {
+            leadership.backlogSlotCountMax = max(unchosenSlotCount, Self.backlogSlotCountMin)
+        }
+    }
+
+    /// Enough slots to overlap transmission, sync and acknowledgement.
+    private static let backlogSlotCountMin: UInt64 = 8
+
+    /// The slots that this leader has proposed after the chosen prefix.
+    var unchosenSlotCount: UInt64 {
+        leadership.nextSlot.rawValue - min(firstOpenSlot, leadership.nextSlot).rawValue
+    }
+
     /// Whether a value is arriving from a peer. A slot that seems to be missing may be that value, because the
     /// announcement that a slot is chosen can overtake its value.
     func isValueArriving(from replica: ReplicaID) -> Bool {

@@ -70,7 +70,7 @@ extension ReplicaEngine {
         admission.tick(self)
         leaderPolicy.stepDownIfUnfit(self)
         forwarder.releaseCompleted(self)
-        forwarder.tick(now: now, isLeading: isLeading)
+        forwarder.tick(self)
         receiver.tick(self)
         snapshotSender.tick(self)
         barriers.requestReadIndex(self)

@@ -13,6 +13,8 @@ final class Forwarder {
     private var ballot = Ballot.none
     private var resendTick = Tick(rawValue: 0)
     private var resendMilliseconds = Forwarder.resendMillisecondsMin
+    /// The applied slot, and since when proposals have been waiting for the next one.
+    private var advance = (slot: Slot.none, tick: Tick(rawValue: 0))
 
     /// Without progress, batches are resent after this time, then after twice as long, and so on.
     private static let resendMillisecondsMin: UInt64 = 1_000
@@ -99,16 +101,26 @@ final class Forwarder {
     }
 
     /// Schedules a resend if the oldest batch has made no progress for long.
-    func tick(now: Tick, isLeading: Bool) {
-        if outstanding.takeProgress() || outstanding.isEmpty || leader == .none {
+    func tick(_ engine: ReplicaEngine) {
+        let now = engine.now
+        let isStalled = isLogStalled(engine)
+        if outstanding.takeProgress() || outstanding.isEmpty || leader == .none || isStalled {
             resendMilliseconds = Self.resendMillisecondsMin
         } else {
             guard now >= resendTick else { return }
             resendMilliseconds = min(resendMilliseconds * 2, Self.resendMillisecondsMax)
-            if !isLeading { outstanding.rewind() }
+            if !engine.isLeading { outstanding.rewind() }
         }
         // Allow for transmitting a large batch at 4 MB/s.
         resendTick = now.adding(milliseconds: max(resendMilliseconds, UInt64(outstanding.firstByteCount / 4_000)))
+    }
+
+    /// Whether the leader's proposals have been waiting behind one slot. No batch is applied meanwhile, lost or not, and
+    /// copies from all followers would only lengthen the leader's queue.
+    private func isLogStalled(_ engine: ReplicaEngine) -> Bool {
+        let isWaiting = engine.pending[engine.pending.lastSlot]?.ballot == ballot
+        if !isWaiting || advance.slot != engine.appliedSlot { advance = (engine.appliedSlot, engine.now) }
+        return engine.now >= advance.tick.adding(milliseconds: Self.resendMillisecondsMin / 2)
     }
 }
 
