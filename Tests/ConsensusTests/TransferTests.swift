@@ -80,6 +80,9 @@ import Testing
     func lostBeforeOthers(names: String) {
         var leader = SingleReplica()
         let ballot = leader.lead()
+        for peer in [2, 3] as [UInt8] {
+            leader.receive(.heartbeatReply(ballot: ballot, round: 0, tick: Tick(rawValue: 1)), from: peer)
+        }
         for name in names { leader.step(.propose(.named(name))) }
         for peer in [2, 3] as [UInt8] {
             leader.receive(.accepted(ballot: ballot, first: 2, last: 2), from: peer)
@@ -94,15 +97,15 @@ import Testing
                 leader.receive(.heartbeatReply(ballot: ballot, round: 1, tick: Tick(rawValue: time)), from: peer)
             }
         }
-        // The slot is resent once to each peer, because it may be in transit after that.
-        #expect(slots.count { $0 == 1 } == 2)
+        // Each peer gets one copy. A second one follows the timeout only if no later slot shows that the link is in use.
+        #expect(slots.count { $0 == 1 } == (names == "ab" ? 4 : 2))
     }
 
-    @Test("on a busy link, a skipped value is resent at the next tick")
-    func skipped() {
+    @Test("on a busy link, a skipped value is resent at the next tick", arguments: ["ab", "abc"])
+    func skipped(names: String) {
         var leader = SingleReplica()
         let ballot = leader.lead()
-        for name in "abc" { leader.step(.propose(.named(name))) }
+        for name in names { leader.step(.propose(.named(name))) }
         leader.step(.transferProgressed(.outgoing, with: ReplicaID(rawValue: 2)))
         leader.receive(.accepted(ballot: ballot, first: 2, last: 2), from: 2)
         let resent = leader.step(.tick(Tick(rawValue: 10))).messages.filter(\.isAccept)
@@ -130,6 +133,19 @@ import Testing
         #expect(propose(10) == (busyCount < 2 ? 10 : 2))
         leader.step(.tick(Tick(rawValue: 200)))
         #expect(propose(10) == 10)
+    }
+
+    @Test("the idle link to a failed voter does not lift the limit on the pipeline")
+    func backlogWithFailedVoter() {
+        var leader = SingleReplica()
+        let ballot = leader.lead()
+        leader.receive(.heartbeatReply(ballot: ballot, round: 0, tick: Tick(rawValue: 1)), from: 3)
+        for time in stride(from: 40, through: 2_000, by: 40) as StrideThrough<UInt64> {
+            leader.receive(.heartbeatReply(ballot: ballot, round: 0, tick: Tick(rawValue: time)), from: 2)
+            leader.step(.transferProgressed(.outgoing, with: ReplicaID(rawValue: 2)))
+            leader.step(.tick(Tick(rawValue: time)))
+        }
+        #expect((0..<20).count { _ in leader.step(.propose(.named("a"))).messages.contains { $0.isAccept } } == 8)
     }
 
     @Test("a value in transit to a follower that answers heartbeats is not resent")

@@ -85,6 +85,31 @@ struct ForwardTests {
         #expect(follower.replies == ["executed 0"])
     }
 
+    @Test("a lost write is resent although the log stalls again and again")
+    func repeatedStalls() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let follower = try #require(cluster.replicas.first { $0 !== leader })
+        var (forwardCount, isStalled) = (0, false)
+        cluster.loses = { _, _, body in
+            let message = try? PeerWire.decode(body.span.bytes).message
+            if case .consensus(.accepted) = message { return isStalled }
+            guard case .forward = message else { return false }
+            forwardCount += 1
+            return forwardCount == 1
+        }
+        follower.create("/lost")
+        for number in 0..<5 {
+            isStalled = true
+            leader.create("/n\(number)")
+            for step in 0..<10 {
+                isStalled = step < 6
+                cluster.pass(milliseconds: 100)
+            }
+        }
+        #expect(follower.replies == ["executed 0"])
+    }
+
     @Test("commands sent before a resend do not count as overtaking the batch")
     func sentAgain() {
         var outstanding = OutstandingBatches()

@@ -13,8 +13,7 @@ extension ConsensusReplica {
         let slot = leadership.nextSlot
         guard slot > leadership.inheritedThrough else { return nil }
         guard slot.rawValue <= appliedThrough.rawValue + UInt64(configuration.windowSlotCountMax),
-            slot <= leadership.promisedThrough, window.contains(slot),
-            unchosenSlotCount < leadership.backlogSlotCountMax
+            slot <= leadership.promisedThrough, window.contains(slot), !isBacklogged
         else { return nil }
         let byteCount = leadership.byteCount + Int(value.byteCount)
         guard byteCount <= configuration.windowByteCountMax || leadership.byteCount == 0 else { return nil }

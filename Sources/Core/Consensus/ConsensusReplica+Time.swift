@@ -40,6 +40,7 @@ extension ConsensusReplica {
         leaseTick(into: &effects)
         guard peers.count > 1 else {
             // A replica without peers is its own quorum.
+            leadership.backlogSlotCountMax = .max
             if knowsWhatWasChosen { confirmedTick = now }
             return
         }
@@ -89,15 +90,12 @@ extension ConsensusReplica {
             let isSilent =
                 !peers[index].sent.isEmpty && now.rawValue >= peers[index].progressTick.rawValue + wait
             // While data is still being sent to the peer, its unacknowledged slots may be in transit, so they are not
-            // all sent again. But if the peer has acknowledged the last slot sent, any slots it skipped were lost or
-            // not accepted.
-            let isSending =
-                !peers[index].sent.isEmpty
-                && peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
+            // all sent again.
+            let isSending = peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
             let hasVoted = membership.index(of: peers[index].replica).map { votes & (1 << UInt64($0)) != 0 } ?? true
             guard let heard = peers[index].lastHeard, heard.rawValue + wait > now.rawValue else { continue }
             if isSending { fillHoles(of: index, into: &effects) }
-            guard !isSending, isSilent || !hasVoted else { continue }
+            guard !isSending || peers[index].sent.isEmpty, isSilent || !hasVoted else { continue }
             peers[index].rewind(to: firstOpenSlot, now: now)
             sendAccepts(to: index, into: &effects)
         }
@@ -108,10 +106,10 @@ extension ConsensusReplica {
     /// because on a busy connection the copy queues behind every slot proposed meanwhile. Each slot is resent only
     /// once, because the second copy may then be in transit.
     private mutating func fillHoles(of index: Int, into effects: inout Effects) {
-        guard let end = peers[index].sent.first?.slot, let incarnation = peers[index].incarnation else { return }
+        guard let incarnation = peers[index].incarnation else { return }
         let identity = ReplicaIdentity(replica: peers[index].replica, incarnation: incarnation)
         var slot = max(firstOpenSlot, peers[index].filledThrough.next)
-        while slot < end {
+        while slot < peers[index].acceptedThrough {
             let place = memberships[ruleIndex(at: slot)].membership.voterIndex(of: identity)
             if let place, !window[slot].isChosen, window[slot].votes & (1 << UInt64(place)) == 0 {
                 let accept = Accept(

@@ -24,14 +24,17 @@ extension ConsensusReplica {
         }
     }
 
-    /// Stops the pipeline from growing while every quorum needs a link that is saturated.
+    /// Stops the pipeline from growing while every quorum of live voters needs a link that is saturated.
     ///
     /// The slots in flight already keep those links busy. Further slots would only lengthen their queues, and so delay
     /// retransmissions, commit announcements and a leadership transfer.
     mutating func followBacklog() {
         let (known, since) = (peers, now.rawValue - min(now.rawValue, configuration.retransmitMilliseconds))
         func isIdle(_ index: Int) -> Bool { known[index].sendingTick?.rawValue ?? 0 <= since }
-        if known.indices.allSatisfy(isIdle) || isQuorumEverywhere(isIdle) {
+        func isAlive(_ index: Int) -> Bool {
+            known[index].lastHeard.map { now < $0.adding(milliseconds: electionTimeoutMilliseconds) } ?? false
+        }
+        if known.indices.allSatisfy(isIdle) || isQuorumEverywhere({ isIdle($0) && isAlive($0) }) {
             // A broken link is idle too, so only a newly chosen slot lifts the limit.
             if leadership.stalledSlot != firstOpenSlot { leadership.backlogSlotCountMax = .max }
         } else if leadership.backlogSlotCountMax == .max {
@@ -42,8 +45,11 @@ extension ConsensusReplica {
     /// Enough slots to overlap transmission, sync and acknowledgement.
     private static let backlogSlotCountMin: UInt64 = 8
 
+    /// Whether saturated links keep this leader from proposing until a slot is chosen.
+    package var isBacklogged: Bool { unchosenSlotCount >= leadership.backlogSlotCountMax }
+
     /// The slots that this leader has proposed after the chosen prefix.
-    var unchosenSlotCount: UInt64 {
+    private var unchosenSlotCount: UInt64 {
         leadership.nextSlot.rawValue - min(firstOpenSlot, leadership.nextSlot).rawValue
     }
 

@@ -7,7 +7,7 @@ internal import ZnodeTree
 extension ReplicaEngine {
     /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
-        while isProposing, let batch = proposals.waiting.first, hasRoom(for: batch) {
+        while isProposing, let batch = proposals.waiting.first, hasRoom(for: batch), !consensus.isBacklogged {
             guard propose(batch) else { break }
         }
         noteCongestion()

@@ -13,6 +13,7 @@ final class Forwarder {
     private var ballot = Ballot.none
     private var resendTick = Tick(rawValue: 0)
     private var resendMilliseconds = Forwarder.resendMillisecondsMin
+    private var lastTick = Tick(rawValue: 0)
     /// The applied slot, and since when proposals have been waiting for the next one.
     private var advance = (slot: Slot.none, tick: Tick(rawValue: 0))
 
@@ -100,11 +101,13 @@ final class Forwarder {
         engine.noteCongestion()
     }
 
-    /// Schedules a resend if the oldest batch has made no progress for long.
+    /// Schedules a resend if the oldest batch has made no progress for long. A stall of the log pauses the timeout. It must
+    /// not restart it, because repeated stalls would then prevent the resend.
     func tick(_ engine: ReplicaEngine) {
         let now = engine.now
-        let isStalled = isLogStalled(engine)
-        if outstanding.takeProgress() || outstanding.isEmpty || leader == .none || isStalled {
+        let elapsed = now.rawValue - min(exchange(&lastTick, with: now), now).rawValue
+        if isLogStalled(engine) { resendTick = resendTick.adding(milliseconds: elapsed) }
+        if outstanding.takeProgress() || outstanding.isEmpty || leader == .none {
             resendMilliseconds = Self.resendMillisecondsMin
         } else {
             guard now >= resendTick else { return }
