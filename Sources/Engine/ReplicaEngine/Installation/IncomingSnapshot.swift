@@ -47,14 +47,13 @@ final class IncomingSnapshot: Sendable {
         }
     }
 
-    /// The progress of the current step: first the bytes of the file verified, then the bytes of rows written to the
-    /// new store. Any thread.
+    /// The bytes of the file that the current step has read: first to verify it, then to build the new store. Any thread.
     var storedByteCount: UInt64 { storedCount.load(ordering: .relaxed) }
 
-    /// Adds `byteCount` to the reported progress of verifying or storing the snapshot. Returns false if the process is
-    /// shutting down and the work should stop. The next process run then fetches the snapshot again.
-    func stored(_ byteCount: Int) -> Bool {
-        storedCount.add(UInt64(byteCount), ordering: .relaxed)
+    /// Reports the reader's position as the progress. Returns false if the process is shutting down and the work should
+    /// stop. The next process run then fetches the snapshot again.
+    func noteProgress(of reader: SnapshotReader) -> Bool {
+        storedCount.store(reader.readByteCount, ordering: .relaxed)
         return !isCancelled.load(ordering: .relaxed)
     }
 
@@ -85,7 +84,7 @@ final class IncomingSnapshot: Sendable {
                 throw MaintenanceFailure("a peer's snapshot needs a newer version; upgrade this server")
             }
             storedCount.store(0, ordering: .relaxed)
-            try reader.verify(afterBlock: stored)
+            try reader.verify { _ in self.noteProgress(of: reader) }
             storedCount.store(0, ordering: .relaxed)
             try fileSystem.rename(temporary, to: path)
             try fileSystem.syncDirectory(snapshots.path)

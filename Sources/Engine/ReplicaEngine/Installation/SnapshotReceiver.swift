@@ -164,7 +164,8 @@ final class SnapshotReceiver {
             do throws(MaintenanceFailure) {
                 try incoming.write(copy, of: name, at: offset)
                 guard isLast else { return .pieceWritten(nil) }
-                return .prepared(try store.prepare(from: try incoming.finish(name), afterStep: incoming.stored))
+                let reader = try incoming.finish(name)
+                return .prepared(try store.prepare(from: reader) { _ in incoming.noteProgress(of: reader) })
             } catch {
                 return .pieceWritten(error)
             }
