@@ -158,6 +158,19 @@ struct CheckpointTests {
         #expect(status.usedByteCount > 0 && status.usedByteCount < 200_000)
     }
 
+    @Test("omits the rows that commands have only read")
+    func unchangedRows() throws {
+        let directory = try ScratchDirectory("store-unchanged")
+        let driver = try StoreDriver(directory.path)
+        try driver.open()
+        for path in ["/a", "/a/b", "/a/b/c", "/d"] { try driver.create(path) }
+        try driver.checkpoint()
+        #expect(try driver.create("/d") == .nodeExists)
+        try driver.set("/a/b/c", [2])
+        try driver.checkpoint()
+        #expect(driver.store.status.last?.counts.rowCount == 1)
+    }
+
     @Test("that runs out of address space reports that, and leaves the previous one intact")
     func mapFull() throws {
         let directory = try ScratchDirectory("store-full")

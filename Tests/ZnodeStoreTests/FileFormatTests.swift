@@ -40,6 +40,22 @@ struct FileFormatTests {
         #expect(try directory.fileSystem.list(directory.path) == [Self.name])
     }
 
+    @Test("a conversion keeps the runs, and the progress of their merge")
+    func runs() throws {
+        let directory = try ScratchDirectory("format-runs")
+        func makeRows() throws -> [[StoredRow]] {
+            let store = try makeStoreWithRuns(directory.path).store
+            _ = try store.maintain()
+            return try rows(store)
+        }
+        let expected = try makeRows()
+        try StoreConversion.run(in: directory.path, RealFileSystem())
+        let store = try ZnodeStore.open(directory.path)
+        #expect(store.status.runCount == 2)
+        #expect(try rows(store) == expected)
+        #expect(try store.verify().findings == [])
+    }
+
     @Test("a read-only open refuses the other format, changes nothing and does not call it corrupt")
     func readOnly() throws {
         let directory = try ScratchDirectory("format-read-only")
