@@ -3,6 +3,7 @@
 import pytest
 
 from support.cluster import SERVING_MODES, Cluster
+from support.control import aviaryctl
 from support.server import four_letter_word, wait_until
 from support.wire import Closed, Wire
 
@@ -32,7 +33,7 @@ def test_servers_are_started_one_after_the_other(cluster):
         wait_until(lambda replica=replica: answers(replica, b"ruok", "imok"), 20, f"{replica.name} answers ruok")
         if replica.number < 3:
             assert replica.word(b"srvr") == NOT_SERVING
-            assert replica.word(b"mntr") == NOT_SERVING
+            assert replica.word(b"mntr").startswith(NOT_SERVING)
             assert f"clientPort={replica.port}\n" in replica.word(b"conf")
             check_sent_away(replica)
     for replica in cluster:
@@ -55,6 +56,9 @@ def test_a_server_that_waits_for_the_others_stops(cluster):
     waiting = cluster[1]
     waiting.launch()
     wait_until(lambda: "missing: 2, 3\n" in waiting.output, 20, "it says who is missing")
+    assert "zk_not_ready_reason\tbootstrapping\n" in waiting.word(b"mntr")
+    assert "; start server 2, 3" in waiting.word(b"mntr")
+    assert "has not joined a cluster yet" in aviaryctl("cluster", "status", waiting.data, status=69)
     assert waiting.stop() == 0
     cluster.start()
 

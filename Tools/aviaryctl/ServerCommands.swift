@@ -1,6 +1,9 @@
 import ArgumentParser
 import ControlSocket
 import CoreTypes
+import PosixIO
+import ReplicaEngine
+import SystemPackage
 import ToolOutput
 
 /// Sends a control request to the local server that runs on a data directory. A failure is printed and converted to an
@@ -25,13 +28,21 @@ private func send(_ request: ControlMessage, _ directory: String) async throws -
     do throws(ControlClient.NoServer) {
         return try await ControlClient.ask(request, in: directory)
     } catch {
-        printError(
-            """
-            aviaryctl: \(directory): no server is responding: \(error.reason); for a stopped server, use aviaryctl \
-            inspect
-            """)
-        throw ExitCode.unavailable
+        throw unavailable(error, in: directory, remedy: "for a stopped server, use aviaryctl inspect")
     }
+}
+
+/// Prints why no server has responded. A server opens its control socket only after its cluster has bootstrapped.
+func unavailable(_ error: ControlClient.NoServer, in directory: String, remedy: String) -> ExitCode {
+    var explanation = "\(error.reason); \(remedy)"
+    if case .awaitingBootstrap = try? DataDirectory.state(in: FilePath(directory), RealFileSystem()) {
+        explanation = """
+            this server has not joined a cluster yet; start it and all other configured servers, and see its log for \
+            the missing ones
+            """
+    }
+    printError("aviaryctl: \(directory): no server is responding: \(explanation)")
+    return .unavailable
 }
 
 /// Prints every two seconds how long the server has been working on a request, until the task is cancelled.

@@ -66,13 +66,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         } catch {
             waiting.cancel()
             if path != nil, access(directory, F_OK) == 0 { return try readDirectory() }
-            printError(
-                """
-                aviaryctl: \(directory): no server is responding: \(error.reason); start the server, or check \
-                the path of its data directory
-                """
-            )
-            throw ExitCode.unavailable
+            throw unavailable(error, in: directory, remedy: "start the server, or check the path of its data directory")
         }
         if path != nil, let failure = answer["failure"], let slot = answer["slot"].flatMap({ UInt64($0) }) {
             waiting.cancel()

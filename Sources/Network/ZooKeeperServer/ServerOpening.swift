@@ -1,4 +1,5 @@
 import Clustering
+import CoreTypes
 import Logging
 import NIOCore
 import ReplicaEngine
@@ -66,6 +67,15 @@ final class ServerOpening {
     /// Whether the replica cannot open until the other servers have been contacted.
     var isBootstrapping: Bool { peers?.isBootstrapping ?? false }
 
+    /// The servers that a bootstrap is waiting for, and the remedy; nil at any other time.
+    var bootstrapOutage: Outage? {
+        guard server == nil, isBootstrapping, let missing = peers?.missingVoters else { return nil }
+        return Outage(
+            .bootstrapping, cause: "waiting for the other servers to bootstrap the cluster",
+            remedy: "start " + (missing.isEmpty ? "all configured servers" : "server \(missing.listed)")
+                + ", or check the network and the server logs")
+    }
+
     private func serve(_ engine: ReplicaEngine) -> NIOLoopBound<ZooKeeperServer> {
         let server = ZooKeeperServer(
             engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop, logger: logger)
@@ -113,7 +123,7 @@ final class ServerOpening {
             }
             earlyCount += 1
             channel.closeFuture.assumeIsolated().whenComplete { _ in self.earlyCount -= 1 }
-            return try channel.pipeline.syncOperations.addHandler(EarlyConnection(configuration))
+            return try channel.pipeline.syncOperations.addHandler(EarlyConnection(self))
         }
         guard server.admits(channel) else { throw ChannelError.operationUnsupported }
         try channel.pipeline.syncOperations.addHandler(

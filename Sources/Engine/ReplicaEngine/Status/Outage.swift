@@ -5,6 +5,7 @@ internal import CoreTypes
 package struct Outage: Equatable, Sendable, CustomStringConvertible {
     /// The values of the metric `not_ready_reason`.
     package enum Kind: String, Sendable {
+        case bootstrapping
         case notMember = "not_member"
         case noQuorum = "no_quorum"
         case installingSnapshot = "installing_snapshot"

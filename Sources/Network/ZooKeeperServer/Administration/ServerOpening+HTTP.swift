@@ -55,12 +55,7 @@ extension ServerOpening {
 
     /// Nil if the server is ready.
     private var reasonNotToServe: String? {
-        guard let server else {
-            guard isBootstrapping, let missing = peers?.missingVoters else { return Self.notServing }
-            return "waiting for the other servers to bootstrap the cluster; start "
-                + (missing.isEmpty ? "all configured servers" : "server \(missing.listed)")
-                + ", or check the network and the server logs"
-        }
+        guard let server else { return bootstrapOutage?.description ?? Self.notServing }
         return server.stopReason ?? server.outage?.description
     }
 
