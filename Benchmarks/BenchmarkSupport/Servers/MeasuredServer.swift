@@ -220,7 +220,18 @@ package final class MeasuredServer {
 
     /// Runs `body`, and prefixes any error with this server's name.
     func labelingErrors<Value>(_ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch { throw BenchmarkError(name, error) }
+        do {
+            return try body()
+        } catch {
+            var labeled = BenchmarkError(name, error)
+            // The logs are deleted with the servers' directories.
+            if labeled.description.hasSuffix("check the server log") {
+                for (index, child) in children.enumerated() {
+                    labeled.description += "\nend of the log of server \(index + 1):\n\(child.outputTail)"
+                }
+            }
+            throw labeled
+        }
     }
 
     func leaderIndex() throws -> Int { addresses.firstIndex(of: try plainPlace(.leader)[0]) ?? 0 }
