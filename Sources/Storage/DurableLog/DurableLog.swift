@@ -75,7 +75,7 @@ package final class DurableLog: @unchecked Sendable {
             return
         }
         writerThread = DedicatedThread(name: "log-writer") { [shared, writer] in writer.run(shared) }
-        preparerThread = DedicatedThread(name: "log-preparer", niceness: 10) { [preparer] in preparer.run() }
+        preparerThread = DedicatedThread(name: "log-preparer") { [preparer] in preparer.run() }
         archiverThread = archiver.map { archiver in
             DedicatedThread(name: "log-archiver", niceness: 15) { archiver.run() }
         }

@@ -16,7 +16,7 @@ final class Checkpointer {
         var path: FilePath?
         /// The snapshot may start only once a checkpoint has reached this slot, because it is written from the store.
         var slot: Slot
-        /// Whether a caller is waiting for the snapshot. If so, it is written at a higher priority.
+        /// Whether a caller is waiting for the snapshot. If so, it is written on the transfer thread.
         var isAwaited = false
         var done: Completion = { _ in }
 

@@ -6,20 +6,21 @@ internal import ZnodeTree
 
 /// The background threads, one per kind of work, so that a checkpoint never waits for a snapshot (article *0005*).
 struct Maintenance: Sendable {
-    /// The only thread that changes the store: checkpoints, merges and compactions.
+    /// The only thread that changes the store: checkpoints, merges and compactions. Writes wait for it, so it has the
+    /// priority of the event loop.
     let checkpoints: MaintenanceThread
     let snapshots: MaintenanceThread
     /// Reads all files periodically to detect corruption.
     let scrubs: MaintenanceThread
-    /// The thread that sends and receives snapshots. It has a higher priority than the snapshot and scrub threads,
-    /// because a peer or a caller is waiting for its work.
+    /// The thread that sends and receives snapshots. A peer or a caller is waiting for its work, which must not queue
+    /// behind a scheduled snapshot.
     let transfers: MaintenanceThread
 
     /// - Parameter onOutcome: called on these threads after each job; wakes the driver.
     init(onOutcome: @escaping @Sendable () -> Void) {
-        checkpoints = MaintenanceThread(name: "aviary-maint", niceness: 10, onOutcome: onOutcome)
-        snapshots = MaintenanceThread(name: "aviary-snapshot", niceness: 10, onOutcome: onOutcome)
-        scrubs = MaintenanceThread(name: "aviary-scrub", niceness: 10, onOutcome: onOutcome)
+        checkpoints = MaintenanceThread(name: "aviary-maint", niceness: 0, onOutcome: onOutcome)
+        snapshots = MaintenanceThread(name: "aviary-snapshot", niceness: 5, onOutcome: onOutcome)
+        scrubs = MaintenanceThread(name: "aviary-scrub", niceness: 5, onOutcome: onOutcome)
         transfers = MaintenanceThread(name: "aviary-transfer", niceness: 5, onOutcome: onOutcome)
     }
 
@@ -41,7 +42,7 @@ struct Maintenance: Sendable {
     }
 }
 
-/// A low-priority thread that runs one kind of background job, one job at a time.
+/// A thread that runs one kind of background job, one job at a time.
 ///
 /// A job uses only the values that it captured, and never the engine. When it ends, the thread wakes the driver, which
 /// collects the outcome.

@@ -8,7 +8,7 @@ enum WorldEvent {
     /// The engine's driver thread is notified of finished log writes and finished maintenance tasks, such as
     /// checkpoints.
     case completions(Int, runCount: Int)
-    /// The work of low-priority threads: preparing segments, writing marks and checkpoints.
+    /// The work of background threads: preparing segments, writing marks and checkpoints.
     case maintenance(Int, runCount: Int)
     /// A client's message arrives at its replica. `toClient` is the opposite direction.
     case toReplica(connection: Int, ClientMessage)
