@@ -1,4 +1,5 @@
 import ArgumentParser
+import Consensus
 import ControlSocket
 import CoreTypes
 import PosixIO
@@ -34,14 +35,20 @@ private func send(_ request: ControlMessage, _ directory: String) async throws -
 
 /// Prints why no server has responded. A server opens its control socket only after its cluster has bootstrapped.
 func unavailable(_ error: ControlClient.NoServer, in directory: String, remedy: String) -> ExitCode {
-    var explanation = "\(error.reason); \(remedy)"
-    if case .awaitingBootstrap = try? DataDirectory.state(in: FilePath(directory), RealFileSystem()) {
-        explanation = """
+    let awaitsBootstrap =
+        switch try? DataDirectory.state(in: FilePath(directory), RealFileSystem()) {
+        case .awaitingBootstrap: true
+        case .restored(let identity, .some): identity.replica != .none
+        default: false
+        }
+    var remedy = remedy
+    if awaitsBootstrap {
+        remedy = """
             this server has not joined a cluster yet; start it and all other configured servers, and see its log for \
             the missing ones
             """
     }
-    printError("aviaryctl: \(directory): no server is responding: \(explanation)")
+    printError("aviaryctl: \(directory): no server is responding: \(error.reason); \(remedy)")
     return .unavailable
 }
 
