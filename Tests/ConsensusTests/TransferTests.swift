@@ -131,8 +131,9 @@ import Testing
         #expect(propose(10) == (busyCount < 2 ? 10 : max(8 - inFlightCount, 0)))
         for peer in [2, 3] as [UInt8] { leader.receive(.accepted(ballot: ballot, first: 1, last: 2), from: peer) }
         #expect(propose(10) == (busyCount < 2 ? 10 : 2))
+        // The links are idle now, and the limit rises by a quarter.
         leader.step(.tick(Tick(rawValue: 200)))
-        #expect(propose(10) == 10)
+        #expect(propose(10) == (busyCount < 2 ? 10 : max(inFlightCount, 8) / 4))
     }
 
     @Test("the idle link to a failed voter does not lift the limit on the pipeline")

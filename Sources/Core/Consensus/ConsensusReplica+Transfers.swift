@@ -24,7 +24,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// Stops the pipeline from growing while every quorum of live voters needs a link that is saturated.
+    /// Shortens the pipeline while every quorum of live voters needs a link that is saturated.
     ///
     /// The slots in flight already keep those links busy. Further slots would only lengthen their queues, and so delay
     /// retransmissions, commit announcements and a leadership transfer.
@@ -34,11 +34,14 @@ extension ConsensusReplica {
         func isAlive(_ index: Int) -> Bool {
             known[index].lastHeard.map { now < $0.adding(milliseconds: electionTimeoutMilliseconds) } ?? false
         }
-        if known.indices.allSatisfy(isIdle) || isQuorumEverywhere({ isIdle($0) && isAlive($0) }) {
-            // A broken link is idle too, so only a newly chosen slot lifts the limit.
-            if leadership.stalledSlot != firstOpenSlot { leadership.backlogSlotCountMax = .max }
-        } else if leadership.backlogSlotCountMax == .max {
-            leadership.backlogSlotCountMax = max(unchosenSlotCount, Self.backlogSlotCountMin)
+        let isSaturated = !known.indices.allSatisfy(isIdle) && !isQuorumEverywhere { isIdle($0) && isAlive($0) }
+        let limit = leadership.backlogSlotCountMax
+        if limit == .max {
+            if isSaturated { leadership.backlogSlotCountMax = max(unchosenSlotCount, Self.backlogSlotCountMin) }
+        } else if leadership.stalledSlot != firstOpenSlot {
+            // A broken link is idle too, so the limit changes only gradually, and only while slots are chosen.
+            let next = isSaturated ? max(limit - 1, Self.backlogSlotCountMin) : limit + limit / 4
+            leadership.backlogSlotCountMax = next > configuration.windowSlotCountMax ? .max : next
         }
     }
 
