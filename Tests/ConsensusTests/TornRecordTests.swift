@@ -61,4 +61,45 @@ import Testing
         }
         #expect(discardCount > 0)
     }
+
+    /// What an observer does about the 20 torn slots of a sole voter.
+    enum Observer: CaseIterable {
+        /// Sends all values but the first, and then fails.
+        case fails
+        /// Has only the last value.
+        case hasLast
+        /// Keeps sending all values but the first, which are large.
+        case keepsSending
+    }
+
+    @Test("a sole voter's waits for an observer do not add up, and keep its values", arguments: Observer.allCases)
+    func observer(_ observer: Observer) {
+        let former = Ballot.of(1, 1)
+        var leader = SingleReplica({ state in
+            state.memberships = [ScheduledMembership(firstSlot: 1, membership: .of([1]))]
+            state.promised = former
+            state.accepted = (1...20).map {
+                RecoveredEntry(slot: Slot(rawValue: $0), ballot: former, value: .torn, isWhole: false)
+            }
+        })
+        leader.step(.peerConnected(ReplicaID(rawValue: 2)))
+        leader.step(.campaign)
+        leader.persistAll()
+        var (values, responseCount) = ([ValueDescriptor](), 0)
+        for time in stride(from: 10, through: 2_600, by: 10) as StrideThrough<UInt64> {
+            let effects = leader.step(.tick(Tick(rawValue: time)))
+            values += effects.acceptedValues
+            for case .fetchAccepted(let first, _) in effects.messages where observer != .fails || responseCount == 0 {
+                responseCount += 1
+                for slot in max(first.rawValue, observer == .hasLast ? 20 : 2)...20 {
+                    let held = Message.held(slot: Slot(rawValue: slot), ballot: former, value: .named("a"))
+                    values += leader.receive(held, from: 2).acceptedValues
+                }
+            }
+            if observer == .keepsSending { leader.step(.transferProgressed(.incoming, with: ReplicaID(rawValue: 2))) }
+        }
+        let keptCount = [.fails: 0, .hasLast: 1, .keepsSending: 19][observer] ?? 0
+        #expect(
+            values == Array(repeating: .noOp, count: 20 - keptCount) + Array(repeating: .named("a"), count: keptCount))
+    }
 }

@@ -108,6 +108,20 @@ struct WorldTests {
         #expect(report.failure == nil && report.counters.ailingReplicas == 1, "\(report)")
     }
 
+    @Test("writes continue while one of a leader's saturated links breaks")
+    func breakOfSaturatedLink() {
+        let report = World(options(97_002_077, steps: 20_000)).run()
+        #expect(report.failure == nil && report.counters.ailingReplicas == 1, "\(report)")
+    }
+
+    @Test("a sole voter waits once for its observers, however many slots are torn")
+    func manyTornSlots() {
+        var options = options(98_002_076, steps: 20_000)
+        options.isChanging = true
+        let report = World(options).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("a single server, standalone or the only member, meets all guarantees", arguments: 1...4)
     func singleServer(seed: UInt64) {
         var options = options(seed, steps: 2_000)

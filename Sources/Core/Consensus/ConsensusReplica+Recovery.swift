@@ -119,12 +119,16 @@ extension ConsensusReplica {
     /// It waits for two election timeouts instead.
     private func hasHeardNonVoters(about slot: Slot, _ membership: Membership) -> Bool {
         if peers.count == membership.voterMask.nonzeroBitCount { return true }
-        guard slot <= leadership.nonVotersAskedThrough, !peers.contains(where: { isValueArriving(from: $0.replica) })
-        else { return false }
+        guard slot <= leadership.nonVotersAskedThrough else { return false }
         // A non-voter may already have sent this slot's value while the leader was still recovering an earlier slot.
         // Such a value was dropped, so the wait counts from when this slot was requested again.
-        let mayBeHeld = slot <= leadership.highestHeldSlot
-        guard !mayBeHeld || leadership.heldSlot == slot else { return false }
+        let mayBeHeld = leadership.offeredSlots.contains(slot)
+        // A response is in slot order, so a peer that has passed this slot without offering it is sending other values.
+        let isArriving = peers.contains { peer in
+            isValueArriving(from: peer.replica) && (mayBeHeld || peer.heldThrough < slot)
+                && !membership.voters.contains(peer.replica)
+        }
+        guard !isArriving, !mayBeHeld || leadership.heldSlot == slot else { return false }
         let since = mayBeHeld ? leadership.heldSince : leadership.nonVotersAskedSince
         return now >= since.adding(milliseconds: 2 * electionTimeoutMilliseconds)
     }
@@ -194,6 +198,15 @@ extension ConsensusReplica {
     /// promises are enough to decide the slot.
     private mutating func noteSilence(of holder: ReplicaIdentity?, about slot: Slot) {
         if leadership.heldSlot != slot {
+            // The peers that offered later slots are gone if they have ignored the requests of a whole wait. Waiting for
+            // each of those slots in turn could take minutes.
+            let end = leadership.heldSince.adding(milliseconds: 2 * electionTimeoutMilliseconds)
+            let wasAsking =
+                leadership.heldHolder == .none
+                && now < leadership.heldDeadline.adding(milliseconds: configuration.retransmitMilliseconds)
+            if wasAsking, leadership.offeredTick <= leadership.heldSince, now >= end {
+                leadership.offeredSlots = []
+            }
             leadership.heldSlot = slot
             leadership.heldSince = now
         }
@@ -240,10 +253,19 @@ extension ConsensusReplica {
 
     /// Handles a response to `fetchAccepted`. The value may repair a corrupt slot. A new leader uses it only if it
     /// belongs to the next slot to propose.
-    mutating func receiveHeld(_ slot: Slot, ballot: Ballot, value: ValueDescriptor, into effects: inout Effects) {
+    mutating func receiveHeld(
+        _ slot: Slot, ballot: Ballot, value: ValueDescriptor, index: Int, into effects: inout Effects
+    ) {
         repair(slot, value, acceptedUnder: ballot, into: &effects)
-        leadership.highestHeldSlot = max(leadership.highestHeldSlot, slot)
-        guard role == .leader, slot == leadership.nextSlot, slot <= leadership.inheritedThrough else { return }
+        let next = leadership.nextSlot
+        guard role == .leader, slot >= next, slot <= leadership.inheritedThrough else { return }
+        peers[index].heldThrough = max(peers[index].heldThrough, slot)
+        if ballot >= highestReportedBallot(of: slot) ?? .none {
+            leadership.offeredSlots.removeAll { $0 < next || $0 == slot }
+            leadership.offeredSlots.append(slot)
+            leadership.offeredTick = now
+        }
+        guard slot == next else { return }
         recover(held: HeldValue(slot: slot, ballot: ballot, value: value), into: &effects)
     }
 

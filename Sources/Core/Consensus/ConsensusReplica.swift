@@ -231,7 +231,7 @@ package struct ConsensusReplica: Hashable, Sendable {
         case .fetchAccepted(let first, let last):
             receiveFetchAccepted(first: first, last: last, from: sender, into: &effects)
         case .held(let slot, let ballot, let value):
-            receiveHeld(slot, ballot: ballot, value: value, into: &effects)
+            receiveHeld(slot, ballot: ballot, value: value, index: index, into: &effects)
         case .readIndex(let token, let ballot):
             receiveReadIndex(token, ballot: ballot, from: sender, into: &effects)
         case .readIndexReply(let token, let ballot, let slot):

@@ -45,8 +45,9 @@ struct Leadership: Hashable, Sendable {
     /// The last slot whose accepted value was requested from the non-voting replicas, and when it was first requested.
     var nonVotersAskedThrough = Slot.none
     var nonVotersAskedSince = Tick(rawValue: 0)
-    /// The highest slot for which any replica has sent a value in response to `fetchAccepted`.
-    var highestHeldSlot = Slot.none
+    /// The inherited slots for which a peer has sent a usable value too early, and when the last such value arrived.
+    var offeredSlots: [Slot] = []
+    var offeredTick = Tick(rawValue: 0)
     /// The replicas whose promises reported a value as intact, but that did not send it in time when asked. They are
     /// presumably down or disconnected.
     var silentHolders: [ReplicaIdentity] = []

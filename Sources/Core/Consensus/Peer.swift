@@ -20,6 +20,9 @@ struct Peer: Hashable, Sendable {
     /// When part of a large message was last sent to the peer.
     var sendingTick: Tick?
 
+    /// The highest slot whose value the peer has sent in response to `fetchAccepted`.
+    var heldThrough = Slot.none
+
     // MARK: Flow control
 
     /// The next slot to send. Earlier slots were either sent, or chosen and left for the peer to fetch.
@@ -57,6 +60,7 @@ struct Peer: Hashable, Sendable {
         rewind(to: slot, now: now)
         acceptedThrough = .none
         filledThrough = .none
+        heldThrough = .none
         announcedThrough = .none
         answeredRound = 0
         echoRound = 0
