@@ -43,6 +43,10 @@ final class OldImageTrial {
         replica.replaceDisk(image.image)
         replica.base = image.base
         world.start(replica)
+        // A sole voter commits before any peer can object, which the guarantees exclude (article *Replication*).
+        if replica.engine?.activeMemberships.contains(where: { $0.voters == [replica.id] }) == true {
+            return world.crash(replica)
+        }
         let deadline = world.now.adding(microseconds: Self.microsecondsMax)
         while refusalCount == 0, world.failure == nil, world.now < deadline { world.step() }
         guard refusalCount > 0 else { return world.fail(.safety, "\(replica) votes with an old disk image") }
