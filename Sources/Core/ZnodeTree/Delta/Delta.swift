@@ -36,7 +36,7 @@ package final class Delta: @unchecked Sendable {
         var scratch = RowScratch()
         let order = sortedIndexes()
         for (position, index) in order.enumerated() {
-            prefetch(order, position)
+            table.prefetch(after: position, in: order)
             let entry = table[index]
             key.removeAll()
             ZnodeKey.append(parent: entry.parent, keyName: bytes(entry.keyName), to: key)
@@ -78,14 +78,6 @@ package final class Delta: @unchecked Sendable {
             let entry = entries[index]
             try body(bytes(entry.key), bytes(entry.value), entry.isRemoved)
         }
-    }
-
-    /// Prefetches upcoming entries, because key order visits memory randomly.
-    @inline(__always)
-    private func prefetch(_ order: [DeltaIndex], _ position: Int) {
-        let (far, near) = (position + 16, position + 8)
-        if far < order.count { table.prefetch(order[far]) }
-        if near < order.count { table.prefetchBytes(of: order[near]) }
     }
 
     /// An entry's sort key: its parent, then the first 16 bytes of its name, which distinguish most names.

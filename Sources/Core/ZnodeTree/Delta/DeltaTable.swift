@@ -109,6 +109,25 @@ struct DeltaTable: ~Copyable {
         unsafe aviary_prefetch(slots + Int(home(DeltaTable.hash(parent: parent, nameHash: nameHash))))
     }
 
+    /// The first entry whose bucket matches a table hash, which may be that of another key. Reads no entry.
+    @inline(__always)
+    func guess(hash: UInt64) -> DeltaIndex {
+        var slot = home(hash)
+        while case let word = unsafe slots[Int(slot)], word != 0 {
+            if word >> 32 == hash >> 32 { return DeltaIndex(rawValue: UInt32(truncatingIfNeeded: word) - 1) }
+            slot = (slot + 1) & mask
+        }
+        return .none
+    }
+
+    /// Prefetches the entries that a loop over `order` will visit soon after `position`.
+    @inline(__always)
+    func prefetch(after position: Int, in order: [DeltaIndex]) {
+        let (far, near) = (position + 16, position + 8)
+        if far < order.count { prefetch(order[far]) }
+        if near < order.count { prefetchBytes(of: order[near]) }
+    }
+
     private static let lineByteCount = 64
 
     /// The table hash of a key.

@@ -79,7 +79,8 @@ package struct Lookahead {
             list.removeAll()
         }
         for index in requests.indices { resolve(requestAt: index, paths.bytes, &tree) }
-        for request in requests {
+        for (index, request) in requests.enumerated() {
+            if index.isMultiple(of: EntryPrefetch.capacity) { prefetchEntries(from: index, tree) }
             let name = paths.bytes.extracting(request.path).extracting(last: request.nameByteCount)
             guard let parent = request.parent, Self.isInStore(parent, name, hash: request.hash, request.need, tree)
             else { continue }
@@ -88,6 +89,16 @@ package struct Lookahead {
         guard !list.lookups.isEmpty else { return nil }
         tree.reader.probe(&list)
         return list.coldLookups
+    }
+
+    private func prefetchEntries(from start: Int, _ tree: borrowing ZnodeTree) {
+        guard requests.count - start > 1 else { return }
+        var entries = EntryPrefetch()
+        for index in start..<min(start + EntryPrefetch.capacity, requests.count) {
+            guard let parent = requests[index].parent else { continue }
+            entries.add(parent: parent, nameHash: requests[index].hash, in: tree.active)
+        }
+        entries.finish(in: tree.active)
     }
 
     private mutating func resolve(requestAt index: Int, _ bytes: RawSpan, _ tree: inout ZnodeTree) {

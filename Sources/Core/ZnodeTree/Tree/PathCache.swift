@@ -18,7 +18,7 @@ struct PathCache: ~Copyable {
 
     /// These two limits bound the cache's memory use.
     private static let slotCountMax = 32_768
-    private static let pathByteCountMax = 512
+    static let pathByteCountMax = 512
 
     private var entries = unsafe PathCache.makeEntries(256)
     /// The number of evictions since the table last grew.

@@ -63,7 +63,11 @@ extension ZnodeTree {
             meta.lastTime = max(meta.lastTime, header.time)
             if !isWithinSlot { adoptACLSetting(of: header) }
             isLast = try enter(version: header.version)
-            while isLast, let command = try? reader.next() {
+            while isLast {
+                if Int(position.index).isMultiple(of: EntryPrefetch.capacity) {
+                    prefetchEntries(of: reader, in: proposal)
+                }
+                guard let command = try? reader.next() else { break }
                 isLast = try isReady(&self, command, position.index)
                 guard isLast else { break }
                 try apply(

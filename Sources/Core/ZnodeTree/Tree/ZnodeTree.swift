@@ -250,6 +250,7 @@ package struct ZnodeTree: ~Copyable {
     mutating func refreshEntries(countMax: Int = .max) {
         let count = min(countMax, staleEntries.count)
         for position in staleEntries.count - count..<staleEntries.count {
+            active.prefetch(after: position, in: staleEntries)
             let index = staleEntries[position]
             let flags = active[index].flags
             guard flags.contains(.stale), !flags.contains(.free), !flags.contains(.removed) else { continue }
