@@ -92,13 +92,12 @@ package struct Lookahead {
     }
 
     private func prefetchEntries(from start: Int, _ tree: borrowing ZnodeTree) {
-        guard requests.count - start > 1 else { return }
-        var entries = EntryPrefetch()
+        guard requests.count - start > 1, var entries = EntryPrefetch(tree) else { return }
         for index in start..<min(start + EntryPrefetch.capacity, requests.count) {
             guard let parent = requests[index].parent else { continue }
-            entries.add(parent: parent, nameHash: requests[index].hash, in: tree.active)
+            entries.add(parent: parent, nameHash: requests[index].hash, tree)
         }
-        entries.finish(in: tree.active)
+        entries.finish(tree)
     }
 
     private mutating func resolve(requestAt index: Int, _ bytes: RawSpan, _ tree: inout ZnodeTree) {

@@ -35,20 +35,17 @@ extension ZnodeTree {
         return (reader.offset, leftCount)
     }
 
-    /// Brings the active delta's entries for the next commands into the CPU cache. Reads neither the store nor long paths.
+    /// Brings the active delta's entries for the next commands into the CPU cache.
     func prefetchEntries(of commands: CommandReader, in proposal: RawSpan) {
-        guard commands.remaining > 1 else { return }
-        var (commands, entries) = (commands, EntryPrefetch())
+        guard commands.remaining > 1, var entries = EntryPrefetch(self) else { return }
+        var commands = commands
         for _ in 0..<EntryPrefetch.capacity {
             guard let command = try? commands.next() else { break }
             var body = JuteReader(proposal.extracting(command.body))
-            guard OpCode(rawValue: command.header.kind).beginsWithPath, let path = try? body.string(),
-                path.byteCount <= PathCache.pathByteCountMax, let parts = PathParts(path),
-                let parent = parts.parent.isRootPath ? .root : paths.guess(hash: hash64(parts.parent))
-            else { continue }
-            entries.add(parent: parent, nameHash: hash64(parts.name), in: active)
+            guard OpCode(rawValue: command.header.kind).beginsWithPath, let path = try? body.string() else { continue }
+            entries.add(path: path, self)
         }
-        entries.finish(in: active)
+        entries.finish(self)
     }
 }
 

@@ -22,7 +22,9 @@ extension ClientConnection {
         let (output, identities, usage) = (output, encodedIdentities, server.usage)
         let share = server.heavyClients.share.cost(for: attachment, at: server.now) * FairShare.bytesPerUnit
         let outputEnd = min(output.count + share, Self.outputByteCountPause)
+        let wasExamined = engine.reads.looksAhead
         tree.withLock { tree in
+            if !wasExamined { GetRun.prefetch(bytes, tree) }
             while output.count < outputEnd,
                 run.answerNext(of: bytes, from: &tree, identities: identities.bytes, into: output, usage, self)
             {}
@@ -47,6 +49,22 @@ private struct GetRun {
     var xid: Int32 = 0
     /// The total size of the replies, without their headers.
     var answerByteCount = 0
+
+    /// Brings the znodes of the leading `getData` frames into the CPU cache.
+    static func prefetch(_ bytes: RawSpan, _ tree: borrowing ZnodeTree) {
+        guard var entries = EntryPrefetch(tree) else { return }
+        var frames = JuteReader(bytes)
+        for _ in 0..<EntryPrefetch.capacity {
+            // A frame has the encoding of a string: a length, and that many bytes.
+            guard let frame = try? frames.string() else { break }
+            var reader = JuteReader(frame)
+            guard (try? RequestHeader(from: &reader))?.operation == .getData, let path = try? reader.string() else {
+                break
+            }
+            entries.add(path: path, tree)
+        }
+        entries.finish(tree)
+    }
 
     /// Answers the next frame if it is a plain `getData` request.
     ///
