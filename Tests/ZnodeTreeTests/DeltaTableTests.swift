@@ -34,6 +34,18 @@ struct DeltaTableTests {
         }
     }
 
+    @Test("a guess from the hash alone finds each entry, and none for other keys")
+    func guess() {
+        var table = DeltaTable()
+        fill(&table, 5_000)
+        for number in 0..<6_000 {
+            let key = Key(parent: NodeID.root.rawValue, name: Array(String(number).utf8))
+            let guessed = table.guess(hash: DeltaTable.hash(parent: .root, nameHash: hash64(key.name.span.bytes)))
+            let found = find(table, key)
+            #expect(guessed == found && guessed.isNone == (number >= 5_000), "\(number)")
+        }
+    }
+
     private func fill(_ table: inout DeltaTable, _ count: Int) {
         for number in 0..<count {
             let node = Znode(id: NodeID(rawValue: UInt64(number) + 9), zxid: .zero, time: .zero, dataByteCount: 0)

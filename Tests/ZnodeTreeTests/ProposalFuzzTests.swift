@@ -54,6 +54,26 @@ struct ProposalFuzzTests {
         #expect(executed > 50, "seed \(seed): the damage left nothing to execute")
     }
 
+    @Test("no proposal makes the prefetch of a large delta's entries trap, or changes the tree", arguments: [34, 35])
+    func entryPrefetch(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let source = try ModelComparison(seed: seed)
+        for _ in 0..<400 { try source.step() }
+        let driver = try TreeDriver()
+        try driver.open()
+        for number in 0..<1_100 { _ = try driver.create("/n\(number)") }
+        let (isPrefetched, digest) = (EntryPrefetch(driver.tree) != nil, driver.tree.digest())
+        var batchCount = 0
+        for proposal in source.proposals {
+            let bytes = damaged(proposal, using: &random)
+            guard let commands = try? CommandReader(bytes.span.bytes) else { continue }
+            if commands.remaining > 1 { batchCount += 1 }
+            driver.tree.prefetchEntries(of: commands, in: bytes.span.bytes)
+        }
+        let isUnchanged = driver.tree.digest() == digest
+        #expect(isPrefetched && batchCount > 20 && isUnchanged, "seed \(seed): \(batchCount) batches")
+    }
+
     @Test("no body of any operation makes apply trap", arguments: [41, 42])
     func bodies(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)

@@ -6,11 +6,13 @@ internal import CoreTypes
 /// overlap, because each stage handles all paths before the next one begins. Prefetching has no observable effect, and
 /// never reads the store.
 package struct EntryPrefetch {
+    private typealias Batch<Element> = InlineArray<32, Element>
+
     package static let capacity = 32
-    /// A smaller delta stays in the CPU cache.
+    /// A delta with fewer entries fits in the CPU cache.
     private static let entryCountMin = 1_024
 
-    private var hashes = InlineArray<32, UInt64>(repeating: 0)
+    private var hashes = Batch<UInt64>(repeating: 0)
     private var count = 0
 
     /// Returns nil if the delta is too small to gain from prefetching.
@@ -28,7 +30,7 @@ package struct EntryPrefetch {
 
     @inline(__always)
     mutating func add(parent: NodeID, nameHash: UInt64, _ tree: borrowing ZnodeTree) {
-        guard count < Self.capacity else { return }
+        guard count < hashes.count else { return }
         tree.active.prefetch(parent: parent, nameHash: nameHash)
         hashes[count] = DeltaTable.hash(parent: parent, nameHash: nameHash)
         count += 1
@@ -36,7 +38,7 @@ package struct EntryPrefetch {
 
     /// Prefetches the entries, and then their names and data.
     package func finish(_ tree: borrowing ZnodeTree) {
-        var indexes = InlineArray<32, DeltaIndex>(repeating: .none)
+        var indexes = Batch<DeltaIndex>(repeating: .none)
         for position in 0..<count {
             indexes[position] = tree.active.guess(hash: hashes[position])
             if !indexes[position].isNone { tree.active.prefetch(indexes[position]) }

@@ -22,12 +22,15 @@ extension ClientConnection {
         let (output, identities, usage) = (output, encodedIdentities, server.usage)
         let share = server.heavyClients.share.cost(for: attachment, at: server.now) * FairShare.bytesPerUnit
         let outputEnd = min(output.count + share, Self.outputByteCountPause)
-        let wasExamined = engine.reads.looksAhead
+        // In a large store, `Lookahead` has already prefetched for these requests.
+        let needsPrefetch = !engine.reads.looksAhead
         tree.withLock { tree in
-            if !wasExamined { GetRun.prefetch(bytes, tree) }
             while output.count < outputEnd,
                 run.answerNext(of: bytes, from: &tree, identities: identities.bytes, into: output, usage, self)
-            {}
+            {
+                // Starting after the first reply spares single requests, and those that this path does not answer.
+                if needsPrefetch, Int(run.count) % EntryPrefetch.capacity == 1 { run.prefetch(bytes, tree) }
+            }
         }
         guard run.count > 0 else { return 0 }
         statistics.received += run.count
@@ -50,10 +53,10 @@ private struct GetRun {
     /// The total size of the replies, without their headers.
     var answerByteCount = 0
 
-    /// Brings the znodes of the leading `getData` frames into the CPU cache.
-    static func prefetch(_ bytes: RawSpan, _ tree: borrowing ZnodeTree) {
-        guard var entries = EntryPrefetch(tree) else { return }
-        var frames = JuteReader(bytes)
+    /// Brings the znodes of the next consecutive `getData` frames into the CPU cache.
+    func prefetch(_ bytes: RawSpan, _ tree: borrowing ZnodeTree) {
+        guard offset < bytes.byteCount, var entries = EntryPrefetch(tree) else { return }
+        var frames = JuteReader(bytes.extracting(droppingFirst: offset))
         for _ in 0..<EntryPrefetch.capacity {
             // A frame has the encoding of a string: a length, and that many bytes.
             guard let frame = try? frames.string() else { break }
