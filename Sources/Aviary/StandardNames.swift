@@ -4,8 +4,8 @@
 public typealias ACLCheckedSession = GuestSession
 
 extension StoreStatus {
-    /// A description of corruption found on disk, or of the last checkpoint or snapshot failure. Empty if the store is
-    /// healthy. The same as `trouble`.
+    /// A description of corruption found on disk, the last checkpoint or snapshot failure, or a full disk. Empty if the
+    /// store is healthy. The same as `trouble`.
     public var healthWarning: String { trouble }
 }
 

@@ -34,8 +34,8 @@ public struct StoreStatus: Sendable {
     /// Notices from recovery at start-up, for example that the store file was rebuilt or that recent writes could not
     /// be verified.
     public var notices: [String]
-    /// A description of corruption found on disk, or of the last checkpoint or snapshot failure. Empty if the store is
-    /// healthy.
+    /// A description of corruption found on disk, the last checkpoint or snapshot failure, or a full disk. Empty if the
+    /// store is healthy.
     public var trouble: String
     /// The reason why the store stopped itself, or nil if it has not.
     public var stopReason: String?

@@ -140,6 +140,45 @@ struct StoreRebuildTests {
         try client.engine.close()
     }
 
+    @Test("known corruption is still reported and repaired after a checkpoint and a scrub have succeeded")
+    func corruptionOutlastsMaintenance() throws {
+        let scratch = try ScratchDirectory("rebuild")
+        try fill(scratch.path.string, takesSnapshot: true)
+        var options = EngineOptions()
+        options.scrub?.intervalMilliseconds = 1
+        options.scrub?.bytesPerSecond = 1 << 30
+        let client = try RealClient(scratch.path.string, options)
+        client.engine.corruptionFound("a row is corrupt")
+        client.create("/later", data: [])
+        let before = client.engine.counters
+        client.engine.requestCheckpoint()
+        client.waitUntil {
+            client.engine.counters.checkpoints > before.checkpoints && client.engine.counters.scrubs > before.scrubs
+        }
+        #expect(client.engine.status.healthWarning?.hasPrefix("a row is corrupt") == true)
+        try client.engine.close()
+        try check(scratch.path.string, notice: "the store was rebuilt")
+    }
+
+    @Test("a failed snapshot is reported until one succeeds, unless it was an export")
+    func snapshotFailure() throws {
+        let scratch = try ScratchDirectory("rebuild")
+        let client = try RealClient(scratch.path.string)
+        client.create("/a", data: [])
+        #expect(throws: MaintenanceFailure.self) { try client.snapshot(to: "\(scratch.path)/missing/export") }
+        #expect(client.engine.status.healthWarning == nil)
+        client.engine.checkpointer.snapshotEnded(
+            .failure(MaintenanceFailure("no space")), isOwn: true, { _ in }, client.engine)
+        client.create("/b", data: [])
+        let count = client.engine.counters.checkpoints
+        client.engine.requestCheckpoint()
+        client.waitUntil { client.engine.counters.checkpoints > count }
+        #expect(client.engine.status.healthWarning == "no space")
+        try client.snapshot()
+        #expect(client.engine.status.healthWarning == nil)
+        try client.engine.close()
+    }
+
     @Test("pending snapshot requests are completed when the engine closes")
     func closedWhileWaiting() throws {
         let scratch = try ScratchDirectory("rebuild")

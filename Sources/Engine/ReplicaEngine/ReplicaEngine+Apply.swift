@@ -249,6 +249,7 @@ extension ReplicaEngine {
         (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
         membership.readList(self)
         reportedDamage = nil
+        (counters.storeCorruption, counters.lastSnapshotError) = (nil, nil)
         delivery.reset()
         pending.skip(through: slot)
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))

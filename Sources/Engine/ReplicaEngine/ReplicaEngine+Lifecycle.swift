@@ -72,13 +72,13 @@ extension ReplicaEngine {
     /// - Parameter reason: for the operator.
     package func storeFailed(_ reason: String) { if stopReason == nil { receiver.repair(reason, self) } }
 
-    /// Handles corruption that a read or a scrub found. Writes do not depend on those rows yet, so a replica that cannot
-    /// get a peer's snapshot keeps serving its intact rows, and rebuilds the store at its next start.
+    /// Handles corruption that a read, a snapshot or a scrub found. The next start rebuilds the store, unless a peer's
+    /// snapshot replaces it first. Writes do not depend on those rows yet, so a sole voter keeps serving the others.
     package func corruptionFound(_ reason: String) {
         guard stopReason == nil else { return }
-        if hasOtherVoters { return storeFailed(reason) }
         store.requireRebuild()
-        counters.lastMaintenanceError = "\(reason); restart this server to rebuild the store"
+        if hasOtherVoters { return storeFailed(reason) }
+        counters.storeCorruption = "\(reason); restart this server to rebuild the store"
     }
 
     /// Stops the engine permanently. It then proposes, applies and delivers nothing.

@@ -95,8 +95,7 @@ package final class ZooKeeperServer {
     var diskFullNote = LogRateLimiter()
     var faultNote = LogRateLimiter()
     var reconfigNote = LogRateLimiter()
-    private var readiness = ReadinessLog()
-    private var aclStatusLog = ACLStatusLog()
+    private var statusLog = StatusLog()
     /// The version of the server list, and when this server first saw it.
     var seenList = (version: UInt64(0), at: Int64(0))
 
@@ -289,8 +288,7 @@ package final class ZooKeeperServer {
             closeRoot()
             endLateConnections()
             readOnlyMode?.reviewSessions(self)
-            readiness.note(outage, at: now, to: logger)
-            aclStatusLog.note(engine.aclStatus, isReady: outage == nil, at: now, to: logger)
+            statusLog.note(self, at: now)
             writeNotices()
         }
     }

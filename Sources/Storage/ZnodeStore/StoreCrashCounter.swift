@@ -66,6 +66,9 @@ package final class StoreCrashCounter: Sendable {
     /// caused the earlier crashes.
     package func pagesWereVerified() { change { $0.earlier = 0 } }
 
+    /// Like `pagesWereVerified`, but keeps a required rebuild, whose corruption may be newer than the scrub's check.
+    package func scrubPassed() { change { if $0.earlier != Self.weightOfRebuild { $0.earlier = 0 } } }
+
     /// Call this when corruption is found. The next start then checks all pages, however this run ends.
     package func corruptionWasFound() { change { $0.earlier = max($0.earlier, Self.weightMax) } }
 

@@ -296,6 +296,7 @@ final class Checkpointer {
         switch result {
         case .success(let report):
             engine.counters.snapshots += 1
+            if isOwn { engine.counters.lastSnapshotError = nil }
             if isOwn { schedule.snapshotEnded(slot: report.slot) } else { schedule.snapshotEnded() }
             releaseLog(engine)
             done(result)
@@ -306,9 +307,10 @@ final class Checkpointer {
             for request in satisfied { request.done(result) }
         case .failure(let failure):
             engine.counters.failedSnapshots += 1
-            engine.counters.lastMaintenanceError = failure.message
+            if isOwn { engine.counters.lastSnapshotError = failure.message }
             schedule.snapshotEnded(retry: isOwn ? engine.now.adding(milliseconds: Self.snapshotRetryMilliseconds) : nil)
             done(result)
+            if failure.isPermanent { engine.corruptionFound("a snapshot failed: \(failure.message)") }
         }
     }
 

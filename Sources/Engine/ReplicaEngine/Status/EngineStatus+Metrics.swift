@@ -47,15 +47,8 @@ extension EngineStatus {
     /// The resource that the log lacks before it can accept writes again, with the remedy; normally nil.
     package var shortage: String? { log.shortage.map { "\($0)" } }
 
-    /// The current health warning: corruption found by the scrub, or a failure of background work. Nil if there is
-    /// none.
-    package var healthWarning: String? {
-        if let finding = counters.scrubFindings.first { return finding }
-        if let failure = log.archiveFailure {
-            return "cannot archive the transaction log: \(failure)"
-        }
-        return counters.lastMaintenanceError.isEmpty ? acls.warning : counters.lastMaintenanceError
-    }
+    /// The current health warning: a storage problem, or else a problem with `skipACL`. Nil if there is none.
+    package var healthWarning: String? { counters.storageWarning(log) ?? acls.warning }
 
     /// The metrics, most important first. Keys are lower case with underscores, and end with their unit.
     package var figures: [(key: String, value: String)] {
@@ -139,4 +132,17 @@ extension EngineStatus {
     }
 
     private var archiveMetrics: [(key: String, value: String)] { [("archive_lag_ms", "\(log.archiveLagMilliseconds)")] }
+}
+
+extension ReplicaEngine {
+    /// Corruption, a failure of background work, or a full disk. Nil if there is none.
+    package var storageWarning: String? { counters.storageWarning(log.status) }
+}
+
+extension EngineCounters {
+    fileprivate func storageWarning(_ log: LogStatus) -> String? {
+        if let corruption = storeCorruption ?? scrubFindings.first { return corruption }
+        if let failure = log.archiveFailure { return "cannot archive the transaction log: \(failure)" }
+        return lastMaintenanceError.isEmpty ? lastSnapshotError ?? log.shortage.map { "\($0)" } : lastMaintenanceError
+    }
 }

@@ -124,6 +124,10 @@ package struct EngineCounters: Sendable {
     package var reapedNodes: UInt64 = 0
     /// How often input had to wait for a checkpoint or for the log.
     package var congestions: UInt64 = 0
-    /// The last failure of a checkpoint or snapshot; empty if the last one succeeded.
+    /// The last failure of background work; empty after a successful checkpoint.
     package var lastMaintenanceError = ""
+    /// The failure of the last snapshot in the data directory.
+    package var lastSnapshotError: String?
+    /// Corruption that lasts until the store is rebuilt or replaced, with the remedy.
+    package var storeCorruption: String?
 }

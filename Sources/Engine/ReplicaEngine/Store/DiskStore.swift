@@ -87,7 +87,8 @@ package final class DiskStore: EngineStore {
             let isRepeated = count >= Self.ioErrorCountMax
             var failure = MaintenanceFailure(error)
             failure.isPermanent = error.provesCorruption || error.kind == .fenced || isRepeated
-            if isRepeated { requireRebuild() } else if failure.isPermanent { deaths.corruptionWasFound() }
+            if failure.isPermanent { deaths.corruptionWasFound() }
+            if isRepeated || error.provesCorruption { requireRebuild() }
             throw failure
         }
     }
@@ -117,7 +118,10 @@ package final class DiskStore: EngineStore {
                 path: final.string, slot: written.slot, zxid: written.zxid, byteCount: written.byteCount,
                 milliseconds: written.nanoseconds / 1_000_000)
         } catch {
-            throw MaintenanceFailure(error)
+            var failure = MaintenanceFailure(error)
+            // A snapshot verifies every row that it reads. `notAStore` only means that there is no checkpoint yet.
+            failure.isPermanent = error.kind == .damaged
+            throw failure
         }
     }
 
@@ -148,7 +152,7 @@ package final class DiskStore: EngineStore {
                 return true
             }
         } catch {
-            throw StoreError(.damaged, path.string, "the new snapshot failed verification: \(error)")
+            throw StoreError(.failed, path.string, "the new snapshot failed verification: \(error)")
         }
     }
 
@@ -184,7 +188,7 @@ package final class DiskStore: EngineStore {
         pace.afterStep = { afterBytes($0.byteCount) }
         do throws(StoreError) {
             let report = try store.verify(pace)
-            if report.isWhole { deaths.pagesWereVerified() } else { deaths.corruptionWasFound() }
+            if report.isWhole { deaths.scrubPassed() } else { deaths.corruptionWasFound() }
             return report.findings.map(\.description)
         } catch {
             if error.kind == .cancelled { return [] }

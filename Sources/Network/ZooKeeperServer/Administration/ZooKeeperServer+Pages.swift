@@ -14,7 +14,9 @@ extension ZooKeeperServer {
         if let healthWarning = status.healthWarning {
             page.paragraph(html: Page.escaped(healthWarning), kind: "trouble")
         }
-        if let shortage = status.shortage { page.paragraph(html: Page.escaped(shortage), kind: "trouble") }
+        if let shortage = status.shortage, shortage != status.healthWarning {
+            page.paragraph(html: Page.escaped(shortage), kind: "trouble")
+        }
         page.figures([
             ("Writes per second", "\(activity.writesPerSecond)"), ("Reads per second", "\(activity.readsPerSecond)"),
             ("Write latency, p50 / p99", Self.times(statistics.writeTimes)),
