@@ -17,3 +17,5 @@ def test_threads_that_writes_wait_for_have_the_priority_of_the_event_loop(tmp_pa
         for name in ["aviary-maint", "log-preparer", "log-writer"]:
             niceness = os.getpriority(os.PRIO_PROCESS, int(tasks[name].name))
             assert niceness == os.getpriority(os.PRIO_PROCESS, process), name
+        # A background thread must not preempt the event loop when it wakes up.
+        assert os.sched_getscheduler(int(tasks["aviary-transfer"].name)) == os.SCHED_BATCH

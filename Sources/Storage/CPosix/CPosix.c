@@ -314,7 +314,11 @@ static void *thread_main(void *argument) {
     free(argument);
     pthread_setname_np(pthread_self(), start.name);
     // On Linux, niceness is per thread. A failure is harmless: the thread just keeps its priority.
-    if (start.niceness != 0) (void)setpriority(PRIO_PROCESS, (id_t)syscall(SYS_gettid), start.niceness);
+    if (start.niceness != 0) {
+        (void)setpriority(PRIO_PROCESS, (id_t)syscall(SYS_gettid), start.niceness);
+        // A batch thread gets the same share of the CPU, but does not preempt the event loop whenever it wakes up.
+        if (sched_getscheduler(0) == SCHED_OTHER) (void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0});
+    }
     return start.body(start.context);
 }
 
