@@ -88,6 +88,18 @@ struct SnapshotGivingTests {
         cluster.expectAgreement()
     }
 
+    @Test("is read for at most half of the time", arguments: [(0, 0), (30, 30), (5_000, 100)] as [(UInt64, UInt64)])
+    func rests(busy: UInt64, rest: UInt64) throws {
+        var queue = SnapshotRequestQueue(bytesPerSecond: 1 << 30)
+        let request = SnapshotOffers.PieceRequest(
+            receiver: ReplicaID(rawValue: 2), after: .none, name: .none, offset: 0)
+        _ = queue.take(request)
+        #expect(queue.next(now: Tick(rawValue: 1_000)) == request)
+        queue.worked(on: request, byteCount: 1_024, isAnswered: false, now: Tick(rawValue: 1_000 + busy))
+        let waited = (0...200).first { queue.next(now: Tick(rawValue: 1_000 + busy + $0)) != nil }
+        #expect(waited == rest)
+    }
+
     @Test("is requested from another donor if the first reports no progress")
     func silence() throws {
         let (cluster, _) = try InstallationTests.leftBehind(adjust: Self.slowly)

@@ -112,10 +112,10 @@ package struct ReplicationOptions: Sendable {
     /// The snapshot bytes sent to a peer per message, at most `Limits.snapshotPieceByteCountMax`. The driver copies a
     /// piece of the default size in about 0.1 ms.
     package var snapshotPieceByteCount = 256 * 1_024
-    /// The rate limit for reading snapshots for peers, which protects this replica's clients. A snapshot is read twice,
-    /// to verify it and to send it, so a gigabyte takes 20 seconds.
+    /// The rate limit for reading snapshots for peers, which are read twice: to verify and to send them. On a slow
+    /// disk, `SnapshotRequestQueue` limits the reads further.
     package var snapshotBytesPerSecond = defaultSnapshotBytesPerSecond
-    static let defaultSnapshotBytesPerSecond: UInt64 = 96 * 1_048_576
+    static let defaultSnapshotBytesPerSecond: UInt64 = 1_024 * 1_048_576
 
     package init(founding: BootstrapResult) { self.founding = founding }
 

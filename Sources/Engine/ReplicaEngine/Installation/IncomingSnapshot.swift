@@ -40,7 +40,11 @@ final class IncomingSnapshot: Sendable {
             guard let file = file.withLock({ $0 }) else { return }
             try unsafe file.write(bytes.span.bytes, at: offset)
             let end = offset + UInt64(bytes.count)
-            if offset / Self.syncByteCount != end / Self.syncByteCount { try file.sync() }
+            if offset / Self.syncByteCount != end / Self.syncByteCount {
+                try file.sync()
+            } else {
+                try file.writeBack()
+            }
         } catch {
             file.withLock { $0 = nil }
             throw MaintenanceFailure("cannot write a peer's snapshot: \(error)", isOutOfSpace: error.isOutOfSpace)

@@ -8,7 +8,8 @@ struct SnapshotRequestQueue {
     private var requests: [SnapshotOffers.PieceRequest] = []
     /// When the transfer thread was given its current request; nil if it has none.
     private var workTick: Tick?
-    /// The earliest time for the next read. The rate limit leaves disk and network bandwidth for other work.
+    /// The earliest time for the next read. The reads rest for as many ticks as they were busy, which leaves about half
+    /// of the disk's time to the transaction log.
     private var restTick = Tick(rawValue: 0)
     private var limit: RateLimit
     /// True while a new snapshot is being written for a peer, because no existing snapshot was suitable.
@@ -25,6 +26,8 @@ struct SnapshotRequestQueue {
     static let hangMilliseconds: UInt64 = 30_000
     /// A peer that sends no request for this long is assumed to have finished or abandoned its snapshot transfer.
     private static let silenceMilliseconds: UInt64 = 600_000
+    /// A read that took longer has probably waited for other work on the transfer thread.
+    private static let restMillisecondsMax: UInt64 = 100
 
     init(bytesPerSecond: UInt64) { limit = RateLimit(byteCountPerSecond: bytesPerSecond, nowNanoseconds: 0) }
 
@@ -56,9 +59,9 @@ struct SnapshotRequestQueue {
     ///
     /// - Parameter isAnswered: if false, the request moves to the end of the queue.
     mutating func worked(on request: SnapshotOffers.PieceRequest, byteCount: Int, isAnswered: Bool, now: Tick) {
-        workTick = nil
+        let busy = min(now.rawValue - (workTick.take() ?? now).rawValue, Self.restMillisecondsMax)
         let pause = limit.pause(after: byteCount, nowNanoseconds: now.rawValue * 1_000_000)
-        restTick = now.adding(milliseconds: pause / 1_000_000)
+        restTick = now.adding(milliseconds: max(busy, pause / 1_000_000))
         // The peer may have replaced its request meanwhile.
         guard let index = requests.firstIndex(of: request) else { return }
         requests.remove(at: index)

@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import LMDB
+internal import PosixIO
 internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeTree
@@ -13,11 +14,11 @@ struct BulkLoad: ~Copyable {
     private var rowCount: UInt64 = 0
     private var meta: MetaRow?
     private var large = LargeDataCheck()
+    private var yields = YieldSchedule()
     private let afterStep: ((_ byteCount: Int) -> Bool)?
 
-    /// The size of the rows per transaction. LMDB holds their pages in memory until the commit, and keeps that memory
-    /// until the environment is closed.
-    private static let transactionByteCount = 16 * 1_048_576
+    /// The size of the rows per transaction. A sync of a transaction log on the same disk may wait for one of them.
+    private static let transactionByteCount = 2 * 1_048_576
 
     init(_ path: FilePath, _ reader: SnapshotReader, afterStep: ((_ byteCount: Int) -> Bool)?) throws(StoreError) {
         let made = try StoreBuilder.create(path)
@@ -50,6 +51,7 @@ struct BulkLoad: ~Copyable {
             try take(section, reader.key, reader.value)
             try cursors.append(section, reader.key, reader.value, pageByteCount: environment.pageByteCount)
             byteCount += reader.key.byteCount + reader.value.byteCount
+            yields.noteRow()
         }
         if let afterStep, !afterStep(byteCount) { throw StoreError(.cancelled, reader.path.string, "restore") }
         return true
