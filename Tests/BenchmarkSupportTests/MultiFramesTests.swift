@@ -27,6 +27,17 @@ struct MultiFramesTests {
         #expect(multis.frame([999, 1000], xid: 7) == expected(.create, parts))
     }
 
+    @Test("incompressible values replace only the values")
+    func randomValues() throws {
+        let (keys, value) = (try KeySpace(keyCount: 2000), [UInt8](repeating: 0, count: 64))
+        let plain = MultiFrames(.create, of: keys, value: value).frame([1, 2], xid: 7)
+        let random = MultiFrames(.create, of: keys, value: value, isIncompressible: true).frame([1, 2], xid: 7)
+        let offsets = plain.indices.filter { plain[$0] != random[$0] }
+        let starts = [1, 2].compactMap { plain.firstRange(of: Array(keys.path($0).utf8)).map { $0.upperBound + 4 } }
+        #expect(offsets.count > 120 && offsets.allSatisfy { offset in starts.contains { (0..<64) ~= offset - $0 } })
+        #expect(random[starts[0]...].prefix(64) != random[starts[1]...].prefix(64))
+    }
+
     @Test("a delete keeps the directory, up to the highest key")
     func deletes() throws {
         let multis = MultiFrames(.delete, of: try KeySpace(keyCount: KeySpace.keyCountMax), value: [])

@@ -143,8 +143,9 @@ package final class ServerComparison {
     }
 
     static func backgroundWork(of server: MeasuredServer, increase: (_ counter: String) -> Double) -> String {
-        let counts = ["zk_checkpoint_count", "zk_snap_count"].map { Int(increase($0)) }
+        let counts = ["zk_checkpoint_count", "zk_snap_count", "zk_store_merge_steps"].map { Int(increase($0)) }
         return "\(server.name) completed \(counts[0]) checkpoints and \(counts[1]) snapshots during the rounds"
+            + (counts[2] > 0 ? ", and \(counts[2]) merge steps" : "")
     }
 
     /// Measures the stale-read rate of each cluster, in alternating rounds.

@@ -9,9 +9,12 @@ enum BulkChange {
     ///
     /// - Returns: the creates per second in each tenth of the keys, omitting tenths without a key.
     @discardableResult
-    static func create(_ keys: KeySpace, valueByteCount: Int, on server: MeasuredServer) throws -> [Double] {
+    static func create(
+        _ keys: KeySpace, valueByteCount: Int, isIncompressible: Bool = false, on server: MeasuredServer
+    ) throws -> [Double] {
         try TreePreparation.makeDirectories(keys, count: 0, on: server)
-        let multis = MultiFrames(.create, of: keys, value: LoadPlan.value(byteCount: valueByteCount))
+        let multis = MultiFrames(
+            .create, of: keys, value: LoadPlan.value(byteCount: valueByteCount), isIncompressible: isIncompressible)
         let batchCount = min(1000, max(1, multiByteCountMax / multis.partByteCount))
         let client = try SimpleClient(server.addresses[0], replyMilliseconds: 300_000)
         var progress = ProgressReporter()

@@ -11,6 +11,8 @@ extension LoadWorker {
     static let graceNanoseconds: UInt64 = 1_000_000_000
 
     mutating func openLoop(ratePerSecond: Int) throws {
+        // Time that this thread waits for a CPU would count as the server's latency.
+        benchmark_shorten_time_slice()
         let schedule = Schedule(
             startedAt: startedAt, ratePerSecond: ratePerSecond, connectionCount: plan.connectionCount)
         self.schedule = schedule

@@ -11,7 +11,8 @@ extension Experiment {
         var recipe = recipe
         recipe.replicaCount = 3
         try LoadedTree.with(recipe, znodeCount: znodeCount, of: self) { tree in
-            try tree.fill()
+            // Equal values would shrink the snapshot to a few percent of the store.
+            try tree.fill(isIncompressible: true)
             // Without a snapshot, the peers would still have their whole log, unlike those of a long-running cluster.
             for index in tree.server.addresses.indices {
                 ProgressReporter.step("taking a snapshot on server \(index + 1) of \(recipe.name)")

@@ -11,7 +11,7 @@ extension Experiment {
     {
         var findings = Findings()
         try LoadedTree.with(recipe, znodeCount: znodeCount, of: self) { tree in
-            try tree.fill()
+            try tree.fill(isIncompressible: true)
             try churn(tree, workload, &findings)
             try shrink(tree, quietNanoseconds: UInt64(quietSeconds * 1e9), &findings)
         }

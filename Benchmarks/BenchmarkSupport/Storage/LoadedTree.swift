@@ -27,9 +27,10 @@ struct LoadedTree {
 
     /// Creates all znodes, and returns the creates per second in each tenth of the large tree.
     @discardableResult
-    func fill() throws -> [Double] {
+    func fill(isIncompressible: Bool = false) throws -> [Double] {
         try BulkChange.create(hotKeys, valueByteCount: options.valueByteCount, on: server)
-        let rates = try BulkChange.create(keys, valueByteCount: options.valueByteCount, on: server)
+        let rates = try BulkChange.create(
+            keys, valueByteCount: options.valueByteCount, isIncompressible: isIncompressible, on: server)
         ProgressReporter.step("created \(subject); waiting for \(server.name) to become idle")
         _ = server.waitUntilIdle(seconds: 60)
         return rates

@@ -1,3 +1,5 @@
+import CoreTypes
+
 /// Builds multis that create or delete a list of keys.
 final class MultiFrames {
     /// The length, the xid and the operation that precede the body of a request.
@@ -7,16 +9,23 @@ final class MultiFrames {
     private let keys: KeySpace
     private let template: PreparedTemplate
     private let body: [UInt8]
+    /// The position in `body` of the bytes that are replaced with random ones for each key.
+    private let randomRange: Range<Int>
+    private var random = SplitMix64(seed: 1)
 
     /// The size of the operation on one key.
     var partByteCount: Int { ReplyLayout.multiHeaderByteCount + body.count }
 
-    init(_ operation: Operation, of keys: KeySpace, value: [UInt8]) {
+    /// - Parameter isIncompressible: gives each key a random value of the size of `value`.
+    init(_ operation: Operation, of keys: KeySpace, value: [UInt8], isIncompressible: Bool = false) {
         let request = RequestTemplate(operation, keySpace: keys, value: value)
         self.operation = operation
         self.keys = keys
         template = PreparedTemplate(request)
         body = Array(request.bytes.dropFirst(Self.headerByteCount))
+        // The path and the value each follow their length.
+        let start = 4 + keys.path(0).utf8.count + 4
+        randomRange = isIncompressible ? start..<start + value.count : 0..<0
     }
 
     deinit { template.deallocate() }
@@ -46,6 +55,9 @@ final class MultiFrames {
                 RequestTemplate.aim(
                     template, directory: UInt32(key / KeySpace.directoryKeyCount), key: UInt32(key),
                     at: start + (end - template.byteCount))
+                for offset in stride(from: randomRange.lowerBound, through: randomRange.upperBound - 8, by: 8) {
+                    start.storeBytes(of: random.next(), toByteOffset: end - body.count + offset, as: UInt64.self)
+                }
             }
         }
         return bytes

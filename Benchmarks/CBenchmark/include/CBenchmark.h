@@ -36,6 +36,10 @@ int benchmark_open_file(const char *path, int isDirect, int isSynchronous);
 /// Opens an existing file for reading with O_DIRECT.
 int benchmark_open_for_direct_reads(const char *path);
 
+/// Asks for time slices of 0.1 ms, so that the calling thread runs soon after it wakes up. Its share of the CPU does not
+/// change. Kernels before 6.12 ignore the request.
+void benchmark_shorten_time_slice(void);
+
 /// Creates an eventfd. Writes add to its counter, and a read resets it to zero.
 int benchmark_wake_create(int isNonblocking);
 
