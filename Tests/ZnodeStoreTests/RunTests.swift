@@ -348,6 +348,42 @@ struct RunTests {
         #expect(plan.isCompactionDue(now: 1 + plan.tuning.idleNanoseconds))
     }
 
+    @Test("are merged ahead of schedule when writes are rare, and eventually under any load")
+    func idleMerge() {
+        var plan = MaintenancePlan()
+        (plan.runCount, plan.lateness) = (3, -1)
+        let needs = [1, 6, 70, 80].map { plan.need(now: $0 * 1_000_000_000) }
+        #expect(needs == [.none, .whenQuiet, .whenQuiet, .due])
+    }
+
+    @Test("a scrub that rests between steps stops resting before the file has grown by its allowance")
+    func growthDuringScrub() throws {
+        let directory = try ScratchDirectory("runs-scrub")
+        let driver = Mutex(try StoreDriver(directory.path))
+        let store = try driver.withLock { driver in
+            try driver.open()
+            for number in 0..<4_000 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: 900)) }
+            try driver.checkpoint()
+            return driver.store
+        }
+        let before = store.usedByteCount
+        var pace = VerifyPace()
+        // Each rest is as long as five checkpoints, which together copy about 8 MiB.
+        pace.afterStep = { progress in
+            driver.withLock { driver in
+                for round in 0..<UInt8(progress.byteCount > 0 ? 5 : 0) {
+                    for number in stride(from: 0, to: 4_000, by: 10) {
+                        _ = try? driver.set("/\(number)", [UInt8](repeating: round, count: 900))
+                    }
+                    try? driver.checkpoint()
+                }
+            }
+            return true
+        }
+        #expect(try store.verify(pace).findings == [])
+        #expect((4 << 20..<20 << 20).contains(store.usedByteCount - before))
+    }
+
     @Test("a long read hurries when half of its allowance is written, and pauses the writer when all of it is")
     func allowance() {
         let (reads, mebibyte) = (LongReads(), 1_048_576)

@@ -20,6 +20,9 @@ struct MaintenancePlan: Sendable {
     private var compactionTime: UInt64 = 0
 
     private static let compactionRetryNanoseconds: UInt64 = 600_000_000_000
+    /// After this multiple of the idle time, all runs are merged under any load. That is longer than the interval between
+    /// two checkpoints, so the load evidently produces no runs.
+    private static let busyIdleFactor: UInt64 = 15
 
     var isOverdue: Bool { lateness > RunTable.latenessMax }
 
@@ -50,7 +53,9 @@ struct MaintenancePlan: Sendable {
     func need(now: UInt64) -> MaintenanceNeed {
         if isOverdue { return .overdue }
         let isReleaseDue = releaseTime.map { now >= $0 } ?? false
-        return isCompacting || isReleaseDue || isMergeDue(now: now) || isCompactionDue(now: now) ? .due : .none
+        if isCompacting || isReleaseDue || lateness > 0 || isCompactionDue(now: now) { return .due }
+        guard isMergeDue(now: now) else { return .none }
+        return now >= lastRunTime + Self.busyIdleFactor * tuning.idleNanoseconds ? .due : .whenQuiet
     }
 }
 
@@ -62,7 +67,7 @@ package struct StoreTuning: Sendable {
     package var pagesPerMergeStep = 512
     package var rowsPerMergeStep = 8_192
     package var bytesPerCompactionStep = 1_048_576
-    /// The time without a new run after which all runs are merged.
+    /// The time without a new run after which all runs may be merged.
     package var idleNanoseconds: UInt64 = 5_000_000_000
     /// A compaction that would gain less does not start by itself.
     package var toleratedByteCount = 32 * 1_048_576

@@ -14,13 +14,18 @@ final class StoreUpkeep {
     /// The requests that the running compaction answers.
     private var awaiting: [Completion] = []
     private var retryTick = Tick(rawValue: 0)
+    private var activity = WriteActivity()
 
     private static let retryMilliseconds: UInt64 = 2_000
 
     /// Whether the next checkpoint should wait for the merge. After a failure it does not, and reports its own.
     var isOverdue: Bool { need == .overdue }
 
-    func poll(_ engine: ReplicaEngine) { need = engine.now < retryTick ? .none : engine.store.maintenanceNeed }
+    func poll(_ engine: ReplicaEngine) {
+        need = engine.now < retryTick ? .none : engine.store.maintenanceNeed
+        activity.note(commandCount: engine.counters.commands, now: engine.now)
+        if need == .whenQuiet, !activity.isQuiet(now: engine.now) { need = .none }
+    }
 
     func request(after slot: Slot, done: @escaping Completion) { requests.append((slot, done)) }
 

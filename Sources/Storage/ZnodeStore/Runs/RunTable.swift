@@ -36,10 +36,12 @@ struct RunTable: Equatable {
     /// How far the merge is behind its schedule, in runs; negative if it is ahead.
     ///
     /// The merge should pass once over all keys while a certain number of runs is written. The more runs that is, the
-    /// more rows share each page write. It is limited so that the runs stay below two fifths of the main database.
+    /// more rows share each page write. It is limited so that the runs stay below two fifths of the main database,
+    /// even while the merge is late.
     func lateness(mainByteCount: Int) -> Double {
         let byteCount = runs.reduce(1) { $0 + $1.byteCount }
-        let runsPerPass = min(max(mainByteCount / 5 * 2 * runs.count / byteCount, 1), Self.runsPerPassMax)
+        let fittingCount = mainByteCount / 5 * 2 * runs.count / byteCount
+        let runsPerPass = min(max(fittingCount - Int(Self.latenessMax), fittingCount / 2, 1), Self.runsPerPassMax)
         var (owed, rowCount) = (0, 1)
         for (age, run) in runs.enumerated() {
             owed += (age + 1) * run.rowCount - runsPerPass * run.mergedCount
