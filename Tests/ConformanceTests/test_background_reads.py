@@ -4,13 +4,16 @@ import contextlib
 import os
 import pathlib
 import random
+import signal
 import socket
 import time
 
 import pytest
 
 from support.cluster import Cluster
+from support.control import aviaryctl
 from support.jute import Writer
+from support.server import wait_until
 from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
 
 # The store must exceed 64 MiB, or the server reads all of it at startup.
@@ -85,6 +88,61 @@ def test_the_event_loop_does_not_wait_for_a_cold_store(server):
         wire.submit_together(*(multi_get(path(number), op=Op.EXISTS) for number in range(0, COLD_COUNT, 3000)))
         wire.socket.shutdown(socket.SHUT_WR)
         assert [wire.receive().error for _ in range(30)] == [0] * 30
+
+
+@pytest.mark.parametrize("is_cold", [False, True])
+def test_connections_that_share_a_lookahead_keep_their_order(server, is_cold):
+    fill(server.start())
+    if is_cold:
+        restart_cold(server)
+    numbers = iter(random.Random(2).sample(range(COLD_COUNT), 16 * 50))
+    close = Op.CLOSE_SESSION, b""
+    with contextlib.ExitStack() as stack:
+        wires = [stack.enter_context(connect(server)) for _ in range(16)]
+        for remaining in reversed(range(50)):
+            chosen = [next(numbers) for _ in wires]
+            # All inputs arrive in one event-loop iteration.
+            server.process.send_signal(signal.SIGSTOP)
+            for wire, number in zip(wires, chosen, strict=True):
+                get = multi_get(path(number))
+                wire.submit_together(*([get, multi_set(path(number), b"new"), get] if remaining else [get, close]))
+                if not remaining:
+                    wire.socket.shutdown(socket.SHUT_WR)
+            server.process.send_signal(signal.SIGCONT)
+            for wire, number in zip(wires, chosen, strict=True):
+                assert wire.receive().body[0] == value(number)
+                assert wire.receive().error == 0
+                if remaining:
+                    assert wire.receive().body[0] == b"new"
+    assert (server.figure("store_cold_lookups") > 400) == is_cold
+
+
+def test_a_cluster_member_answers_a_close_that_arrives_with_the_end_of_input(tmp_path):
+    with Cluster(tmp_path, 3) as cluster:
+        server = cluster.start().followers()[0]
+        with connect(server) as wire:
+            server.process.send_signal(signal.SIGSTOP)
+            wire.submit(Op.CLOSE_SESSION, b"")
+            wire.socket.shutdown(socket.SHUT_WR)
+            server.process.send_signal(signal.SIGCONT)
+            assert wire.receive().error == 0
+
+
+def test_runs_are_not_merged_ahead_of_schedule_under_a_moderate_write_load(server):
+    """Merging each run by itself would write a page for every row."""
+    fill(server.start())
+    with connect(server) as wire:
+        wire.create("/hot")
+        for start in range(0, 10_000, 500):
+            wire.multi(*(multi_set(path(number * 9), b"new") for number in range(start, start + 500)))
+        aviaryctl("snapshot", server.data)
+        end = time.monotonic() + 8
+        while time.monotonic() < end:
+            wire.submit_together(*[multi_set("/hot", b"")] * 500)
+            assert all(wire.receive().error == 0 for _ in range(500))
+            time.sleep(0.1)
+        assert server.figure("store_runs") > 0
+    wait_until(lambda: server.figure("store_runs") == 0, 60, "the merge of all runs")
 
 
 def test_replay_loads_the_pages_of_a_slot_together(server):

@@ -1,6 +1,7 @@
 import CoreTypes
 import Foundation
 import LMDB
+import TestDoubles
 import TestSupport
 import Testing
 import ZnodeTree
@@ -15,6 +16,20 @@ extension StoreDriver {
         var lookahead = Lookahead()
         for path in paths.map({ Array($0.utf8) }) { lookahead.add(path: path.span.bytes, .data, &tree) }
         return lookahead.finish(&tree)
+    }
+
+    /// Looks ahead at a proposal that sets these paths, and is never applied.
+    func lookAhead(settingPaths paths: [String]) {
+        let (proposal, body) = (ByteBuilder(), ByteBuilder())
+        ProposalHeader(commandCount: UInt32(paths.count), time: .zero).append(to: proposal)
+        for path in paths {
+            body.removeAll()
+            body.append(setDataRequest: path, data: [9], version: -1)
+            let header = CommandHeader(kind: OpCode.setData.rawValue, session: .none, attachment: .none, sequence: 1)
+            CommandWriter.append(header, identities: RawSpan(), body: body.bytes, to: proposal)
+        }
+        var lookahead = Lookahead()
+        lookahead.load(proposal: proposal.bytes, &tree)
     }
 }
 
@@ -76,6 +91,55 @@ struct LookaheadTests {
         }
     }
 
+    @Test("a proposal's rows are loaded once, and a checkpoint skips those that no command has changed")
+    func loadsRows() throws {
+        let directory = try ScratchDirectory("lookahead-rows")
+        let driver = try makeStoreWithRuns(directory.path)
+        let paths = (100..<200).map { "/dir/z\($0)" }
+        _ = driver.tree.takeLoadedRowCount()
+        driver.lookAhead(paths)
+        #expect(driver.tree.takeLoadedRowCount() == 0, "reads must not grow the delta")
+        driver.lookAhead(settingPaths: paths + ["/dir/missing"])
+        #expect(driver.tree.takeLoadedRowCount() == paths.count)
+        for path in paths.prefix(10) { #expect(try driver.set(path, [5]) == .ok) }
+        #expect(driver.tree.takeLoadedRowCount() == 0)
+        try driver.checkpoint(allowsRuns: true)
+        #expect(driver.store.status.last?.counts.rowCount == 10)
+    }
+
+    @Test("proposals that are never applied change no result, digest or stored row", arguments: 0..<UInt64(4))
+    func isUnobservable(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let directories = try ["plain", "ahead"].map { try ScratchDirectory("lookahead-\($0)") }
+        let drivers = try directories.map { try makeStoreWithRuns($0.path) }
+        func path() -> String { "/dir/z\(100 + random.next() % 40)" + (random.next() % 3 == 0 ? "/child" : "") }
+        for _ in 0..<400 {
+            drivers[1].lookAhead(settingPaths: (0..<4).map { _ in path() })
+            let (target, choice) = (path(), random.next() % 14)
+            let data = [UInt8](repeating: UInt8(choice), count: Bool.random(using: &random) ? 10 : 3_000)
+            let results = try drivers.map { driver -> ErrorCode? in
+                switch choice {
+                case 0..<4: return try driver.set(target, data)
+                case 4..<8: return try driver.create(target, data: data)
+                case 8..<12: return try driver.delete(target)
+                default:
+                    if let delta = driver.tree.frozenDelta {
+                        try driver.store.writeCheckpoint(delta, allowsRuns: true)
+                        try driver.tree.dropFrozen()
+                    } else {
+                        _ = driver.tree.freeze()
+                    }
+                    return nil
+                }
+            }
+            #expect(results[0] == results[1])
+            #expect((try? drivers[0].data(target)) == (try? drivers[1].data(target)))
+        }
+        #expect(drivers[0].tree.digest() == drivers[1].tree.digest())
+        #expect(try drivers[0].store.nodeRows() == drivers[1].store.nodeRows())
+        #expect(try drivers[0].store.chunkRows() == drivers[1].store.chunkRows())
+    }
+
     @Test("a page fault or many misses end the trust in pages that were only seen, until a quiet period has passed")
     func aging() {
         var aging = CacheAging()
@@ -114,6 +178,10 @@ struct LookaheadTests {
             probe.removeAll()
             for start in [root, page] { probe.add(key.span.bytes, root: start) }
             probe.run(in: transaction)
+            for start in [root, page] {
+                var leaves = LeafPrefetch(root: start)
+                for later in [key, key + [255]] { leaves.advance(to: later.span.bytes, in: transaction) }
+            }
             for index in 0...1 {
                 guard case .found(let value) = probe.outcome(of: index) else { continue }
                 let bytes = value.bytes(in: transaction).copied

@@ -75,7 +75,7 @@ package final class ZooKeeperServer {
     @exclusivity(unchecked) private var isTurnEndScheduled = false
     /// When the connections are next checked for timeouts.
     private var connectionCheckAt: Int64 = 0
-    @exclusivity(unchecked) private var traffic = ClientTraffic()
+    @exclusivity(unchecked) private(set) var traffic = ClientTraffic()
     /// The connecting clients that have seen a later zxid than this replica has applied. They wait until it catches up.
     var held: [HeldClient] = []
     var isEngineCongested = false
@@ -148,7 +148,7 @@ package final class ZooKeeperServer {
         eventLoop.assumeIsolated().execute { self.endTurn() }
     }
 
-    /// Defers a connection's input to the end of the current event-loop iteration.
+    /// Defers a connection's input to the end of the current event-loop iteration, where it can share a lookahead.
     ///
     /// A cluster member processes client requests only after the peer messages of the same iteration, to avoid a stale
     /// read. A client may have learned of a write from a client of another server, and the message that marks this
@@ -163,10 +163,12 @@ package final class ZooKeeperServer {
     private func takeInput() {
         guard !connectionsWithInput.isEmpty else { return }
         engine.catchUpForReads()
+        ColdRequests.examineTogether(connectionsWithInput, for: self)
         // The list does not grow during this loop, because channels are only read before and after it.
         for connection in connectionsWithInput {
             connection.hasInput = false
             connection.consumeUnread()
+            if !engine.isClustered { inputTaken() }
         }
         connectionsWithInput.removeAll(keepingCapacity: true)
     }

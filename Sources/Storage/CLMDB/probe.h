@@ -81,6 +81,21 @@ static inline const uint8_t *aviary_entry(const aviary_pages *pages, const uint8
     return page + (offset <= pages->page_size - aviary_entry_header ? offset : 0);
 }
 
+/// The number of a page's entries; 0 if its header is corrupt.
+static inline size_t aviary_entry_count(const aviary_pages *pages, const uint8_t *page) {
+    size_t count = (aviary_u16(page + pages->header_size - 4) - (pages->is_lmdb_1 ? 0 : pages->header_size)) / 2;
+    return count > (pages->page_size - pages->header_size) / 2 ? 0 : count;
+}
+
+static inline bool aviary_is_branch(const aviary_pages *pages, const uint8_t *page) {
+    return aviary_u16(page + pages->header_size - 6) & aviary_page_branch;
+}
+
+/// The page that an entry of a branch page points to.
+static inline size_t aviary_child(const uint8_t *entry) {
+    return aviary_u16(entry) | aviary_u16(entry + 2) << 16 | aviary_u16(entry + 4) << 32;
+}
+
 /// Hides a value's origin from the compiler, which would otherwise turn arithmetic on it into branches.
 static inline uint64_t aviary_opaque(uint64_t value) {
     __asm__("" : "+r"(value));
@@ -131,14 +146,10 @@ static inline void aviary_aim(const aviary_pages *pages, aviary_bisection *step)
 
 /// Bisects several pages in lockstep, so that their CPU cache misses overlap.
 static inline void aviary_bisect(const aviary_pages *pages, aviary_bisection *steps, size_t count) {
-    size_t longest = 0, most = (pages->page_size - pages->header_size) / 2;
-    // A prefetch waits for the address translation. In a loop this short, those waits overlap.
-    for (aviary_bisection *step = steps; step < steps + count; step++) __builtin_prefetch(step->page);
+    size_t longest = 0;
     for (aviary_bisection *step = steps; step < steps + count; step++) {
-        size_t lower = aviary_u16(step->page + pages->header_size - 4);
         step->first = 0;
-        step->count = (lower - (pages->is_lmdb_1 ? 0 : pages->header_size)) / 2;
-        if (step->count > most) step->count = 0;
+        step->count = aviary_entry_count(pages, step->page);
         if (step->count > longest) longest = step->count;
         for (size_t line = 64; line < pages->header_size + 2 * step->count; line += 64) {
             __builtin_prefetch(step->page + line);
@@ -160,8 +171,8 @@ static inline bool aviary_follow(const aviary_pages *pages, aviary_bisection *st
     if (step->count == 0) return false;
     const uint8_t *entry = step->entry;
     size_t number = aviary_u16(entry) | aviary_u16(entry + 2) << 16, flags = aviary_u16(entry + 4);
-    if (aviary_u16(step->page + pages->header_size - 6) & aviary_page_branch) {
-        step->search->page = number | flags << 32;
+    if (aviary_is_branch(pages, step->page)) {
+        step->search->page = aviary_child(entry);
         return true;
     }
     if (aviary_compare_entry(pages, step) != 0) return false;
@@ -174,14 +185,32 @@ static inline bool aviary_follow(const aviary_pages *pages, aviary_bisection *st
     return false;
 }
 
-/// Moves a bisection to its search's page. Returns false if the page is invalid or not cached.
-static inline bool aviary_enter(const aviary_pages *pages, aviary_bisection *step) {
-    aviary_search *search = step->search;
-    if (search->page >= pages->page_count) return false;
-    search->is_cold = !aviary_is_cached(pages, search->page);
-    if (search->is_cold) return false;
-    step->page = pages->map + search->page * pages->page_size;
-    return true;
+/// Moves bisections to their searches' pages, and drops those whose page is invalid or not cached. Returns how many
+/// remain.
+static inline size_t aviary_enter(const aviary_pages *pages, aviary_bisection *steps, size_t count) {
+    // A prefetch waits for the address translation. In a loop this short, those waits overlap.
+    for (aviary_bisection *step = steps; step < steps + count; step++) {
+        size_t number = step->search->page < pages->page_count ? step->search->page : 0;
+        step->page = pages->map + number * pages->page_size;
+        __builtin_prefetch(step->page);
+        if (pages->cached) __builtin_prefetch(&pages->cached[number / 64]);
+    }
+    size_t entered = 0;
+    for (aviary_bisection *step = steps; step < steps + count; step++) {
+        aviary_search *search = step->search;
+        if (search->page >= pages->page_count) continue;
+        search->is_cold = !aviary_is_cached(pages, search->page);
+        if (!search->is_cold) steps[entered++] = *step;
+    }
+    return entered;
+}
+
+static inline aviary_bisection aviary_begin(aviary_search *search) {
+    aviary_bisection step = {search};
+    uint8_t start[24] = {0};
+    if (search->key_size > 0) memcpy(start, search->key, search->key_size < 24 ? search->key_size : 24);
+    aviary_load_words(start, 24, step.words);
+    return step;
 }
 
 /// Runs each search until it reaches a leaf, an invalid page, or a page that is not in the page cache.
@@ -189,22 +218,67 @@ static inline void aviary_lmdb_probe(aviary_pages pages, aviary_search *searches
     for (size_t next = 0; next < search_count;) {
         aviary_bisection steps[aviary_search_width];
         size_t count = 0;
-        while (count < aviary_search_width && next < search_count) {
-            aviary_search *search = steps[count].search = &searches[next++];
-            uint8_t start[24] = {0};
-            if (search->key_size > 0) memcpy(start, search->key, search->key_size < 24 ? search->key_size : 24);
-            aviary_load_words(start, 24, steps[count].words);
-            count += aviary_enter(&pages, &steps[count]);
-        }
+        while (count < aviary_search_width && next < search_count) steps[count++] = aviary_begin(&searches[next++]);
         for (int depth = 0; count > 0 && depth < aviary_depth_max; depth++) {
+            count = aviary_enter(&pages, steps, count);
             aviary_bisect(&pages, steps, count);
             size_t reached = 0;
             for (aviary_bisection *step = steps; step < steps + count; step++) {
-                if (aviary_follow(&pages, step) && aviary_enter(&pages, step)) steps[reached++] = *step;
+                if (aviary_follow(&pages, step)) steps[reached++] = *step;
             }
             count = reached;
         }
     }
+}
+
+/// A pass through a database in key order. See `LeafPrefetch`.
+typedef struct {
+    size_t root;
+    /// The key at which the next leaf begins; null after the last leaf.
+    const uint8_t *limit;
+    size_t limit_size;
+} aviary_pass;
+
+enum { aviary_leaf_group = 8 };
+
+/// Prefetches the start of a branch entry's child page.
+static inline void aviary_prefetch_child(const aviary_pages *pages, const uint8_t *branch, size_t index, size_t size) {
+    size_t number = aviary_child(aviary_entry(pages, branch, index));
+    for (size_t line = 0; number < pages->page_count && line < size; line += 64) {
+        __builtin_prefetch(pages->map + number * pages->page_size + line, 0, 2);
+    }
+}
+
+/// Prefetches the leaf after the one that holds a key, and moves the pass's limit there. This may wait for the disk.
+static inline void aviary_lmdb_enter_leaf(aviary_pages pages, aviary_pass *pass, const uint8_t *key, size_t key_size) {
+    aviary_search search = {key, key_size, pass->root};
+    aviary_bisection step = aviary_begin(&search);
+    size_t index = 0, count = 0;
+    pass->limit = NULL;
+    for (int depth = 0; search.page < pages.page_count && depth < aviary_depth_max; depth++) {
+        const uint8_t *page = pages.map + search.page * pages.page_size;
+        if (!aviary_is_branch(&pages, page)) break;
+        step.page = page;
+        aviary_bisect(&pages, &step, 1);
+        index = step.first, count = aviary_entry_count(&pages, page);
+        if (!aviary_follow(&pages, &step)) return;
+        if (index + 1 >= count) continue;
+        const uint8_t *next = aviary_entry(&pages, page, index + 1);
+        size_t size = aviary_u16(next + 6);
+        if (next + aviary_entry_header + size > page + pages.page_size) return;
+        pass->limit = next + aviary_entry_header, pass->limit_size = size;
+    }
+    // The address translations of a group of leaves overlap.
+    size_t end = index % aviary_leaf_group == 0 ? index + aviary_leaf_group : 0;
+    for (size_t ahead = index + 1; ahead <= end && ahead < count; ahead++) {
+        aviary_prefetch_child(&pages, step.page, ahead, 1);
+    }
+    if (index + 1 < count) aviary_prefetch_child(&pages, step.page, index + 1, pages.page_size);
+}
+
+/// Whether a key is beyond the pass's current leaf.
+static inline bool aviary_lmdb_leaves_leaf(const aviary_pass *pass, const uint8_t *key, size_t size) {
+    return pass->limit && memcmp(key, pass->limit, size < pass->limit_size ? size : pass->limit_size) >= 0;
 }
 
 /// Descends to a leaf along the entries that `random` selects, and returns its used bytes. An invalid page counts as
@@ -215,13 +289,12 @@ static inline size_t aviary_lmdb_sample_leaf(aviary_pages pages, size_t number, 
         const uint8_t *page = pages.map + number * pages.page_size, *header_end = page + pages.header_size;
         madvise((void *)page, pages.page_size, MADV_WILLNEED);  // Prevents read-ahead.
         size_t lower = aviary_u16(header_end - 4), upper = aviary_u16(header_end - 2);
-        size_t count = (lower - (pages.is_lmdb_1 ? 0 : pages.header_size)) / 2;
+        size_t count = aviary_entry_count(&pages, page);
         if (lower > upper || upper > pages.page_size || count == 0) break;
-        if (count > (pages.page_size - pages.header_size) / 2) break;
-        if (!(aviary_u16(header_end - 6) & aviary_page_branch)) return pages.page_size - (upper - lower);
+        if (!aviary_is_branch(&pages, page)) return pages.page_size - (upper - lower);
         const uint8_t *entry = aviary_entry(&pages, page, random % count);
         random /= count, *weight *= (double)count;
-        number = aviary_u16(entry) | aviary_u16(entry + 2) << 16 | aviary_u16(entry + 4) << 32;
+        number = aviary_child(entry);
     }
     return pages.page_size;
 }

@@ -144,6 +144,11 @@ static inline int aviary_lmdb_compare(MDB_val left, MDB_val right) {
     return order ? order : (left.mv_size > right.mv_size) - (left.mv_size < right.mv_size);
 }
 
+/// Prefetches the bytes before a key. LMDB fills a page from its end, so that is where the next appended row is.
+static inline void aviary_lmdb_prefetch_next_row(MDB_val key) {
+    for (size_t line = 1; line <= 4; line++) __builtin_prefetch((const void *)((uintptr_t)key.mv_data - 64 * line));
+}
+
 /// The page size of this machine, in bytes.
 static inline size_t aviary_lmdb_machine_page(void) { return (size_t)sysconf(_SC_PAGESIZE); }
 

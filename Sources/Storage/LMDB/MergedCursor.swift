@@ -68,7 +68,9 @@ internal import CoreTypes
         // Keys of a read transaction stay valid after the cursor has moved.
         let previous = unsafe places[index].key
         let hasNext = endsSource ? false : try places[index].move(MDB_NEXT, path)
-        if !hasNext {
+        if hasNext {
+            unsafe aviary_lmdb_prefetch_next_row(places[index].key)
+        } else {
             heap[0] = heap[heap.count - 1]
             heap.removeLast()
         }

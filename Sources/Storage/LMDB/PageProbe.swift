@@ -62,7 +62,7 @@ internal import CoreTypes
 
 extension ReadTransaction {
     /// Nil if the address of the map is unknown.
-    fileprivate var pages: aviary_pages? {
+    var pages: aviary_pages? {
         guard let map = unsafe environment.map else { return nil }
         return unsafe aviary_pages(
             map: map.assumingMemoryBound(to: UInt8.self),

@@ -63,6 +63,12 @@ internal import CLMDB
         try put(key, value, 0, room: room)
     }
 
+    /// Replaces the value of the current row, without a search. `key` must be a copy of that row's key.
+    @_lifetime(self: copy self)
+    package mutating func replaceCurrent(_ key: RawSpan, _ value: RawSpan) throws(LMDBError) {
+        try put(key, value, UInt32(MDB_CURRENT), room: 0)
+    }
+
     /// Appends a row whose key is greater than all others. Needs no search, and fills each page except for `room`.
     ///
     /// - Throws: `.keyExists` when the key is not the greatest.

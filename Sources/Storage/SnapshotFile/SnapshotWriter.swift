@@ -30,6 +30,8 @@ package final class SnapshotWriter {
 
     /// The suffix of a temporary file's name.
     static let temporarySuffix = ".new"
+    /// Starting the writeback of each compressed block would cost as much CPU time as compressing it.
+    private static let writeBackByteCount = 256 * 1024
 
     /// Starts a snapshot at `path`, whose directory must exist.
     package init(
@@ -148,11 +150,12 @@ package final class SnapshotWriter {
         do throws(FileError) {
             try file.write(bytes, at: offset)
             offset += UInt64(bytes.byteCount)
+            let formerByteCount = unsyncedByteCount
             unsyncedByteCount += bytes.byteCount
             if unsyncedByteCount >= pace.syncByteCount {
                 unsyncedByteCount = 0
                 try file.sync()
-            } else {
+            } else if unsyncedByteCount / Self.writeBackByteCount > formerByteCount / Self.writeBackByteCount {
                 // Only start writeback here. That suffices, because `finish` syncs the whole file before renaming it.
                 try file.writeBack()
             }

@@ -1,3 +1,4 @@
+internal import CIntrinsics
 internal import CoreTypes
 internal import LMDB
 internal import PosixIO
@@ -31,11 +32,13 @@ struct RowProbe: ~Copyable {
     private var hashes: [UInt64] = []
     /// The root pages of `nodes`, `chunks` and each run in the current view. Empty before its first probe.
     private var roots: [Int] = []
-    /// The rows found in the current view, indexed by the low bits of their key's hash.
+    /// The rows found in the current view, in pairs that the low bits of a key's hash select. The newer row is first.
     private var found: [(hash: UInt64, value: PageProbe.Value?)] = []
     private var aging = CacheAging()
 
     private static let foundCount = 2_048
+    /// How many lookups ahead the filters are prefetched.
+    private static let prefetchDistance = 8
     /// The maximum number of consecutive disk reads for one lookup, in case its pages are evicted meanwhile.
     private static let roundCountMax = 16
 
@@ -67,7 +70,8 @@ struct RowProbe: ~Copyable {
         key.removeAll()
         ZnodeKey.append(parent: parent, keyName: keyName, to: key)
         let hash = hash64(key.bytes)
-        let entry = found[Int(hash % UInt64(Self.foundCount))]
+        let slot = Self.slot(of: hash)
+        let entry = found[found[slot].hash == hash ? slot : slot + 1]
         guard entry.hash == hash, let value = entry.value else { return false }
         // The row's checksum covers its key, so decoding also rejects another key with the same hash.
         return (try? ZnodeRow.decode(key: key.bytes, value: value.bytes(in: view.transaction), into: buffer)) != nil
@@ -79,9 +83,18 @@ struct RowProbe: ~Copyable {
         keys.removeAll()
         keys.append(list.bytes.bytes)
         hashes.removeAll(keepingCapacity: true)
-        for lookup in list.lookups { hashes.append(hash64(keys.bytes.extracting(lookup.key))) }
+        for lookup in list.lookups {
+            let hash = hash64(keys.bytes.extracting(lookup.key))
+            if hashes.count < Self.prefetchDistance { runs?.prefetch(hash: hash) }
+            hashes.append(hash)
+            unsafe found.withUnsafeBufferPointer {
+                unsafe aviary_prefetch($0.baseAddress?.advanced(by: Self.slot(of: hash)))
+            }
+        }
         for (index, lookup) in list.lookups.enumerated() {
-            if index + 1 < hashes.count { runs?.prefetch(hash: hashes[index + 1]) }
+            if index + Self.prefetchDistance < hashes.count {
+                runs?.prefetch(hash: hashes[index + Self.prefetchDistance])
+            }
             let target = Target.row(runs: runs?.candidates(forHash: hashes[index]) ?? 0, hash: hashes[index])
             steps.append(Step(lookup: index, key: lookup.key, target: target))
         }
@@ -94,6 +107,8 @@ struct RowProbe: ~Copyable {
             steps.removeFirst(count)
         }
     }
+
+    private static func slot(of hash: UInt64) -> Int { Int(hash % UInt64(foundCount)) & ~1 }
 
     private mutating func prepare(for view: borrowing StoreView) {
         if remembers { ageCachedPages(view) }
@@ -131,8 +146,12 @@ struct RowProbe: ~Copyable {
         case (.notFound, .row(let runs, _)) where runs != 0:
             steps.append(Step(lookup: step.lookup, key: step.key, target: .row(runs: runs & (runs - 1), hash: nil)))
         case (.found(let value), .row(_, let hash)):
-            if remembers, let hash { found[Int(hash % UInt64(Self.foundCount))] = (hash, value) }
+            if remembers, let hash {
+                let slot = Self.slot(of: hash)
+                (found[slot], found[slot + 1]) = ((hash, value), found[slot])
+            }
             let (need, row) = (list.lookups[step.lookup].need, value.bytes(in: view.transaction))
+            list.lookups[step.lookup].isFound = !row.isEmpty
             guard need == .children || need == .data && ZnodeRow.hasLargeData(value: row),
                 let (node, _) = try? ZnodeRow.peek(value: row)
             else { return }

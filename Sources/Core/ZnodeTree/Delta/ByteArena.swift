@@ -1,3 +1,4 @@
+internal import CIntrinsics
 internal import CoreTypes
 
 /// A bump allocator. All its memory is freed at once when the arena is destroyed.
@@ -35,6 +36,9 @@ struct ByteArena: ~Copyable {
         if wanted <= left, let start = unsafe cursor {
             unsafe cursor = start + wanted
             left -= wanted
+            // Later allocations will use the memory that follows.
+            unsafe aviary_prefetch(start + wanted + 320)
+            unsafe aviary_prefetch(start + wanted + 384)
             return unsafe start
         }
         return unsafe allocateBlock(for: wanted)

@@ -109,6 +109,17 @@ struct DeltaTable: ~Copyable {
         unsafe aviary_prefetch(slots + Int(home(DeltaTable.hash(parent: parent, nameHash: nameHash))))
     }
 
+    /// Prefetches the parent's list, which `insert` extends.
+    @inline(__always)
+    func prefetchChildren(of parent: NodeID) { parents.prefetch(parent) }
+
+    /// Prefetches the link that `insert` changes in the parent's newest entry.
+    @inline(__always)
+    func prefetchSibling(below parent: NodeID) {
+        let first = parents.list(of: parent).first
+        if !first.isNone { unsafe aviary_prefetch(UnsafeRawPointer(pointer(first) + 1) - 1) }
+    }
+
     /// The first entry whose bucket matches a table hash, which may be that of another key. Reads no entry.
     @inline(__always)
     func guess(hash: UInt64) -> DeltaIndex {

@@ -1,3 +1,5 @@
+internal import CIntrinsics
+
 /// Maps a parent ID to the list of its children in a delta. Uses open addressing with linear probing, and never removes
 /// a key.
 @safe
@@ -35,8 +37,14 @@ struct ParentTable: ~Copyable {
 
     private static func stored(_ parent: NodeID) -> UInt64 { parent == .none ? .max : parent.rawValue }
 
+    private func home(of stored: UInt64) -> Int {
+        Int(truncatingIfNeeded: (stored &* 0x9E37_79B9_7F4A_7C15) >> 32) & mask
+    }
+
+    func prefetch(_ parent: NodeID) { unsafe aviary_prefetch(slots + home(of: ParentTable.stored(parent))) }
+
     private func slot(of stored: UInt64) -> Int {
-        var slot = Int(truncatingIfNeeded: (stored &* 0x9E37_79B9_7F4A_7C15) >> 32) & mask
+        var slot = home(of: stored)
         while true {
             let found = unsafe slots[slot].parent
             if found == stored || found == 0 { return slot }

@@ -6,6 +6,9 @@ package import ZooKeeperWire
 /// Only `load` waits for the disk. A lookahead has no observable effect, so it may skip any request. It ignores malformed
 /// requests and read faults, which are reported when the request executes.
 ///
+/// The rows of a proposal are also copied into the active delta while they are in the CPU cache. A checkpoint skips
+/// the copies that no command has changed.
+///
 /// Each stage handles all paths of a round, and prefetches what the next stage reads, so that CPU cache misses overlap.
 package struct Lookahead {
     private struct Request {
@@ -17,20 +20,30 @@ package struct Lookahead {
         var hash: UInt64
         /// Nil if the lookup cannot reach the store.
         var parent: NodeID?
+        /// The index of its lookup in `list`, if it has one.
+        var lookup: Int?
     }
 
     private let paths = ByteBuilder()
     private var requests: [Request] = []
     private var list = LookupList()
     private var ancestor = LookupList()
+    /// Whether this round is for proposals.
+    private var loadsRows = false
 
+    private static let efficientPathCount = 64
     /// Limit the time and memory of one round.
     private static let pathCountMax = 1_024
     private static let byteCountMax = 1 << 19
+    /// Limits the rows that are loaded between two applied slots.
+    private static let loadedCountMax = 4_096
 
     package init() {}
 
     package var isFull: Bool { requests.count >= Self.pathCountMax || paths.count >= Self.byteCountMax }
+
+    /// Whether more paths would not make the round more efficient.
+    package var isLarge: Bool { requests.count >= Self.efficientPathCount || isFull }
 
     /// Adds a client's request.
     package mutating func add(_ operation: OpCode, body: RawSpan, _ tree: inout ZnodeTree) {
@@ -51,6 +64,9 @@ package struct Lookahead {
         guard let count = (try? ProposalHeader(proposal))?.commandCount,
             var reader = try? CommandReader(proposal, from: ProposalHeader.encodedByteCount, count: count)
         else { return }
+        // The rows of slots that cannot be applied yet must not grow the deltas without limit.
+        let hasRoom = tree.loadedRowCount < Self.loadedCountMax && tree.deltaByteCount < Limits.deltaByteCountMax
+        loadsRows = hasRoom && !tree.hasDeferredWork && !tree.isWithinSlot
         while !isFull, reader.remaining > 0, let command = try? reader.next() {
             add(OpCode(rawValue: command.header.kind), body: proposal.extracting(command.body), &tree)
         }
@@ -77,18 +93,34 @@ package struct Lookahead {
             paths.removeAll()
             requests.removeAll(keepingCapacity: true)
             list.removeAll()
+            loadsRows = false
         }
         for index in requests.indices { resolve(requestAt: index, paths.bytes, &tree) }
-        for (index, request) in requests.enumerated() {
+        for index in requests.indices {
+            let request = requests[index]
             if index.isMultiple(of: EntryPrefetch.capacity) { prefetchEntries(from: index, tree) }
             let name = paths.bytes.extracting(request.path).extracting(last: request.nameByteCount)
             guard let parent = request.parent, Self.isInStore(parent, name, hash: request.hash, request.need, tree)
             else { continue }
+            if loadsRows { tree.active.prefetchSibling(below: parent) }
+            requests[index].lookup = list.lookups.count
             list.add(parent: parent, name: name, rest: RawSpan(), request.need)
         }
         guard !list.lookups.isEmpty else { return nil }
         tree.reader.probe(&list)
+        if loadsRows { loadRows(paths.bytes, &tree) }
         return list.coldLookups
+    }
+
+    private func loadRows(_ bytes: RawSpan, _ tree: inout ZnodeTree) {
+        for request in requests {
+            guard let parent = request.parent, let lookup = request.lookup, list.lookups[lookup].isFound,
+                !ZnodeKey.isHashed(nameByteCount: request.nameByteCount)
+            else { continue }
+            let name = bytes.extracting(request.path).extracting(last: request.nameByteCount)
+            let key = NameKey(keyName: name, hash: request.hash, longName: RawSpan(), fullHash: request.hash)
+            _ = try? tree.load(parent, key)
+        }
     }
 
     private func prefetchEntries(from start: Int, _ tree: borrowing ZnodeTree) {
@@ -111,6 +143,7 @@ package struct Lookahead {
         let hash = hash64(path.extracting(last: request.nameByteCount))
         tree.active.prefetch(parent: parent, nameHash: hash)
         tree.frozen?.table.prefetch(parent: parent, nameHash: hash)
+        if loadsRows { tree.active.prefetchChildren(of: parent) }
         (requests[index].parent, requests[index].hash) = (parent, hash)
     }
 

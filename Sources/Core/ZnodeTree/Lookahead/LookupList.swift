@@ -14,6 +14,8 @@ package struct LookupList: @unchecked Sendable {
         package var need: Need
         /// Set by `ZnodeBaseReader.probe`: the first page that the lookup needs and the page cache lacks.
         package var coldPage: Int?
+        /// Set by `ZnodeBaseReader.probe`: whether a cached leaf page holds a row with this key.
+        package var isFound = false
     }
 
     package let bytes = ByteBuilder(capacity: 256)

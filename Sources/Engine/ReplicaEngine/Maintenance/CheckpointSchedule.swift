@@ -19,8 +19,8 @@ package struct CheckpointSchedule {
     /// How long a command took to apply, averaged over the last proposals.
     private var commandNanoseconds: UInt64 = 0
     private var untimedCount = 0
-    /// The time that a replay would spend on page faults for each row that it reads from the store.
-    private var faultNanoseconds: UInt64 = 0
+    /// The time that a replay would spend on each row that it reads from the store, beyond the timed apply.
+    private var rowNanoseconds: UInt64 = 0
     /// The number of commands after which the next checkpoint would reach its limit of copied pages.
     private var commandCountDue = Int.max
     /// When the last checkpoint began.
@@ -89,13 +89,15 @@ package struct CheckpointSchedule {
         self.deltaByteCount = deltaByteCount
     }
 
-    /// Records that applied commands have read rows from the store.
-    mutating func noteLoaded(rowCount: Int) { activeReplayNanoseconds += UInt64(rowCount) * faultNanoseconds }
+    /// Records that commands, or their lookahead, have read rows from the store.
+    mutating func noteLoaded(rowCount: Int) { activeReplayNanoseconds += UInt64(rowCount) * rowNanoseconds }
 
     /// A new process maps the store's pages one fault at a time, which the timing of a running server does not show.
     /// Each fault maps 64 KiB, so a store up to this size has too few to matter.
     private static let faultFreeByteCount = 2 << 30
     private static let nanosecondsPerFault = 8_000.0
+    /// In a large store, the lookahead loads the rows, and it is not timed.
+    private static let nanosecondsPerLookahead: UInt64 = 1_000
 
     /// Recomputes the limits that depend on the store's size. Called when the store was opened or has grown.
     ///
@@ -103,7 +105,8 @@ package struct CheckpointSchedule {
     mutating func noteStore(byteCount: Int, allowsRuns: Bool) {
         commandCountDue = allowsRuns ? .max : Self.commandCountDue(storeByteCount: byteCount)
         let share = Double(max(byteCount - Self.faultFreeByteCount, 0)) / Double(max(byteCount, 1))
-        faultNanoseconds = UInt64(share * Self.nanosecondsPerFault)
+        let lookahead = byteCount > Limits.auditedAtOpenByteCountMax ? Self.nanosecondsPerLookahead : 0
+        rowNanoseconds = lookahead + UInt64(share * Self.nanosecondsPerFault)
     }
 
     /// The number of commands after which a checkpoint would copy its maximum number of pages.

@@ -31,6 +31,10 @@ package final class BackgroundReads {
     /// Whether no thread uses the store.
     var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
     package var isWarm: Bool { warmth.isWarm }
+    /// Whether a lookahead for several clients would probably find all of its pages.
+    package func expectsCachedPages(_ engine: ReplicaEngine) -> Bool {
+        looksAhead && !warmth.hasRecentMiss(now: engine.now)
+    }
     package var isScanning: Bool { scanner.count > 0 }
     package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
 
@@ -69,14 +73,23 @@ package final class BackgroundReads {
         guard looksAhead, !engine.isInstalling, engine.stopReason == nil else { return }
         let last = last ?? engine.pending.lastSlot
         requestedSlot = max(requestedSlot, engine.appliedSlot)
-        while requestedSlot < last, loaders.count < Self.loadCountMax {
-            guard let value = engine.pending[requestedSlot.next] else { return }
+        while requestedSlot < last, loaders.count < Self.loadCountMax, engine.pending[requestedSlot.next] != nil {
+            let cold = engine.shared.lookAhead { add(engine.pending, through: last, to: &$0, &$1) }
+            if let cold { load(cold, engine) {} }
+        }
+    }
+
+    /// Adds several small slots to one round, because the CPU cache misses of a round overlap.
+    private func add(
+        _ pending: PendingValues, through last: Slot, to lookahead: inout Lookahead, _ tree: inout ZnodeTree
+    ) {
+        while !lookahead.isLarge, requestedSlot < last, let value = pending[requestedSlot.next] {
             requestedSlot = requestedSlot.next
             guard let batch = value.batch, batch.number == 0 || batch.needsLookahead || !isDrivenByServer else {
                 continue
             }
             let bytes = batch.bytes
-            if let cold = engine.shared.lookAhead({ $0.add(proposal: bytes.bytes, &$1) }) { load(cold, engine) {} }
+            lookahead.add(proposal: bytes.bytes, &tree)
         }
     }
 

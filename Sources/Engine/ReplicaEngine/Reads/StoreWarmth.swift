@@ -1,6 +1,6 @@
 internal import CoreTypes
 
-/// Tells whether the next writes will probably find their pages in the page cache. That needs evidence: many recent
+/// Reports whether the next writes will probably find their pages in the page cache. That needs evidence: many recent
 /// writes, and no recent miss.
 struct StoreWarmth {
     private(set) var isWarm = false
@@ -12,6 +12,8 @@ struct StoreWarmth {
     private static let commandsPerPeriodMin: UInt64 = 2_000
 
     mutating func noteMiss(now: Tick) { (isWarm, coldUntil) = (false, now.adding(milliseconds: Self.coldMilliseconds)) }
+
+    func hasRecentMiss(now: Tick) -> Bool { now < coldUntil }
 
     /// - Parameter commandCount: the total number of executed commands.
     mutating func tick(now: Tick, commandCount: UInt64) {

@@ -145,6 +145,10 @@ final class ClientConnection: ChannelDuplexHandler {
     /// Processes the requests in the bytes that were just read, and buffers a copy of the rest.
     func take(input incoming: inout ByteBuffer) {
         server.statistics.receivedByteCount += UInt64(incoming.readableBytes)
+        if ColdRequests.isWorthSharing(incoming, on: server), machine.phase == .served {
+            unread.writeBuffer(&incoming)
+            return server.noteInput(of: self)
+        }
         let wasMarked = isMarked
         isMarked = true
         if unread.readableBytes == 0 {
@@ -188,6 +192,7 @@ final class ClientConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let event = event as? TLSEvent { return take(event) }
         guard case .inputClosed? = event as? ChannelEvent else { return context.fireUserInboundEventTriggered(event) }
+        if hasInput, machine.phase == .served { lifecycle.handle(.inputPaused) }
         if lifecycle.isPaused {
             lifecycle.handle(.inputClosed)
         } else if machine.phase != .closing || lifecycle.state == .lingering {

@@ -1,4 +1,5 @@
 import CoreTypes
+import NIOCore
 import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
@@ -18,26 +19,67 @@ struct ColdRequests {
     /// event loop's wait short if the store turns out to be cold.
     private static let unexaminedCountMax = 256
 
+    /// A longer input has enough requests for a round of its own.
+    fileprivate static let sharedByteCountMax = 1_024
+
+    /// Whether a standalone server should defer an input to the end of the event-loop iteration, for `examineTogether`.
+    static func isWorthSharing(_ input: ByteBuffer, on server: ZooKeeperServer) -> Bool {
+        server.engine.reads.expectsCachedPages(server.engine) && server.traffic.isCrowded
+            && input.readableBytes <= sharedByteCountMax
+    }
+
     /// Examines the complete frames from `offset` on, and returns their lookups that would wait for the disk.
     mutating func examine(_ bytes: RawSpan, from offset: Int, for server: ZooKeeperServer) -> LookupList? {
-        let skippedCountMax = server.engine.reads.isWarm ? Self.unexaminedCountMax - server.outstandingCount : 0
-        var (offset, skippedCount) = (offset, 0)
-        defer { (examinedByteCount, hasSkippedWrites) = (offset, skippedCount > 0) }
-        return server.engine.shared.lookAhead { lookahead, tree in
-            while !lookahead.isFull, bytes.byteCount - offset >= FrameLength.byteCount {
-                let start = offset + FrameLength.byteCount
-                let count = Int(bytes.integer(bigEndianAt: offset, Int32.self))
-                guard count >= RequestHeader.byteCount, count <= bytes.byteCount - start else { return }
-                offset = start + count
-                let operation = OpCode(rawValue: bytes.integer(bigEndianAt: start + 4, Int32.self))
-                if skippedCount < skippedCountMax, operation != .multi, operation != .removeRecursive,
-                    case .write = RequestKind(operation)
-                {
-                    skippedCount += 1
-                    continue
+        var skippableCount = Self.skippableCount(of: server)
+        return server.engine.shared.lookAhead { add(bytes, from: offset, &skippableCount, to: &$0, &$1) }
+    }
+
+    /// Examines the short inputs of several connections in one round, so that more CPU cache misses overlap. If any page
+    /// is missing, each connection examines its input again, and only those that need the disk wait.
+    static func examineTogether(_ connections: [ClientConnection], for server: ZooKeeperServer) {
+        guard connections.count > 1, server.engine.reads.expectsCachedPages(server.engine) else { return }
+        var skippableCount = skippableCount(of: server)
+        let missing = server.engine.shared.lookAhead { lookahead, tree in
+            for connection in connections where connection.mayShareLookahead {
+                connection.unread.withUnsafeReadableBytes {
+                    connection.cold.add(RawSpan(_unsafeBytes: $0), from: 0, &skippableCount, to: &lookahead, &tree)
                 }
-                lookahead.add(operation, body: bytes.extracting(start + RequestHeader.byteCount..<offset), &tree)
             }
         }
+        guard missing != nil else { return }
+        for connection in connections where !connection.cold.isLoading { connection.cold.examinedByteCount = 0 }
+    }
+
+    /// The number of further writes whose lookahead may be left to the engine.
+    private static func skippableCount(of server: ZooKeeperServer) -> Int {
+        server.engine.reads.isWarm ? unexaminedCountMax - server.outstandingCount : 0
+    }
+
+    private mutating func add(
+        _ bytes: RawSpan, from first: Int, _ skippableCount: inout Int, to lookahead: inout Lookahead,
+        _ tree: inout ZnodeTree
+    ) {
+        (examinedByteCount, hasSkippedWrites) = (first, false)
+        while !lookahead.isFull, bytes.byteCount - examinedByteCount >= FrameLength.byteCount {
+            let start = examinedByteCount + FrameLength.byteCount
+            let count = Int(bytes.integer(bigEndianAt: examinedByteCount, Int32.self))
+            guard count >= RequestHeader.byteCount, count <= bytes.byteCount - start else { return }
+            examinedByteCount = start + count
+            let operation = OpCode(rawValue: bytes.integer(bigEndianAt: start + 4, Int32.self))
+            if skippableCount > 0, operation != .multi, operation != .removeRecursive,
+                case .write = RequestKind(operation)
+            {
+                (skippableCount, hasSkippedWrites) = (skippableCount - 1, true)
+                continue
+            }
+            lookahead.add(operation, body: bytes.extracting(start + RequestHeader.byteCount..<start + count), &tree)
+        }
+    }
+}
+
+extension ClientConnection {
+    fileprivate var mayShareLookahead: Bool {
+        cold.examinedByteCount == 0 && unread.readableBytes <= ColdRequests.sharedByteCountMax
+            && machine.phase == .served && !login.isRequired
     }
 }

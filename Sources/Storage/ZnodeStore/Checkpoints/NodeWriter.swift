@@ -24,6 +24,8 @@ struct NodeWriter: ~Copyable, ~Escapable {
     private let tail = RowList()
     /// Whether writing the row that `seek` was called for copies a page that this transaction has not yet changed.
     private(set) var needsPageCopy = false
+    /// Whether the last `seek` found its key.
+    private var isFound = false
 
     /// Once this many new rows have been inserted between the same two existing rows, the rest of the page is
     /// temporarily removed, so that page splits leave full pages. For fewer rows, that is not worth the work.
@@ -63,7 +65,7 @@ struct NodeWriter: ~Copyable, ~Escapable {
     /// - Returns: whether a row with that key exists. If so, `key` and `value` refer to it.
     @_lifetime(self: copy self)
     mutating func seek(_ key: RawSpan) throws(LMDBError) -> Bool {
-        needsPageCopy = false
+        (needsPageCopy, isFound) = (false, false)
         if isAppending { return false }
         let (lastKey, gapEnd) = (lastKey, gapEnd)
         if gapEnd.count > 0 {
@@ -76,9 +78,9 @@ struct NodeWriter: ~Copyable, ~Escapable {
         }
         guard try cursor.move(toOrAfter: key) else { return false }
         needsPageCopy = cursor.isOnCleanPage
-        if cursor.key.equals(key) { return true }
-        gapEnd.append(cursor.key)
-        return false
+        isFound = cursor.key.equals(key)
+        if !isFound { gapEnd.append(cursor.key) }
+        return isFound
     }
 
     /// The key of the row that `seek` found.
@@ -96,6 +98,7 @@ struct NodeWriter: ~Copyable, ~Escapable {
     /// Puts the row that `seek` was called for.
     @_lifetime(self: copy self)
     mutating func put(_ key: RawSpan, _ value: RawSpan) throws(LMDBError) {
+        if isFound { return try cursor.replaceCurrent(key, value) }
         let isLast = isAppending || gapRowCount >= Self.gapRowCountMin
         let room = isLast ? Self.room(after: key, value, pageByteCount: pageByteCount) : 0
         if isAppending { return try cursor.append(key, value, leaving: room) }

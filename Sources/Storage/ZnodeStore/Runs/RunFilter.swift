@@ -26,8 +26,7 @@ internal import ZnodeTree
         func mayContain(_ probe: Probe) -> Bool {
             let block = unsafe block(of: probe)
             let low = unsafe probe.masks.0 & ~block[0] | probe.masks.1 & ~block[1]
-            let high = unsafe probe.masks.2 & ~block[2] | probe.masks.3 & ~block[3]
-            return low | high == 0
+            return unsafe low == 0 && probe.masks.2 & ~block[2] | probe.masks.3 & ~block[3] == 0
         }
     }
 
