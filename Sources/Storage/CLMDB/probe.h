@@ -3,11 +3,13 @@
 
 // Walks LMDB's B-trees without waiting for the disk. See `PageProbe`.
 
+#include <fcntl.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 /// The pages that one read transaction can reach.
 typedef struct {
@@ -299,17 +301,23 @@ static inline size_t aviary_lmdb_sample_leaf(aviary_pages pages, size_t number, 
     return pages.page_size;
 }
 
-/// Reads mapped pages from the disk in parallel, and waits for them. Requesting a page before touching it also keeps the
-/// kernel from reading ahead, which would multiply the cost of a random read.
-static inline void aviary_lmdb_load(aviary_pages pages, const size_t *numbers, size_t count) {
+/// Reads pages from the disk in parallel, waits for them, and maps them. Requesting a page before touching it also keeps
+/// the kernel from reading ahead, which would multiply the cost of a random read.
+///
+/// This uses the descriptor, because `madvise` and a major page fault both take the lock of the address space. While a
+/// low-priority thread holds that lock, any allocation that needs it blocks the event loop's `mincore`.
+static inline void aviary_lmdb_load(aviary_pages pages, int file, const size_t *numbers, size_t count) {
     for (const size_t *page = numbers; page < numbers + count; page++) {
         if (*page >= pages.page_count) continue;
-        madvise((void *)(pages.map + *page * pages.page_size), pages.page_size, MADV_WILLNEED);
+        (void)posix_fadvise(file, (off_t)(*page * pages.page_size), (off_t)pages.page_size, POSIX_FADV_WILLNEED);
     }
-    for (const size_t *page = numbers; page < numbers + count; page++) {
-        if (*page >= pages.page_count) continue;
-        (void)((const volatile uint8_t *)pages.map)[*page * pages.page_size];
-        aviary_note_cached(&pages, *page, 1ull << *page % 64);
+    // The last page usually arrives last, so the thread sleeps only once.
+    while (count-- > 0) {
+        size_t page = numbers[count];
+        uint8_t byte;
+        if (page >= pages.page_count || pread(file, &byte, 1, (off_t)(page * pages.page_size)) != 1) continue;
+        (void)((const volatile uint8_t *)pages.map)[page * pages.page_size];
+        aviary_note_cached(&pages, page, 1ull << page % 64);
     }
 }
 

@@ -98,7 +98,9 @@ extension ReadTransaction {
 
     /// Waits for the pages at which a probe stopped. Pages beyond this transaction's file are ignored.
     package func load(pages numbers: [Int]) {
-        if let pages = unsafe pages { unsafe aviary_lmdb_load(pages, numbers, numbers.count) }
+        var file: mdb_filehandle_t = -1
+        guard let pages = unsafe pages, unsafe mdb_env_get_fd(environment.pointer, &file) == 0 else { return }
+        unsafe aviary_lmdb_load(pages, file, numbers, numbers.count)
     }
 
     /// Makes all probes of this file check each page again, because the kernel may have evicted it.

@@ -45,13 +45,15 @@ struct RowProbe: ~Copyable {
     init(remembers: Bool = true) { self.remembers = remembers }
 
     /// Reads the missing pages of all lookups, one level of the B-trees at a time.
-    static func load(_ list: LookupList, in view: borrowing StoreView) {
+    static func load(_ list: inout LookupList, in view: borrowing StoreView) {
         var probe = RowProbe(remembers: false)
-        var list = list
+        var loaded: [LookupList.Lookup] = []
+        defer { list.lookups += loaded }
         view.transaction.load(pages: list.lookups.compactMap(\.coldPage))
         for _ in 0..<roundCountMax where !list.lookups.isEmpty {
             for index in list.lookups.indices { list.lookups[index].coldPage = nil }
             probe.probe(&list, in: view)
+            loaded += list.lookups.lazy.filter { $0.coldPage == nil }
             list.lookups.removeAll { $0.coldPage == nil }
             view.transaction.load(pages: list.lookups.compactMap(\.coldPage))
         }
@@ -152,9 +154,9 @@ struct RowProbe: ~Copyable {
             }
             let (need, row) = (list.lookups[step.lookup].need, value.bytes(in: view.transaction))
             list.lookups[step.lookup].isFound = !row.isEmpty
-            guard need == .children || need == .data && ZnodeRow.hasLargeData(value: row),
-                let (node, _) = try? ZnodeRow.peek(value: row)
-            else { return }
+            let continues = need == .children || need == .data && ZnodeRow.hasLargeData(value: row)
+            list.lookups[step.lookup].isComplete = !row.isEmpty && !continues && hash != nil
+            guard continues, let (node, _) = try? ZnodeRow.peek(value: row) else { return }
             // Node IDs begin the keys of both children and chunks. Chunk 0 follows the ID with two zeros.
             let start = keys.count
             keys.append(bigEndian: node.rawValue)

@@ -69,7 +69,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
 
     package func probe(_ list: inout LookupList) { unsafe rows.probe(&list, in: view) }
 
-    package func loadPages(of list: LookupList) { unsafe RowProbe.load(list, in: view) }
+    package func loadPages(of list: inout LookupList) { unsafe RowProbe.load(&list, in: view) }
 
     package func renew() throws(StorageFault) {
         // An optimized build (Swift 6.3) does not run the transaction's `deinit` when the view is simply assigned.

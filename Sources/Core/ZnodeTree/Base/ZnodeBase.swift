@@ -54,14 +54,14 @@ package protocol ZnodeBaseReader: AnyObject {
     /// Sets `coldPage` of the lookups that would wait for the disk. Does not wait itself.
     func probe(_ list: inout LookupList)
 
-    /// Reads the missing pages of all lookups in parallel, and waits for them.
-    func loadPages(of list: LookupList)
+    /// Reads the missing pages of all lookups in parallel, and waits for them. May reorder the lookups.
+    func loadPages(of list: inout LookupList)
 }
 
 /// A store in memory never waits for the disk.
 extension ZnodeBaseReader {
     package func probe(_ list: inout LookupList) {}
-    package func loadPages(of list: LookupList) {}
+    package func loadPages(of list: inout LookupList) {}
 }
 
 /// The reader of a closed tree. Every operation throws a fault.

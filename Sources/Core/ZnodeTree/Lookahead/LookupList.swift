@@ -16,6 +16,8 @@ package struct LookupList: @unchecked Sendable {
         package var coldPage: Int?
         /// Set by `ZnodeBaseReader.probe`: whether a cached leaf page holds a row with this key.
         package var isFound = false
+        /// Set by `ZnodeBaseReader.probe`: whether reading that row, with its `need`, touches no further page.
+        package var isComplete = false
     }
 
     package let bytes = ByteBuilder(capacity: 256)
@@ -54,9 +56,11 @@ package struct LookupList: @unchecked Sendable {
         let buffer = ZnodeBuffer()
         var level = self
         while !level.lookups.isEmpty {
-            reader.loadPages(of: level)
+            reader.loadPages(of: &level)
             var below = LookupList()
-            for lookup in level.lookups { try? level.read(lookup, reader, buffer, &below) }
+            for lookup in level.lookups where !lookup.isComplete || lookup.restByteCount > 0 {
+                try? level.read(lookup, reader, buffer, &below)
+            }
             level = below
         }
     }

@@ -24,8 +24,9 @@ package final class BackgroundReads {
     private static let scanCountMax = 64
 
     init(onProgress: @escaping @Sendable () -> Void) {
-        loaders = ReadPool(name: "aviary-load", threadCountMax: Self.loaderCount, onProgress: onProgress)
-        scanner = ReadPool(name: "aviary-scan", threadCountMax: 1, onProgress: onProgress)
+        // Together, the loaders get about the CPU share of one thread at niceness 6.
+        loaders = ReadPool(name: "aviary-load", threadCountMax: Self.loaderCount, niceness: 19, onProgress: onProgress)
+        scanner = ReadPool(name: "aviary-scan", threadCountMax: 1, niceness: 10, onProgress: onProgress)
     }
 
     /// Whether no thread uses the store.

@@ -31,6 +31,7 @@ final class ReadPool {
     private let queue = Queue()
     private let name: String
     private let threadCountMax: Int
+    private let niceness: Int32
     private let onProgress: @Sendable () -> Void
     private var threads: [DedicatedThread] = []
     private var completions: [UInt64: () -> Void] = [:]
@@ -41,9 +42,10 @@ final class ReadPool {
     @safe @exclusivity(unchecked) private(set) var count = 0
 
     /// - Parameter onProgress: called on the pool's threads after each job; wakes the driver.
-    init(name: String, threadCountMax: Int, onProgress: @escaping @Sendable () -> Void) {
+    init(name: String, threadCountMax: Int, niceness: Int32, onProgress: @escaping @Sendable () -> Void) {
         self.name = name
         self.threadCountMax = threadCountMax
+        self.niceness = niceness
         self.onProgress = onProgress
     }
 
@@ -59,7 +61,7 @@ final class ReadPool {
         if let idle { return idle.signal() }
         guard threads.count < threadCountMax else { return }
         threads.append(
-            DedicatedThread(name: name, niceness: 10) { [queue, onProgress] in
+            DedicatedThread(name: name, niceness: niceness) { [queue, onProgress] in
                 let signal = WakeSignal()
                 while let number = queue.runNext(signal) {
                     queue.finished.withLock { $0.append(number) }
