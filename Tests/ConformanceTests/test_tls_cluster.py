@@ -95,6 +95,9 @@ def test_who_is_not_that_server_gets_nothing(cluster, keys, tmp_path):
         ({key: keys.issue("CN=a", x509.SubjectAlternativeName([x509.DNSName("localhost")]))}, "CN=a is not for server 3"),
     ]
     for settings, reason in cases:
+        # A process logs only one TLS refusal per peer and minute.
+        cluster[1].stop()
+        cluster.start(cluster[1])
         third.settings = usual | settings
         third.launch()
         wait_until(lambda: reason in cluster[1].output + third.output, 20, reason)
