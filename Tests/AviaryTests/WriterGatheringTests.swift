@@ -22,6 +22,14 @@ struct WriterGatheringTests {
         #expect(waits == [false, false, true, true])
     }
 
+    @Test("writes that arrived during the sync do not stand in for the resumed writers")
+    func earlyWrites() {
+        var gathering = WriterGathering()
+        gathering.earlyCount = 8
+        let missing = [0, 8, 11, 16].map { gathering.missingCount(of: 8, arrivedCount: $0) }
+        #expect(missing == [8, 8, 5, 0])
+    }
+
     @Test("each wasted wait doubles the back-off up to a limit; a useful wait resets it")
     func pauses() {
         var gathering = WriterGathering()

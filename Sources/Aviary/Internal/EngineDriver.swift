@@ -335,8 +335,11 @@ final class EngineDriver: @unchecked Sendable {
         (isFirstSlot, openCommandCount) = (true, 0)
         // A job may set a watch.
         var writeCount = engine.isDeliveryPaused ? 0 : drainMailbox(awaiting: 0)
-        if gathers, releasedCount > 0, !engine.hasDeferredWork { writeCount += gather(releasedCount - writeCount) }
+        if gathers, releasedCount > 0, !engine.hasDeferredWork {
+            writeCount += gather(gathering.missingCount(of: releasedCount, arrivedCount: writeCount))
+        }
         engine.endOfInput(writesLog: writesLog && isDiskFast)
+        gathering.earlyCount = gathers ? mailbox.writeCount : 0
         engine.processCompletions()
         if gateway.resubmitPending(with: engine) { engine.endOfInput() }
         if tickets.update(priority, engine, gateway) { engine.endOfInput() }

@@ -92,6 +92,8 @@ final class Mailbox: @unchecked Sendable {
     func endPolling() { locked { $0.isPolled = false } }
 
     var isEmpty: Bool { locked { $0.isEmpty } }
+
+    var writeCount: Int { locked { $0.writes.count } }
 }
 
 /// The work that is queued for the driver.

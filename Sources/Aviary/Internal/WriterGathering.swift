@@ -11,6 +11,8 @@
 /// This type does not read the clock. `GroupCommitController` makes the same decision for the WAL thread on slower
 /// disks.
 struct WriterGathering: Equatable {
+    /// The number of writes that arrived during the last sync, before its writers were resumed.
+    var earlyCount = 0
     /// The number of upcoming driver iterations that do not wait for more writes, because an earlier wait was wasted.
     private var pauseCount = 0
     /// The number of driver iterations that will skip waiting for more writes if the next wait is wasted. A wait is
@@ -31,6 +33,12 @@ struct WriterGathering: Equatable {
         guard pauseCount > 0 else { return true }
         pauseCount -= 1
         return false
+    }
+
+    /// Returns how many of the resumed writers have not written again. Early writes are those of other writers. If they
+    /// counted, two groups of equal size would take turns forever, and never share a sync.
+    func missingCount(of releasedCount: Int, arrivedCount: Int) -> Int {
+        releasedCount - max(arrivedCount - earlyCount, 0)
     }
 
     /// Returns how long the driver pauses before it polls the mailbox again: half the time that the `count` missing
