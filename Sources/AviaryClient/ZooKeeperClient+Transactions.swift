@@ -33,14 +33,23 @@ extension ZooKeeperClient: TransactionalStore {
             await priority.wait(claiming: claim, session)
             let view = try await RemoteView(self)
             let transaction = WriteTransaction(reading: view, dataByteCountMax: options.requestByteCountMax)
-            let result = await transaction.run(body)
+            var result = await transaction.run(body)
             view.close()
             if let failure = transaction.failure {
                 try expiries.tolerate(failure)
                 continue
             }
-            let sent = try withServerPaths(transaction.draft.request)
-            if try await submit(transaction.draft.request, as: sent) { return try result.get() }
+            var sent = try withServerPaths(transaction.draft.request)
+            var bytes: [UInt8]
+            do throws(AviaryError) {
+                bytes = try encode(sent)
+            } catch {
+                // The size of the writes can depend on the reads, so this error needs validation too.
+                transaction.draft.discardWrites()
+                (sent.writes, result) = ([], .failure(error))
+                bytes = try encode(sent)
+            }
+            if try await submit(transaction.draft.request, as: bytes) { return try result.get() }
             conflictCount += 1
             if conflictCount >= TicketQueue.conflictCount { claim = sent.claim }
         } while !Task.isCancelled
@@ -57,13 +66,17 @@ extension ZooKeeperClient: TransactionalStore {
         return sent
     }
 
-    /// Returns false after a conflict.
-    private func submit(_ request: CommitRequest, as sent: CommitRequest) async throws(AviaryError) -> Bool {
-        if CallLimit.isOver { throw CallLimit.error("transaction") }
+    private func encode(_ request: CommitRequest) throws(AviaryError) -> [UInt8] {
         let bytes = ByteBuilder()
-        sent.encode(into: bytes)
+        request.encode(into: bytes)
         try checkSize(bytes, "transaction")
-        let outcome = await session.call(.multi, isRead: request.writes.isEmpty, [UInt8](copying: bytes.bytes))
+        return [UInt8](copying: bytes.bytes)
+    }
+
+    /// Returns false after a conflict.
+    private func submit(_ request: CommitRequest, as bytes: [UInt8]) async throws(AviaryError) -> Bool {
+        if CallLimit.isOver { throw CallLimit.error("transaction") }
+        let outcome = await session.call(.multi, isRead: request.writes.isEmpty, bytes)
         if case .reply(.marshallingError, _, _) = outcome { throw .transactionsNeedUpgrade }
         return try request.hasCommitted(outcome.body("transaction"))
     }

@@ -170,4 +170,15 @@ struct ReadViewTests {
             #expect(byteCount == 0 && !isRecording)
         }
     }
+
+    @Test(
+        "a subtree watch reports a name that begins with a combining mark", arguments: [Deployment.standalone, .remote])
+    func combiningMark(deployment: Deployment) async throws {
+        try await deployment.run { store, other in
+            try await store.create("/a")
+            var events = try await store.watch("/a", .subtree).makeAsyncIterator()
+            for path in ["/a/\u{301}x", "/a/b"] { try await other.create(path) }
+            #expect(try await events.next()?.path == "/a/\u{301}x")
+        }
+    }
 }

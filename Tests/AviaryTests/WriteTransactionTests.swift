@@ -247,4 +247,53 @@ struct WriteTransactionTests {
         #expect(try await store.write { try await $0.childNames(of: "/") } == ["first", "zookeeper"])
         try await store.close()
     }
+
+    @Test("transactions that fit one at a time also commit when they overlap")
+    func largeOverlappingCommits() async throws {
+        try await Deployment.withStore { store in
+            let paths = (0..<10).map { "/\($0)" }
+            for path in paths { try await store.create(path, [UInt8](repeating: 0, count: 1_000_000)) }
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<4 {
+                    group.addTask {
+                        try await store.write { transaction in
+                            for path in paths {
+                                var data = try await transaction.get(path).data
+                                data?[0] += 1
+                                try await transaction.set(path, data)
+                            }
+                        }
+                    }
+                }
+            }
+            #expect(try paths.allSatisfy { try store.get($0).data?[0] == 4 })
+        }
+    }
+
+    @Test("a commit that is too large only because of an outdated read is retried")
+    func outdatedSize() async throws {
+        try await Deployment.remote.run { store, other in
+            try await store.create("/size", "600000")
+            try await store.write { transaction in
+                let byteCount = Int(try await transaction.get("/size").text ?? "") ?? 0
+                if byteCount > 1 { try await other.set("/size", "1") }
+                for path in ["/a", "/b"] { try await transaction.create(path, [UInt8](repeating: 0, count: byteCount)) }
+            }
+            #expect(try await store.get("/b").data == [0])
+            await expectError(.tooLarge) {
+                try await store.write { transaction in
+                    for path in ["/a", "/b"] { try await transaction.set(path, [UInt8](repeating: 0, count: 600_000)) }
+                }
+            }
+        }
+    }
+
+    @Test("a transaction creates a missing chroot")
+    func missingChroot() async throws {
+        try await Deployment.withStore(changing: { $0.clientPort = 0 }) { store in
+            let client = try await ZooKeeperClient.connect("127.0.0.1:\(try #require(store.clientPort))/app")
+            try await client.write { try await $0.put("/a", "x") }
+            #expect(try store.get("/app/a").text == "x")
+        }
+    }
 }

@@ -11,6 +11,7 @@ from support.clients import kazoo
 from support.control import aviaryctl, znodes
 from support.disk import SmallDisk
 from support.server import Aviary, free_port, wait_until
+from support.wire import EPHEMERAL, Wire, multi_set
 
 
 def start(name, *arguments, **environment):
@@ -109,3 +110,20 @@ def test_the_embedded_benchmark_compares_with_sqlite(tmp_path):
     command = [Aviary.executable.parent / "aviary-bench", "embedded", *sizes, "--json", "--directory", tmp_path]
     table = json.loads(subprocess.run(command, capture_output=True, check=True, timeout=120).stdout)["sqlite"]
     assert len(table) == 10 and all(row["aviary"][0] > 0 and row["sqlite"][0] > 0 for row in table.values()), table
+
+
+@pytest.mark.alone
+def test_each_write_waits_for_one_holder_of_priority(server):
+    with Wire(server.start().port) as owner, Wire(server.port) as writer:
+        owner.connect()
+        writer.connect()
+        owner.create("/n")
+        tickets = [f"/zookeeper/priority-{number}" for number in (1, 2)]
+        for ticket in tickets:
+            assert owner.create(ticket, b"/n\n", flags=EPHEMERAL).error == 0
+        for ticket in tickets:
+            writer.submit(*multi_set("/n", b"writer"))
+            for _ in range(3):
+                owner.set("/n", b"owner")
+            released = owner.delete(ticket).zxid
+            assert writer.receive().zxid > released

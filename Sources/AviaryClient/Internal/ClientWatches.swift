@@ -18,14 +18,14 @@ struct ClientWatches {
         var isOver = false
 
         func wants(_ event: ZnodeEvent) -> Bool {
-            switch scope {
-            case .nextChange: event.path == path && event.kind != .childrenChanged
-            case .nextChildrenChange:
-                event.path == path && (event.kind == .childrenChanged || event.kind == .deleted)
-            case .node: event.path == path
+            // The server compares bytes, whereas `String` compares normalized characters.
+            let isOwn = event.path.utf8.elementsEqual(path.utf8)
+            return switch scope {
+            case .nextChange: isOwn && event.kind != .childrenChanged
+            case .nextChildrenChange: isOwn && (event.kind == .childrenChanged || event.kind == .deleted)
+            case .node: isOwn
             case .subtree:
-                event.kind != .childrenChanged
-                    && (event.path == path || event.path.hasPrefix(path == "/" ? path : path + "/"))
+                event.kind != .childrenChanged && (isOwn || event.path.utf8.starts(with: path.appendingName("").utf8))
             }
         }
     }

@@ -134,6 +134,8 @@ package struct TransactionDraft {
     }
 
     private mutating func changeParent(of path: [UInt8], isCreated: Bool) throws(ViewFailure) {
+        // The root of a chroot can be created and deleted, and its parent is outside the transaction.
+        guard path.count > 1 else { return }
         let (parentPath, name) = Self.split(path)
         let parent = try existing(parentPath)
         guard own.entries[parent].state.presence != .ephemeral else { throw .refused(.noChildrenForEphemerals) }

@@ -23,13 +23,13 @@ final class TransactionRunner: @unchecked Sendable {
         on store: MetadataStore, _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
         let priority = store.driver.priority
-        var (conflictCount, expiries) = (0, ViewExpiries())
+        var (conflictCount, expiries, wasTooLarge) = (0, ViewExpiries(), false)
         defer { if conflictCount >= TicketQueue.conflictCount { priority.release() } }
         while true {
             if priority.isHeld { await priority.wait(isTransaction: true) }
             try await lock.lock()
             // If the sync fails, the checks below or the commit report the cause.
-            if conflictCount >= Self.drainConflictCount { try? await store.sync() }
+            if conflictCount >= Self.drainConflictCount || wasTooLarge { try? await store.sync() }
             if let error = refusal(store, isRetry: conflictCount > 0) {
                 lock.unlock()
                 throw error
@@ -47,6 +47,14 @@ final class TransactionRunner: @unchecked Sendable {
             if request.writes.isEmpty, !store.isReplica, !transaction.draft.isSpeculative {
                 lock.unlock()
                 return try result.get()
+            }
+            encoded.removeAll(keepingAtMost: 65_536)
+            request.encode(into: encoded)
+            // A commit includes the uncommitted data that it has read. It may fit once its predecessors have committed.
+            if encoded.count > Limits.embeddedWriteByteCountMax, transaction.draft.isSpeculative, !wasTooLarge {
+                wasTooLarge = true
+                lock.unlock()
+                continue
             }
             pipeline.append(&transaction.draft)
             if try await commitAndUnlock(request, store) { return try result.get() }
@@ -72,12 +80,10 @@ final class TransactionRunner: @unchecked Sendable {
         return (view, WriteTransaction(draft, dataByteCountMax: store.options.dataByteCountMax))
     }
 
-    /// Returns false after a conflict.
+    /// Submits the request, which is in `encoded`. Returns false after a conflict.
     private func commitAndUnlock(_ request: CommitRequest, _ store: MetadataStore) async throws(AviaryError) -> Bool {
         let (tracked, isLimited) = (TrackedWrite(), CallLimit.isSet)
         commits.append(tracked)
-        encoded.removeAll(keepingAtMost: 65_536)
-        request.encode(into: encoded)
         var shouldYield = false
         func submit(_ waiter: WriteCompletion) {
             shouldYield = store.driver.submit(
