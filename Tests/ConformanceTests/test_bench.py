@@ -126,6 +126,7 @@ def test_a_bystander_is_measured_in_every_row(bench, selection, count):
     for name in ["longest get", "longest set", "p99 set", "duration", "peak memory"]:
         assert [value > 0 for value in figures(document, name).values()] == [True] * count
     assert len(figures(document, "leader changes")) == count
+    assert bounds(document) == ([3, 3] if count == 10 else [])
 
 
 def test_a_crowd_goes_into_history_and_report(bench, tmp_path):

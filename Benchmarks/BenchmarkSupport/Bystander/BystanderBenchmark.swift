@@ -29,6 +29,9 @@ package struct BystanderBenchmark {
                 try server.labelingErrors { try measure(server, into: &findings) }
             }
         }
+        for place in places {
+            for row in rows { BystanderGoals(recipes)?.evaluate(row, at: place, &findings) }
+        }
         return findings
     }
 
@@ -52,7 +55,7 @@ package struct BystanderBenchmark {
         let operation = try operations.prepare(row, at: address)
         _ = server.waitUntilIdle(seconds: 20)
         let (terms, peak) = (try leaderTerms(of: server), Peak())
-        let memory = { Int(ProcessUsage(processes: process).anonymousBytes) }
+        let memory = { ProcessUsage.anonymousByteCount(of: process) }
         let memoryBefore = memory()
         let getter = try QuietClient(.get, at: address)
         defer { getter.finish() }

@@ -1,3 +1,4 @@
+import CBenchmark
 import Glibc
 
 /// A client on its own thread that sends one small request at a time, and pauses for a millisecond after each reply.
@@ -23,6 +24,8 @@ final class QuietClient {
 
     /// If the connection is lost, the time to reconnect and repeat the request counts as part of the wait.
     private func run(_ operation: Operation, _ first: SimpleClient, _ address: ServerAddress) {
+        // Otherwise the waits would include this thread's own wait for a CPU, which a remote client does not have.
+        benchmark_shorten_time_slice()
         var client: SimpleClient? = first
         repeat {
             let startedAt = monotonicNanoseconds()

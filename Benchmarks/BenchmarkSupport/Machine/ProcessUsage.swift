@@ -86,6 +86,16 @@ package struct ProcessUsage: Sendable {
         return result
     }
 
+    /// The total anonymous memory of some processes. Unlike a full sample, this is cheap enough not to disturb a
+    /// measurement of latency.
+    static func anonymousByteCount(of processes: [Int32]) -> Int {
+        processes.reduce(0) { total, process in
+            // The second and third fields are the resident pages, and those of them that are shared or belong to files.
+            let pages = (TextFile.read("/proc/\(process)/statm") ?? "").split(separator: " ").compactMap { Int($0) }
+            return pages.count < 3 ? total : total + (pages[1] - pages[2]) * Int(getpagesize())
+        }
+    }
+
     /// This process.
     package static var own: ProcessUsage { ProcessUsage(process: getpid()) ?? ProcessUsage() }
 
