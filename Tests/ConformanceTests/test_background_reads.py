@@ -226,6 +226,20 @@ def test_a_large_multi_read_does_not_see_later_writes(server):
     assert server.figure("large_reads") == 1
 
 
+def test_a_read_of_many_large_values_leaves_the_event_loop(server):
+    large = b"x" * 1_000_000
+    with connect(server.start()) as wire:
+        wire.create("/d")
+        for number in range(12):
+            wire.create(f"/d/{number}", large)
+        for count in (2, 12):
+            *values, _ = wire.multi(*(multi_get(f"/d/{number}") for number in range(count)), op=Op.MULTI_READ).body
+            assert [value[2][0] for value in values] == [large] * count
+        listing = Writer().string("/d").boolean(False).raw(bytes([0, 1, 1])).bytes
+        assert wire.call(Op.FILTERED_LIST_WITH_DATA, listing).body[3] == [large] * 12
+    assert server.figure("large_reads") == 2
+
+
 def test_large_keeper_lists(server):
     with connect(server.start()) as wire:
         make_wide(wire)

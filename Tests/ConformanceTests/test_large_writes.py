@@ -101,3 +101,16 @@ def test_a_large_session_ends_at_one_zxid(server, ending):
     with connect(server.start()) as wire:
         assert wire.children("/d").body == listed.body
         assert wire.get(STATS).body[0] == b"count=2,bytes=0"
+
+
+def test_lists_during_a_large_clean_up_wait_and_are_complete(server):
+    count = 300_000
+    with connect(server.start()) as owner, connect(server) as wire:
+        owner.create("/d")
+        owner.create("/d/kept")
+        for start in range(0, count, 5_000):
+            owner.multi(*(multi_create(f"/d/{number}", flags=EPHEMERAL) for number in range(start, start + 5_000)))
+        owner.close_session()
+        for _ in range(5):
+            assert wire.children("/d").body[0] == ["kept"]
+            assert wire.call(Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/d").bytes).body == 1

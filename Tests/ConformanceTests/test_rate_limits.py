@@ -121,3 +121,14 @@ def test_a_delayed_client_hears_from_the_server_without_sending_pings(server):
 def test_an_invalid_limit_is_refused(server):
     server.settings["aviary.rateLimit.user.bytes"] = "10MB"
     assert "aviary.rateLimit.user.bytes must be a number" in server.refuse(status=78)
+
+
+@pytest.mark.parametrize("setting", ["globalOutstandingLimit", "request_throttle_max_requests"])
+def test_a_limit_on_outstanding_requests_drops_none(server, setting):
+    server.settings[setting] = 1
+    with connect(server.start()) as first, connect(server) as second:
+        first.create("/n")
+        for wire in (first, second):
+            wire.submit_together(*[multi_set("/n", b"x" * 100)] * 2_000)
+        versions = [wire.receive().body.version for wire in (first, second) for _ in range(2_000)]
+    assert sorted(versions) == list(range(1, 4_001))

@@ -142,6 +142,24 @@ struct LongWorkTests {
         try driver.engine.close()
     }
 
+    @Test("a standalone engine takes short steps only on request", arguments: [false, true])
+    func shortSteps(isPreferred: Bool) throws {
+        let driver = try open()
+        driver.open(timeoutMilliseconds: 600_000)
+        driver.engine.preferShortSteps(isPreferred)
+        for number in 1...200 { driver.submit(.create) { $0.append(createRequest: "/\(number)", data: nil) } }
+        let steps = growth(of: { driver.replies.count }, driver)
+        #expect(steps == (isPreferred ? [64, 64, 64, 8] : [200]))
+        try driver.engine.close()
+    }
+
+    @Test("a cluster member never takes short steps, which would make its reads stale")
+    func noShortStepsInCluster() throws {
+        let engine = try #require(try TestCluster.serving { _ in }[1].engine)
+        engine.preferShortSteps(true)
+        #expect(engine.deferred.costMax == 4_096)
+    }
+
     @Test("a close in the middle of a slot completes it, and takes a checkpoint")
     func closesWithinSlot() throws {
         let cluster = try TestCluster.serving { $0.znodeCountPerStep = 1 }

@@ -191,4 +191,19 @@ struct WatchTableTests {
         #expect(WatchRearming.child(pzxid: 6, relativeZxid: 5) == .fire(.nodeChildrenChanged))
         #expect(WatchRearming.child(pzxid: 5, relativeZxid: 5) == .arm)
     }
+
+    @Test("adding a watch checks a bounded number of a watcher's earlier paths")
+    func boundedCompaction() {
+        var (sets, mostCheckCount) = (WatchedSets(), 0)
+        for number in 0..<150_000 {
+            var checkCount = 0
+            sets.add(number % 30_000) { _ in
+                checkCount += 1
+                return true
+            }
+            mostCheckCount = max(mostCheckCount, checkCount)
+        }
+        let left = Array(AnyIterator { sets.popLast() })
+        #expect(mostCheckCount <= 8_192 && left.count <= 61_000 && Set(left) == Set(0..<30_000))
+    }
 }

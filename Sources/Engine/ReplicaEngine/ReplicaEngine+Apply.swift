@@ -179,7 +179,7 @@ extension ReplicaEngine {
             return try shared.withLock { tree throws(StorageFault) in
                 let done = try tree.advance(
                     slot: slot, proposal: bytes.bytes, watches: &watches,
-                    keepsAllEvents: keepsAllEvents || output.changes != nil, into: output)
+                    keepsAllEvents: keepsAllEvents || output.changes != nil, costMax: deferred.costMax, into: output)
                 appliedZxid = tree.lastZxid
                 deferred.note(tree)
                 return done

@@ -22,8 +22,10 @@ struct FairShare {
         (lightClient, lightUntil) = (attachment, now + Self.lightNanoseconds)
     }
 
+    func hasLightClient(at now: Int64) -> Bool { now < lightUntil }
+
     private func isContended(for attachment: AttachmentID, at now: Int64) -> Bool {
-        now < lightUntil && attachment != lightClient
+        hasLightClient(at: now) && attachment != lightClient
     }
 
     /// The cost after which a connection yields.

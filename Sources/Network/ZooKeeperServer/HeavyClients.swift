@@ -14,6 +14,8 @@ final class HeavyClients {
     private var awaitingBarrier: ClientConnection?
     /// The connections whose next request waits for a paused delivery of watch events.
     private var awaitingDelivery: [ClientConnection] = []
+    /// The connections whose next request waits for the clean-up after a large session. They try again at each tick.
+    private var awaitingCleanup: [ClientConnection] = []
     private var isEngineDue = false
     private var isScheduled = false
     @exclusivity(unchecked) var share = FairShare()
@@ -45,12 +47,14 @@ final class HeavyClients {
     }
 
     func tick(_ server: ZooKeeperServer) {
+        ready += exchange(&awaitingCleanup, with: [])
         priority.update(server)
         schedule(server)
     }
 
     /// Resumes all connections that waited for a delivery, if it has ended. The next one may pause again.
     func batchEnded(_ server: ZooKeeperServer) {
+        server.engine.preferShortSteps(share.hasLightClient(at: server.now))
         priority.update(server)
         guard !awaitingDelivery.isEmpty, !server.engine.isDeliveryPaused else { return }
         for connection in exchange(&awaitingDelivery, with: []) {
@@ -66,6 +70,10 @@ final class HeavyClients {
     /// Whether a read is large and must wait, so that only one view of the tree exists at a time. The connection resumes
     /// when it is next, or when an earlier request is answered.
     func postponesLargeRead(_ operation: OpCode, _ body: RawSpan, of connection: ClientConnection) -> Bool {
+        if LargeRead.awaitsCleanup(operation, body: body, on: connection) {
+            if !exchange(&connection.isQueued, with: true) { awaitingCleanup.append(connection) }
+            return true
+        }
         let isQueued = isBusy(connection.server) || !awaitingScan.isEmpty && admitted !== connection
         // A read that has waited for an earlier request must take its view at once, and so cannot queue any more.
         let followsRequest = inPlace(&connection.machine) { $0.outstandingCount } > 0 && operation != .changePage
@@ -96,7 +104,9 @@ final class HeavyClients {
     private func isScanDue(_ server: ZooKeeperServer) -> Bool { !awaitingScan.isEmpty && !isBusy(server) }
 
     private func resumeNext(_ server: ZooKeeperServer) {
-        guard server.engine.stopReason == nil else { return (ready, awaitingScan, awaitingDelivery) = ([], [], []) }
+        guard server.engine.stopReason == nil else {
+            return (ready, awaitingScan, awaitingDelivery, awaitingCleanup) = ([], [], [], [])
+        }
         if exchange(&isEngineDue, with: false) { server.processCompletions(resumes: true) }
         admitted = isScanDue(server) ? awaitingScan.removeFirst() : nil
         if let connection = admitted ?? (ready.isEmpty ? nil : ready.removeFirst()) {

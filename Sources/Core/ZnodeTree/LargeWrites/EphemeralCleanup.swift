@@ -5,11 +5,12 @@ internal import CoreTypes
 struct EphemeralCleanup {
     private struct Remains {
         var session: SessionID
-        var zxid: Zxid
         var list: OwnedPathTable.List
         /// The parent of each ephemeral, in creation order. A path no longer identifies it, because a parent that has
         /// only hidden children can be deleted.
         var parents: [NodeID]
+        /// Has a key for the ID of each parent.
+        var parentSet: NumberTable
     }
 
     private var remains: [Remains] = []
@@ -20,10 +21,12 @@ struct EphemeralCleanup {
     var isEmpty: Bool { remains.isEmpty }
 
     /// An upper bound on the number of hidden children of a znode.
-    func rowCount(below node: Znode) -> Int { remains.first.map { node.pzxid >= $0.zxid } == true ? rowCount : 0 }
+    func rowCount(below node: Znode) -> Int {
+        remains.contains { $0.parentSet[node.id.rawValue] != nil } ? rowCount : 0
+    }
 
-    mutating func add(_ session: SessionID, _ list: OwnedPathTable.List, parents: [NodeID], zxid: Zxid) {
-        remains.append(Remains(session: session, zxid: zxid, list: list, parents: parents))
+    mutating func add(_ session: SessionID, _ list: OwnedPathTable.List, parents: [NodeID], parentSet: NumberTable) {
+        remains.append(Remains(session: session, list: list, parents: parents, parentSet: parentSet))
         hidden.owners.append(ZnodeOwner(session))
         rowCount += parents.count
     }
@@ -56,6 +59,42 @@ struct EphemeralCleanup {
 
     /// For a read-only copy of a tree, which must hide the same rows.
     init(hiding hidden: HiddenOwners = HiddenOwners()) { self.hidden = hidden }
+}
+
+extension ZnodeTree {
+    /// Copying or sorting this many rows takes about as long as it does for an ordinary delta.
+    private var cleanupRowCountMax: Int { min(large.stepSize, .max / 128) * 128 }
+
+    /// The entries of both deltas and the hidden rows that a list of a znode's children may have to sort or skip.
+    func changedRowCount(below node: Znode) -> Int {
+        Int(active.children(of: node.id).count) + Int(frozen?.table.children(of: node.id).count ?? 0)
+            + large.cleanup.rowCount(below: node)
+    }
+
+    /// Whether a clean-up is in progress, or the deltas still hold many of its tombstones, which have no size limit.
+    var hasCleanupRows: Bool { !large.cleanup.isEmpty || (deltaByteCount - limitedByteCount) / 4_096 > large.stepSize }
+
+    /// Whether an ordered list of a znode's children would pass too many rows of ended sessions.
+    func isCleaningUp(below node: Znode) -> Bool { hasCleanupRows && changedRowCount(below: node) > cleanupRowCountMax }
+
+    /// Whether a list should wait, because its work under the tree's lock would grow with the size of a clean-up.
+    package mutating func awaitsCleanup(_ list: ListAccess, of path: RawSpan) -> Bool {
+        guard hasCleanupRows else { return false }
+        if list == .subtree { return !large.cleanup.isEmpty && active.count > cleanupRowCountMax }
+        guard let node = try? locate(path)?.node else { return false }
+        if list == .page { return isCleaningUp(below: node) }
+        return !large.cleanup.isEmpty && active.children(of: node.id).count > cleanupRowCountMax
+    }
+}
+
+/// How a list reads the deltas.
+package enum ListAccess {
+    /// It sorts a znode's entries in both deltas.
+    case page
+    /// A `SubtreeView` copies a znode's entries in the active delta.
+    case directory
+    /// A `SubtreeView` copies the active delta.
+    case subtree
 }
 
 /// The ended sessions whose ephemerals may still have rows. Session IDs are never reused.

@@ -27,6 +27,9 @@ struct QuotaCount {
         path.byteCount > QuotaName.root.bytes.byteCount && (unsafe statsPath.span.bytes.begins(with: path))
     }
 
+    /// Whether a read of `path` can see the quota's usage.
+    func isShown(at path: RawSpan) -> Bool { unsafe statsPath.span.bytes.equals(path) }
+
     mutating func add(_ change: ZnodeTree.QuotaUsage, isPassed: Bool) { if isPassed { walk.usage += change } }
 
     /// Visits the next znodes of the tree's count, if it has one. Stores the usage when the walk is complete.

@@ -143,6 +143,6 @@ struct SessionEndPlan {
         tree.meta.approximateByteCount &-= UInt64(pathByteCount)
         tree.paths.removeAll()
         let list = tree.sessions.detachEphemerals(of: session)
-        tree.large.cleanup.add(session, list, parents: parentIDs, zxid: zxid)
+        tree.large.cleanup.add(session, list, parents: parentIDs, parentSet: parentPositions)
     }
 }

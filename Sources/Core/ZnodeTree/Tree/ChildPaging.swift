@@ -11,9 +11,7 @@ extension ChildPage {
         guard request.limit > 0 else { throw .refused(.badArguments) }
         let path = request.path
         let parent = try unsafe tree.readable(path.span.bytes, identities, wantsData: false).node
-        var changedCount = Int(tree.active.children(of: parent.id).count) + tree.large.cleanup.rowCount(below: parent)
-        if let frozen = tree.frozen { changedCount += Int(frozen.table.children(of: parent.id).count) }
-        guard changedCount <= Self.changedCountMax else { throw .refused(.throttledOperation) }
+        guard tree.changedRowCount(below: parent) <= Self.changedCountMax else { throw .refused(.throttledOperation) }
         var (page, byteCount) = (ChildPage(names: [], isLast: true), 0)
         let limit = min(Int(request.limit), ChildPageRequest.countMax)
         try tree.forEachChild(of: parent, after: request.after) { child in

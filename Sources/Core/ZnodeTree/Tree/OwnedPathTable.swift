@@ -43,9 +43,12 @@ struct OwnedPathTable {
 
     private var entries = Entries()
     private var free: [Int] = []
-    private var indexes = NumberTable()
+    /// The position of each znode, in shards, so that growth never rehashes all of them at once.
+    private var indexes = [NumberTable](repeating: NumberTable(), count: 256)
 
-    var count: Int { indexes.count }
+    var count: Int { entries.count - free.count }
+
+    private static func shard(of node: NodeID) -> Int { Int(mixedBits(node.rawValue) >> 56) }
 
     /// Adds a znode at the end of its owner's list.
     mutating func append(_ node: NodeID, path: [UInt8], to list: inout List) {
@@ -61,12 +64,12 @@ struct OwnedPathTable {
         if list.last >= 0 { entries[list.last].next = index } else { list.first = index }
         list.last = index
         list.count += 1
-        indexes.insert(node.rawValue, index)
+        indexes[Self.shard(of: node)].insert(node.rawValue, index)
     }
 
     /// Removes a znode from its owner's list.
     mutating func remove(_ node: NodeID, from list: inout List) {
-        guard let index = indexes.remove(node.rawValue) else { return }
+        guard let index = indexes[Self.shard(of: node)].remove(node.rawValue) else { return }
         let (next, previous) = (entries[index].next, entries[index].previous)
         if previous >= 0 { entries[previous].next = next } else { list.first = next }
         if next >= 0 { entries[next].previous = previous } else { list.last = previous }

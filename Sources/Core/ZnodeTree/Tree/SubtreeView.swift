@@ -23,13 +23,11 @@ package final class SubtreeView: @unchecked Sendable {
     /// Estimates the number of znodes that a list of children or descendants visits. Above `znodeCountMin`, the result
     /// is only a lower bound.
     package static func cost(ofListing path: RawSpan, isRecursive: Bool, _ tree: inout ZnodeTree) -> Int {
-        guard let node = try? tree.znode(at: path) else { return 0 }
+        guard let node = try? tree.locate(path)?.node else { return 0 }
         // A list also skips the rows of deleted children, until a checkpoint has removed them.
-        let rowCount =
-            tree.large.cleanup.rowCount(below: node) + Int(tree.frozen?.table.children(of: node.id).count ?? 0)
-        let cost = max(Int(node.childCount), rowCount / 16)
+        let cost = max(Int(node.childCount), tree.changedRowCount(below: node) / 16)
         guard isRecursive, cost <= znodeCountMin else { return cost }
-        return tree.large.cleanup.isEmpty ? (try? tree.countBelow(node, limit: znodeCountMin)) ?? 0 : znodeCountMin + 1
+        return tree.hasCleanupRows ? znodeCountMin + 1 : (try? tree.countBelow(node, limit: znodeCountMin)) ?? 0
     }
 
     /// - Parameter directory: if not empty, the view is valid only for the znode at this path and its children.

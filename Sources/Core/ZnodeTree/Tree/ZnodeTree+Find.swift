@@ -8,6 +8,12 @@ extension ZnodeTree {
     @inline(__always)
     mutating func find(_ path: RawSpan, wantsData: Bool = false) throws(TreeFailure) -> FoundNode? {
         try completeQuotaCount(ifReachedThrough: path)
+        return try locate(path, wantsData: wantsData)
+    }
+
+    /// Like `find`, but never completes a quota count. The result's data and data size may therefore be preliminary.
+    @inline(__always)
+    mutating func locate(_ path: RawSpan, wantsData: Bool = false) throws(TreeFailure) -> FoundNode? {
         guard let parts = PathParts(path), parts.isReachable,
             let parent = path.isRootPath ? NodeID.none : try findDirectory(parts.parent)
         else { return nil }

@@ -225,7 +225,7 @@ extension ZnodeTree {
             let parent = paths[next]
             next += 1
             let isRoot = parent.isEmpty
-            guard let node = unsafe try find(isRoot ? path : parent.span.bytes)?.node else { continue }
+            guard let node = unsafe try locate(isRoot ? path : parent.span.bytes)?.node else { continue }
             var (last, names): ([UInt8], [[UInt8]])
             last = []
             repeat {
@@ -238,7 +238,7 @@ extension ZnodeTree {
                 for name in names where paths.count <= countMax {
                     let child = parent + [UInt8(ascii: "/")] + name
                     seenCount += 1
-                    guard let found = unsafe try find(child.span.bytes),
+                    guard let found = unsafe try locate(child.span.bytes),
                         unsafe allows(.read, RawSpan(found.acl), identities)
                     else { continue }
                     paths.append(child)

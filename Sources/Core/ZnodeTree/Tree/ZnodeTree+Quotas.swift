@@ -216,7 +216,8 @@ extension ZnodeTree {
     @inline(__always)
     mutating func completeQuotaCount(ifReachedThrough path: RawSpan) throws(TreeFailure) {
         guard path.byteCount > QuotaName.root.bytes.byteCount, path.byte(at: 1) == UInt8(ascii: "z") else { return }
-        if large.count?.isReached(through: path) == true { try completeQuotaCount() }
+        guard let count = large.count else { return }
+        if isApplying ? count.isReached(through: path) : count.isShown(at: path) { try completeQuotaCount() }
     }
 
     /// Completes the count in progress. A command's trial only notes that it needs the result; see `CommandTrial`.
@@ -283,7 +284,7 @@ extension ZnodeTree {
     private mutating func countAll() throws(TreeFailure) {
         var quotas: [(path: [UInt8], stats: DeltaIndex)] = []
         for place in try quotaPlaces(countMax: .max) {
-            guard unsafe !place.path.span.bytes.isSystemPath, let quota = try quota(in: place.node, pathByteCount: 0)
+            guard unsafe !place.path.span.bytes.isSystemPath, let quota = try quota(in: place.node.id, pathByteCount: 0)
             else {
                 continue
             }
@@ -299,16 +300,21 @@ extension ZnodeTree {
     }
 
     /// The znodes under `/zookeeper/quota` that have children, and so may hold a quota. Each comes with the path that
-    /// its quota would apply to: `/a/b` for `/zookeeper/quota/a/b`.
-    private mutating func quotaPlaces(countMax: Int) throws(TreeFailure) -> [(node: NodeID, path: [UInt8])] {
-        var found: [(node: NodeID, path: [UInt8])] = [(Self.quotasNode, [])]
-        var next = 0
-        while next < found.count, found.count <= countMax {
+    /// its quota would apply to: `/a/b` for `/zookeeper/quota/a/b`. The search visits at most four znodes per result.
+    private mutating func quotaPlaces(countMax: Int) throws(TreeFailure) -> [(node: Znode, path: [UInt8])] {
+        guard let top = try find(QuotaName.root.bytes.extracting(droppingLast: 1))?.node else { return [] }
+        var found: [(node: Znode, path: [UInt8])] = [(top, [])]
+        var (next, visitedCount) = (0, 0)
+        var isComplete: Bool { found.count > countMax || visitedCount / 4 >= countMax }
+        while next < found.count, !isComplete {
             let parent = found[next]
             next += 1
-            try forEachChild(of: parent.node) { child in
-                guard child.node.childCount > 0, found.count <= countMax else { return }
-                found.append((child.node.id, parent.path + [UInt8(ascii: "/")] + [UInt8](copying: child.name)))
+            guard countMax == .max || !isCleaningUp(below: parent.node) else { continue }
+            try forEachChild(of: parent.node, after: []) { child in
+                visitedCount += 1
+                guard child.node.childCount > 0 else { return !isComplete }
+                found.append((child.node, parent.path + [UInt8(ascii: "/")] + [UInt8](copying: child.name)))
+                return !isComplete
             }
         }
         return Array(found.dropFirst())

@@ -69,6 +69,9 @@ extension ZnodeTree {
     /// The fixed-size part of a znode, without an ACL check. Returns nil if the znode does not exist.
     package mutating func znode(at path: RawSpan) throws(TreeFailure) -> Znode? { try find(path)?.node }
 
+    /// Whether a znode exists, without an ACL check.
+    package mutating func contains(_ path: RawSpan) throws(TreeFailure) -> Bool { try locate(path) != nil }
+
     /// The Stat that decides whether a watch fires immediately when a client sets it again after a reconnect
     /// (`setWatches`). Returns nil if the znode does not exist.
     package mutating func statForWatch(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Stat? {
@@ -82,7 +85,7 @@ extension ZnodeTree {
     package mutating func isVisible(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Bool {
         for end in stride(from: 1, through: path.byteCount, by: 1)
         where end == 1 || end == path.byteCount || path.byte(at: end) == UInt8(ascii: "/") {
-            guard let found = try find(path.extracting(0..<end)) else { break }
+            guard let found = try locate(path.extracting(0..<end)) else { break }
             guard unsafe AccessCheck.allows(.read, RawSpan(found.acl), identities) else { return false }
         }
         return true
@@ -125,6 +128,8 @@ extension ZnodeTree {
     package mutating func forEachChild(
         of path: RawSpan, identities: RawSpan, after: [UInt8], _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) -> Stat {
+        // A child may hold the usage of a quota.
+        if path.isQuotaPath, large.count?.isReached(through: path) == true { try completeQuotaCount() }
         let node = try readable(path, identities, wantsData: false).node
         try forEachChild(of: node, after: after, body)
         return node.stat

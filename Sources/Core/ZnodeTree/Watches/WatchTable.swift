@@ -18,8 +18,9 @@ package import ZooKeeperWire
 ///   incrementally.
 package struct WatchTable: Sendable {
     /// A hash table from a watched path to its index in `sets`. The table holds only the index and compares against the
-    /// path in the `WatchSet`, so that each of possibly millions of paths is stored once.
-    private var paths = HashTable<UInt32, Void>()
+    /// path in the `WatchSet`, so that each of possibly millions of paths is stored once. It has one shard
+    /// for each top byte of the hash, so that growth never rehashes all paths at once.
+    private var paths = [HashTable<UInt32, Void>](repeating: HashTable(), count: 256)
     package private(set) var sets = WatchSets()
     private var freeSets: [Int] = []
     /// For each watcher, its number of watches and the indexes in `sets` of the paths that it may be watching.
@@ -31,15 +32,13 @@ package struct WatchTable: Sendable {
     private var recursiveCount = 0
     /// Closed attachments that await cleanup, each with the indexes in `sets` of the paths where it may still be
     /// listed. Their watches no longer fire.
-    private var remains: [(watcher: AttachmentID, sets: [Int])] = []
+    private var remains: [(watcher: AttachmentID, sets: WatchedSets)] = []
 
     /// The paths of the watches that were set since `recordNewPaths`.
     private var newPaths: [[UInt8]]?
 
     private struct WatcherEntry: Sendable {
-        /// The indexes in `WatchTable.sets` of the paths that this watcher watches. The list may contain duplicates and
-        /// paths that it no longer watches. It is compacted when it grows to about twice the number of watches.
-        var sets: [Int] = []
+        var sets = WatchedSets()
         var count = 0
     }
 
@@ -48,7 +47,7 @@ package struct WatchTable: Sendable {
     package var isEmpty: Bool { count == 0 }
 
     /// The number of watched paths, including those of closed attachments that are not cleaned up yet.
-    package var pathCount: Int { paths.count }
+    package var pathCount: Int { sets.count - freeSets.count }
 
     /// The number of attachments that have watches.
     package var watcherCount: Int { watchers.count }
@@ -170,9 +169,9 @@ package struct WatchTable: Sendable {
     private func hash(_ watcher: AttachmentID) -> UInt64 { mixedBits(watcher.rawValue) }
 
     private func setIndex(of path: RawSpan) -> Int? {
-        let sets = sets
+        let (sets, hash) = (sets, hash64(path))
         return unsafe path.withUnsafeBytes { bytes in
-            paths.key(hash: hash64(path)) { set in
+            paths[Int(hash >> 56)].key(hash: hash) { set in
                 let known = sets[Int(set)].path
                 return unsafe known.count == bytes.count && known.withUnsafeBytes { unsafe $0.elementsEqual(bytes) }
             }
@@ -189,14 +188,16 @@ package struct WatchTable: Sendable {
             index = sets.count
             sets.append(WatchSet(path: bytes))
         }
-        paths.insert(hash: hash64(path), key: UInt32(index), value: ())
+        let hash = hash64(path)
+        paths[Int(hash >> 56)].insert(hash: hash, key: UInt32(index), value: ())
         return index
     }
 
     private mutating func dropIfEmpty(_ set: Int) {
         guard sets[set].isEmpty, !sets[set].path.isEmpty else { return }
         let path = sets[set].path
-        unsafe paths.remove(hash: hash64(path.span.bytes), matches: { $0 == UInt32(set) })
+        let hash = unsafe hash64(path.span.bytes)
+        paths[Int(hash >> 56)].remove(hash: hash, matches: { $0 == UInt32(set) })
         sets[set] = WatchSet(path: [])
         freeSets.append(set)
     }
@@ -234,25 +235,15 @@ package struct WatchTable: Sendable {
     }
 
     private mutating func note(_ watcher: AttachmentID, in set: Int) {
-        let isKnown = watchers.update(hash: hash(watcher), matches: { $0 == watcher }) { entry in
+        let sets = sets
+        func add(to entry: inout WatcherEntry) {
             entry.count += 1
-            entry.sets.append(set)
-            if entry.sets.count > 2 * entry.count + 16 { WatchTable.clean(&entry.sets, watcher, sets) }
+            entry.sets.add(set) { index in WatchKind.allCases.contains { sets[index].contains(watcher, $0) } }
         }
-        if !isKnown {
-            watchers.insert(hash: hash(watcher), key: watcher, value: WatcherEntry(sets: [set], count: 1))
-        }
-    }
-
-    /// Compacts a watcher's list of `WatchSet` indexes by removing duplicates and the sets that no longer contain the
-    /// watcher.
-    private static func clean(_ list: inout [Int], _ watcher: AttachmentID, _ sets: WatchSets) {
-        list.sort()
-        var kept: [Int] = []
-        for index in list where kept.last != index {
-            if WatchKind.allCases.contains(where: { sets[index].contains(watcher, $0) }) { kept.append(index) }
-        }
-        list = kept
+        guard !watchers.update(hash: hash(watcher), matches: { $0 == watcher }, add) else { return }
+        var entry = WatcherEntry()
+        add(to: &entry)
+        watchers.insert(hash: hash(watcher), key: watcher, value: entry)
     }
 
     private mutating func forget(_ watcher: AttachmentID, _ kind: WatchKind) {

@@ -1,11 +1,11 @@
 internal import CoreTypes
-internal import ZnodeTree
+package import ZnodeTree
 
 /// Bounds the work that applying slots does per wake-up of the driver, and wakes the driver for the rest (article
 /// *LargeWrites*).
 final class DeferredWork {
     /// Whether applied writes have left a clean-up or a quota count in the tree.
-    @safe @exclusivity(unchecked) private var hasBackgroundWork = false
+    @safe @exclusivity(unchecked) private(set) var hasBackgroundWork = false
     /// Whether the slot after the applied one is partly applied.
     @safe @exclusivity(unchecked) private(set) var isWithinSlot = false
     @safe @exclusivity(unchecked) private(set) var isCountingQuota = false
@@ -13,8 +13,15 @@ final class DeferredWork {
     @safe @exclusivity(unchecked) private(set) var hasYielded = false
     /// The time that the steps of the current slot have taken; nil if it is not measured.
     @safe @exclusivity(unchecked) var slotNanoseconds: UInt64?
-    @safe @exclusivity(unchecked) private(set) var costMax = Int.max
+    @safe @exclusivity(unchecked) private var usualCostMax = Int.max
+    @safe @exclusivity(unchecked) fileprivate var takesShortSteps = false
     private let wake: @Sendable () -> Void
+
+    /// About 60 µs of small writes.
+    private static let shortCostMax = 64
+
+    /// The cost after which the driver serves its sockets.
+    var costMax: Int { takesShortSteps ? min(usualCostMax, Self.shortCostMax) : usualCostMax }
 
     /// Checkpoints and digests wait while this is true.
     var isPending: Bool { hasBackgroundWork || isWithinSlot }
@@ -24,7 +31,7 @@ final class DeferredWork {
     /// Called for a tree that was just opened.
     func adopt(_ tree: inout ZnodeTree, stepSize: Int) {
         tree.spreadLargeWrites(stepSize: stepSize)
-        (hasYielded, costMax) = (false, tree.stepCostMax)
+        (hasYielded, usualCostMax) = (false, tree.stepCostMax)
         note(tree)
     }
 
@@ -71,6 +78,10 @@ extension ReplicaEngine {
     /// Whether applying has work left that waits for no event. The driver must keep calling `processCompletions`.
     package var hasDeferredWork: Bool { deferred.isPending || deferred.hasYielded || delivery.isPaused }
 
+    /// Shortens the steps of applying while a client waits for single requests. A cluster member keeps its usual steps,
+    /// because a read catches up by one step, and would be stale more often.
+    package func preferShortSteps(_ isPreferred: Bool) { deferred.takesShortSteps = isPreferred && !isClustered }
+
     package var isCountingQuota: Bool { deferred.isCountingQuota }
 
     /// Whether chosen commands wait for the next call of `processCompletions`.
@@ -84,6 +95,13 @@ extension ReplicaEngine {
     package func shouldPostpone(_ request: RawSpan) -> Bool {
         deferred.isCountingQuota
             && shared.withLock { $0.mayNeedQuotaCount(request, enforcesQuotas: options.enforcesQuotas) }
+    }
+
+    /// Whether a gateway should hold back a list until the rows of ended sessions have left the deltas. A list
+    /// waits only for work in progress, because a checkpoint may be unable to start.
+    package func shouldPostpone(_ list: ListAccess, of path: RawSpan) -> Bool {
+        guard deferred.hasBackgroundWork || checkpointer.isWriting else { return false }
+        return shared.withLock { $0.awaitsCleanup(list, of: path) }
     }
 
     /// Whether a read that a gateway has already accepted needs the quota count in progress.

@@ -138,6 +138,9 @@ final class Checkpointer {
 
     // MARK: Starting work
 
+    /// Whether the maintenance thread is writing a checkpoint.
+    var isWriting: Bool { schedule.isRunning && frozen == nil }
+
     func tick(_ engine: ReplicaEngine) {
         let written = engine.log.writtenByteCount
         schedule.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))

@@ -14,8 +14,18 @@ extension ClientConnection {
         if LargeRead.start(operation, xid: xid, body: body, receivedAt: receivedAt, on: self) { return }
         let scratch = server.scratch
         scratch.removeAll()
-        let answer = answer(operation, body: body, into: scratch)
-        reply(operation, xid: xid, with: answer, body: scratch.bytes, receivedAt: receivedAt)
+        let byteCountMax = server.configuration.unreadReplyByteCountMax
+        let isTrial = operation == .multiRead || operation == .filteredListWithData
+        let firstMax = isTrial ? min(byteCountMax, LargeRead.immediateByteCountMax) : byteCountMax
+        let wasOfKeeperClient = isOfKeeperClient
+        var result = answer(operation, body: body, byteCountMax: firstMax, into: scratch)
+        if firstMax < byteCountMax, result == .failed(.badArguments) {
+            isOfKeeperClient = wasOfKeeperClient
+            if LargeRead.startJob(operation, xid: xid, body: body, receivedAt: receivedAt, on: self) { return }
+            scratch.removeAll()
+            result = answer(operation, body: body, byteCountMax: byteCountMax, into: scratch)
+        }
+        reply(operation, xid: xid, with: result, body: scratch.bytes, receivedAt: receivedAt)
     }
 
     /// Encodes the reply directly into the output, without a copy. Nothing else may append to the output meanwhile.
@@ -43,18 +53,17 @@ extension ClientConnection {
             reply(operation, xid: xid, zxid: zxid, body: body, receivedAt: receivedAt)
         case .failed(let error):
             reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
-        case .tooManyWatches:
-            cutOff("the connection exceeded the limit of \(server.configuration.watchesPerConnectionMax) watches")
+        case .tooManyWatches: cutOffForWatches()
         }
     }
 
-    private func answer(_ operation: OpCode, body: RawSpan, into bytes: ByteBuilder) -> LocalAnswer {
+    private func answer(_ operation: OpCode, body: RawSpan, byteCountMax: Int, into bytes: ByteBuilder) -> LocalAnswer {
         do {
             var reader = JuteReader(body)
             var seenCount = 0
-            if let answer = try read(operation, &reader, setsWatch: true, seenCount: &seenCount, into: bytes) {
-                return answer
-            }
+            let answer = try read(
+                operation, &reader, setsWatch: true, byteCountMax: byteCountMax, seenCount: &seenCount, into: bytes)
+            if let answer { return answer }
             switch operation {
             case .ping: return .body
             case .sasl:
@@ -62,7 +71,7 @@ extension ClientConnection {
                 bytes.append(body)
                 return .body
             case .getACL: return try getACL(body, into: bytes)
-            case .multiRead: return try multiRead(body, into: bytes)
+            case .multiRead: return try multiRead(body, byteCountMax: byteCountMax, into: bytes)
             case .getEphemerals:
                 try Self.append(tree.withLock { $0.ephemerals(of: machine.session) }, matching: body, to: bytes)
                 return .body
@@ -101,7 +110,8 @@ extension ClientConnection {
         do {
             var reader = JuteReader(fields)
             var seenCount = 0
-            return try read(operation, &reader, setsWatch: setsWatch, seenCount: &seenCount, into: bytes)
+            return try read(
+                operation, &reader, setsWatch: setsWatch, byteCountMax: .max, seenCount: &seenCount, into: bytes)
                 ?? .failed(.marshallingError)
         } catch {
             return failure(error)
@@ -110,7 +120,8 @@ extension ClientConnection {
 
     /// Answers a read that can be sent on its own or inside a `multiRead`; nil for other operations.
     private func read(
-        _ operation: OpCode, _ reader: inout JuteReader, setsWatch: Bool, seenCount: inout Int, into bytes: ByteBuilder
+        _ operation: OpCode, _ reader: inout JuteReader, setsWatch: Bool, byteCountMax: Int, seenCount: inout Int,
+        into bytes: ByteBuilder
     ) throws -> LocalAnswer? {
         switch operation {
         case .getData: return try getData(&reader, setsWatch: setsWatch, into: bytes)
@@ -120,7 +131,7 @@ extension ClientConnection {
         case .getChildren, .getChildren2, .filteredList, .filteredListWithData, .listRecursive:
             var copy = reader
             let request = try ZnodeRead(operation, from: &copy)
-            let (identities, byteCountMax) = (encodedIdentities, server.configuration.unreadReplyByteCountMax)
+            let identities = encodedIdentities
             seenCount += try tree.withLock {
                 try ZnodeRead.answer(
                     operation, &reader, from: &$0, identities: identities.bytes, byteCountMax: byteCountMax, into: bytes
@@ -254,10 +265,12 @@ extension ClientConnection {
         return .body
     }
 
-    private func multiRead(_ body: RawSpan, into bytes: ByteBuilder) throws -> LocalAnswer {
-        let multi = MultiRead(self)
+    private func multiRead(_ body: RawSpan, byteCountMax: Int, into bytes: ByteBuilder) throws -> LocalAnswer {
+        let multi = MultiRead(self, byteCountMax: byteCountMax)
         return try multi.answer(body, into: bytes, code: server.code) { operation, reader, seenCount in
-            try read(operation, &reader, setsWatch: multi.isKeeper, seenCount: &seenCount, into: bytes)
+            try read(
+                operation, &reader, setsWatch: multi.isKeeper, byteCountMax: byteCountMax, seenCount: &seenCount,
+                into: bytes)
         }
     }
 

@@ -15,6 +15,10 @@ extension ClientConnection {
         return .body
     }
 
+    func cutOffForWatches() {
+        cutOff("the connection exceeded the limit of \(server.configuration.watchesPerConnectionMax) watches")
+    }
+
     /// Restores the watches of a client that has reconnected. A watch whose event the client missed fires immediately,
     /// and the others are set again.
     ///

@@ -24,10 +24,13 @@ final class LargeRead {
         output.removeAll()
     }
 
+    /// A read of many values leaves the event loop once its reply exceeds this size, which shows only as it runs.
+    static let immediateByteCountMax = 8 << 20
+
     static func mayBeLarge(_ operation: OpCode) -> Bool {
         switch operation {
         case .getChildren, .getChildren2, .getAllChildrenNumber, .filteredList, .filteredListWithData, .listRecursive,
-            .multiRead, .changePage, .getEphemerals:
+            .multiRead, .changePage, .getEphemerals, .viewChildren:
             true
         default: false
         }
@@ -35,6 +38,21 @@ final class LargeRead {
 
     static func isLarge(_ operation: OpCode, body: RawSpan, on connection: ClientConnection) -> Bool {
         operation == .changePage || cost(of: operation, body: body, on: connection) > SubtreeView.znodeCountMin
+    }
+
+    /// Whether a read must wait for the clean-up after a session with very many ephemerals.
+    static func awaitsCleanup(_ operation: OpCode, body: RawSpan, on connection: ClientConnection) -> Bool {
+        let list: ListAccess
+        switch operation {
+        case .viewChildren: list = .page
+        case .getChildren, .getChildren2, .filteredList, .filteredListWithData: list = .directory
+        case .multiRead, .listRecursive, .getAllChildrenNumber: list = .subtree
+        default: return false
+        }
+        var reader = JuteReader(body)
+        guard let path = list == .subtree ? RawSpan() : try? reader.requiredString() else { return false }
+        return connection.engine.shouldPostpone(list, of: path)
+            && (list == .page || isLarge(operation, body: body, on: connection))
     }
 
     /// Estimates the number of znodes that a request visits.
@@ -62,8 +80,18 @@ final class LargeRead {
         connection.server.heavyClients.largeReadStarted(on: connection)
         let cost = cost(of: operation, body: body, on: connection)
         connection.visitedCount += cost
-        guard cost > SubtreeView.znodeCountMin, connection.engine.reads.hasScanCapacity else { return false }
-        guard let job = LargeReadJob(operation, body: body, on: connection) else { return false }
+        return cost > SubtreeView.znodeCountMin
+            && startJob(operation, xid: xid, body: body, receivedAt: receivedAt, on: connection)
+    }
+
+    /// Like `start`, for a read that is known to be large.
+    static func startJob(
+        _ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64, on connection: ClientConnection
+    ) -> Bool {
+        guard connection.engine.reads.hasScanCapacity else { return false }
+        guard let job = LargeReadJob(operation, body: body, on: connection) else {
+            return connection.machine.phase == .closed
+        }
         run(operation, xid: xid, receivedAt: receivedAt, on: connection) { zxid in
             job.encode(xid: xid, zxid: zxid)
         } completion: {

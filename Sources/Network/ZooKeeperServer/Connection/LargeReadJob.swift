@@ -24,7 +24,7 @@ final class LargeReadJob: Sendable {
 
     /// Takes a view of the tree, and sets the request's watches. Fails if the connection must refuse the request.
     init?(_ operation: OpCode, body: RawSpan, on connection: ClientConnection) {
-        let multi = MultiRead(connection)
+        let multi = MultiRead(connection, byteCountMax: connection.server.configuration.unreadReplyByteCountMax)
         guard let source = try? Self.source(of: operation, body: body, on: connection) else { return nil }
         let (identities, setsWatches) = (connection.encodedIdentities, operation != .multiRead || multi.isKeeper)
         var answered: [Int: (answer: LocalAnswer, bytes: [UInt8])] = [:]
@@ -46,7 +46,10 @@ final class LargeReadJob: Sendable {
             }
             if connection.watch(read.path, read.isList ? .child : .data) != .body { hasCapacity = false }
         }
-        guard hasCapacity else { return nil }
+        guard hasCapacity else {
+            connection.cutOffForWatches()
+            return nil
+        }
         (self.operation, self.body, self.multi, self.source) = (operation, [UInt8](copying: body), multi, source)
         (self.identities, self.answered) = ([UInt8](copying: identities.bytes), answered)
         unusedWatches = Mutex(watches)

@@ -13,9 +13,9 @@ struct MultiRead {
     /// Once a request has visited this many znodes, it may not start another list operation.
     private static let seenZnodeCountMax = 100_000
 
-    init(_ connection: ClientConnection) {
+    init(_ connection: ClientConnection, byteCountMax: Int) {
         isKeeper = connection.isOfKeeperClient
-        byteCountMax = connection.server.configuration.unreadReplyByteCountMax
+        self.byteCountMax = byteCountMax
     }
 
     /// - Parameter read: answers one operation into `bytes`, or returns nil if it is not a read.

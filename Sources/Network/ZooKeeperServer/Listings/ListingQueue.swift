@@ -109,6 +109,6 @@ extension ZooKeeperServer {
     func shows(earlierPath path: [UInt8]) -> Bool {
         if configuration.security.showsAllNames { return true }
         let end = max(path.lastIndex(of: UInt8(ascii: "/")) ?? 0, 1)
-        return shows(path) && engine.read { (try? $0.znode(at: path.span.bytes.extracting(first: end))) != nil }
+        return shows(path) && engine.read { (try? $0.contains(path.span.bytes.extracting(first: end))) == true }
     }
 }
