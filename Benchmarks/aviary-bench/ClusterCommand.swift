@@ -23,6 +23,7 @@ struct ClusterCommand: ParsableCommand {
                                 linearizable
               etcd-tuned        etcd with local reads and less garbage
                                 collection
+              floor             a minimal baseline; see 'help floor-server'
               NAME=PATH         another aviaryd, such as an earlier build
               NAME=HOST:PORT,HOST:PORT,...
                                 a cluster that is already running
@@ -86,9 +87,11 @@ struct ClusterCommand: ParsableCommand {
     private func comparison() throws -> ComparisonRun {
         let recipes = try choice.recipes(
             servers, replicaCount: replicas, valueByteCount: options.valueByteCount)
-        guard !recipes.contains(where: { $0.program == .floor }) else {
-            throw BenchmarkError(
-                "the floor server cannot run as a cluster; use 'aviary-bench server' to compare with it")
+        let hasDelays = try delays.added(to: recipes).contains {
+            $0.delays.linkMicroseconds + $0.delays.syncMicroseconds > 0
+        }
+        guard !hasDelays || recipes.allSatisfy(\.checksContent) else {
+            throw BenchmarkError("a floor cluster does not support added delays; remove floor from --servers")
         }
         return ComparisonRun(
             title: "cluster", recipes: try delays.added(to: recipes),

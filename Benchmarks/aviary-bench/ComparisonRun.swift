@@ -61,7 +61,7 @@ struct ComparisonRun {
         if !freshness.isEmpty {
             common.print(
                 ["stale reads (a set on one replica, then an immediate get on another):"]
-                    + zip(recipes, freshness).map { "  \($0.name): \($1.text)" } + [""])
+                    + zip(recipes, freshness).filter(\.0.checksContent).map { "  \($0.name): \($1.text)" } + [""])
         }
         common.print(
             ["baselines, measured before each workload:"] + comparison.floors.lines.map { "  \($0)" })

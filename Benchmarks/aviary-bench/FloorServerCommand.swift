@@ -18,12 +18,23 @@ struct FloorServerCommand: ParsableCommand {
     var valueByteCount = 100
     @Option(help: "Directory for the log file. Must be on a real disk.")
     var directory = ".aviary-bench"
+    @Option(help: "In a cluster: the port at which the previous server of the ring connects.")
+    var peerPort: UInt16?
+    @Option(help: "In a cluster: the --peer-port of the next server, which also syncs this server's writes.")
+    var nextPort: UInt16?
 
-    func validate() throws { try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes") }
+    func validate() throws {
+        try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes")
+        guard (peerPort == nil) == (nextPort == nil) else {
+            throw ValidationError("--peer-port and --next-port must be given together")
+        }
+    }
 
     func run() throws {
+        var ring: BaselineRing?
+        if let peerPort, let nextPort { ring = try BaselineRing(port: peerPort, nextPort: nextPort) }
         var server = try BaselineServer(
-            directory: try ScratchDirectory.prepare(directory), port: port, valueByteCount: valueByteCount)
+            directory: try ScratchDirectory.prepare(directory), port: port, valueByteCount: valueByteCount, ring: ring)
         print("listening on 127.0.0.1:\(server.port)")
         flushOutput()
         try server.run()

@@ -38,7 +38,7 @@ struct ServerChoice: ParsableArguments {
         }
         for index in recipes.indices {
             recipes[index].valueByteCount = valueByteCount
-            if recipes[index].program != .floor { recipes[index].replicaCount = replicaCount }
+            recipes[index].replicaCount = replicaCount
         }
         return recipes
     }

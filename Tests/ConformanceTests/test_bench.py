@@ -110,7 +110,7 @@ def test_space_is_compared_with_a_restored_store(bench):
     full, tenth = figures(document, "compacted").values()
     assert full > 5000 * 100 and tenth < full
     assert min(figures(document, "snapshots").values()) >= 1
-    assert bounds(document) == [2, 2, 10]
+    assert bounds(document) == [2, 1, 2, 10]
 
 
 def test_a_wiped_server_rejoins_next_to_a_steady_client(bench):

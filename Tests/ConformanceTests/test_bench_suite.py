@@ -85,6 +85,13 @@ def test_a_soak_run_charts_its_samples_and_events(tmp_path, samples, seconds):
     assert document["findings"]["goals"][2]["measured"]["median"] == pytest.approx(memory[-1] / memory[1])
 
 
+def test_a_floor_cluster_syncs_each_write_on_two_servers(tmp_path):
+    document = run_bench(tmp_path, f"cluster --servers floor --workloads set/1x1/8000,ycsb-d --keys 10 {BRIEF}")
+    assert all(rate > 0 for rate in figures(document, "rate").values())
+    single, _ = figures(document, "written each").values()
+    assert single >= 2 * 8_000
+
+
 def test_the_latency_target_has_a_baseline_with_the_same_delays(tmp_path):
     document = run_bench(tmp_path, f"speed latency --servers aviaryd --keys 10 {BRIEF}")
     ours, baseline = figures(document, "p50").values()

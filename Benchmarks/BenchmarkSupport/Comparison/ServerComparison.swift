@@ -154,7 +154,7 @@ package final class ServerComparison {
     package func freshness(readCount: Int) throws -> [Freshness] {
         var found = servers.map { _ in Freshness() }
         for _ in 0..<options.roundCount {
-            for (index, server) in servers.enumerated() {
+            for (index, server) in servers.enumerated() where server.recipe.checksContent {
                 ProgressReporter.step("measuring stale reads on \(server.name)")
                 let pairCount = max(1, server.addresses.count * (server.addresses.count - 1))
                 let readsPerPair = max(1, readCount / options.roundCount / pairCount)

@@ -8,6 +8,7 @@ package enum TreePreparation {
     /// Creates a tree in the fastest way that the server supports. An external server may already have the tree, so it
     /// gets no multis.
     static func create(_ tree: TreeShape, on server: MeasuredServer) throws {
+        guard server.recipe.checksContent else { return }
         ProgressReporter.step("creating \(tree.keys.keyCount) znodes on \(server.name) at \(server.addresses[0])")
         if server.recipe.isEtcd {
             try EtcdLoader.load(tree, on: server)

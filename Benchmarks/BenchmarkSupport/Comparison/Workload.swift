@@ -117,7 +117,8 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
                 workload
                 """)
         }
-        if [.list, .multi, .sequential, .file].contains(kind) || valueByteCount ?? usualByteCount > 260_000 {
+        let isPlain = file.map { $0.runsOnEtcd && $0.valueByteCounts == nil } ?? true
+        if [.list, .multi, .sequential].contains(kind) || !isPlain || valueByteCount ?? usualByteCount > 260_000 {
             throw BenchmarkError("the floor server does not support \(self); remove floor from --servers")
         }
     }

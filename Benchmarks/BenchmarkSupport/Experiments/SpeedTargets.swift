@@ -5,7 +5,12 @@ package struct SpeedTargets {
     private let cluster: Experiment
 
     /// The experiment's first recipe must be an aviaryd.
-    package init(_ experiment: Experiment) { cluster = experiment.replicated(3) }
+    package init(_ experiment: Experiment) {
+        var floor = ServerRecipe(name: "floor", program: .floor)
+        floor.valueByteCount = experiment.options.valueByteCount
+        cluster = Experiment(experiment.recipes + [floor], experiment.options, directory: experiment.directory)
+            .replicated(3)
+    }
 
     package func measure(_ part: Part) throws -> Findings {
         let zooKeepers = cluster.recipes.filter(\.isZooKeeper)

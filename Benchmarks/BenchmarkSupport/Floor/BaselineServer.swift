@@ -9,11 +9,15 @@ import Glibc
 package struct BaselineServer: ~Copyable {
     private static let listenerToken = UInt32.max
     private static let logToken = UInt32.max - 1
+    private static let nextToken = UInt32.max - 2
+    private static let previousToken = UInt32.max - 3
     private static let inboundCapacity = 1 << 18
 
     private let listener: Int32
     private let poll: Int32
     private let log: BaselineLog
+    /// Nil for a standalone server. In a cluster, a group is one of the ring's batches.
+    private let ring: BaselineRing?
     private let inbound: UnsafeMutableRawPointer
     private let value: [UInt8]
     private var connections: [UnsafeMutablePointer<BaselineConnection>] = []
@@ -26,7 +30,8 @@ package struct BaselineServer: ~Copyable {
 
     /// - Parameter directory: the directory for the log file of `logByteCount` bytes. It should be on a real disk.
     package init(
-        directory: String, port: UInt16 = 0, valueByteCount: Int = 100, logByteCount: Int = BaselineLog.fileByteCount
+        directory: String, port: UInt16 = 0, valueByteCount: Int = 100, logByteCount: Int = BaselineLog.fileByteCount,
+        ring: BaselineRing? = nil
     ) throws {
         let log = try BaselineLog(path: directory + "/floor-log", fileByteCount: logByteCount)
         let (listener, port) = try Listener.open(port: port)
@@ -34,6 +39,11 @@ package struct BaselineServer: ~Copyable {
         let poll = benchmark_poll_create()
         _ = benchmark_poll_watch(poll, listener, Self.listenerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
         _ = benchmark_poll_watch(poll, log.done, Self.logToken, UInt32(BENCHMARK_POLL_READABLE), 1)
+        if let ring {
+            _ = benchmark_poll_watch(poll, ring.next, Self.nextToken, UInt32(BENCHMARK_POLL_READABLE), 1)
+            _ = benchmark_poll_watch(poll, ring.previous, Self.previousToken, UInt32(BENCHMARK_POLL_READABLE), 1)
+        }
+        self.ring = ring
         self.log = log
         self.listener = listener
         self.port = port
@@ -56,18 +66,26 @@ package struct BaselineServer: ~Copyable {
         let events = UnsafeMutablePointer<benchmark_poll_event>.allocate(capacity: 256)
         defer { events.deallocate() }
         while stop?.isRaised != true {
-            let count = benchmark_poll_wait(poll, events, 256, stop == nil ? -1 : 100)
+            let count = benchmark_poll_wait(
+                poll, events, 256, ring?.hasUnsentBytes == true ? 0 : stop == nil ? -1 : 100)
             for index in 0..<max(0, Int(count)) {
                 let token = events[index].token
                 if token == Self.listenerToken {
                     acceptAll()
                 } else if token == Self.logToken {
                     try complete()
+                } else if let ring, token >= Self.previousToken {
+                    try ring.receive(from: token == Self.nextToken ? ring.next : ring.previous, log)
                 } else if connections[Int(token)].pointee.isClosing == false {
                     try receive(connections[Int(token)])
                 }
             }
-            submitGroup()
+            guard let ring else {
+                submitGroup()
+                continue
+            }
+            if ring.takeCommit(log) { release() }
+            if try ring.submit(log) { group += 1 }
         }
     }
 
@@ -84,11 +102,14 @@ package struct BaselineServer: ~Copyable {
         }
     }
 
-    /// Sends the replies that waited for the group that has just become durable.
     private mutating func complete() throws {
         var count: UInt64 = 0
         read(log.done, &count, 8)
-        guard try log.takeCompletion() else { return }
+        if try log.takeCompletion(), ring == nil { release() }
+    }
+
+    /// Sends the replies that waited for the group that has just committed.
+    private mutating func release() {
         let durable = group - 1
         var kept = 0
         for index in waiting.indices {
@@ -145,7 +166,8 @@ package struct BaselineServer: ~Copyable {
     private mutating func log(
         _ frame: UnsafeRawPointer, _ byteCount: Int, _ connection: UnsafeMutablePointer<BaselineConnection>
     ) throws {
-        while true {
+        ring?.add(UnsafeRawBufferPointer(start: frame, count: byteCount))
+        while ring == nil {
             if let place = log.reserve(byteCount) {
                 place.copyMemory(from: frame, byteCount: byteCount)
                 break

@@ -55,7 +55,8 @@ final class MixWorker {
             let connection: any MixConnection =
                 try isEtcd
                 ? EtcdMixConnection(address, content, readsLocally: plan.readsLocally)
-                : ZooKeeperMixConnection(address, content, createsEphemerals: mix.file.createsEphemerals)
+                : ZooKeeperMixConnection(
+                    address, content, createsEphemerals: mix.file.createsEphemerals, checksContent: plan.checksContent)
             return Client(number, connection, MixSource(mix.file, on: mix.tree, seed: seeds.next()))
         }
         let count = min(plan.threadCount, clients.count)

@@ -3,8 +3,10 @@ final class ZooKeeperMixConnection: MixConnection {
     private let session: PipelinedSession<MixRequest>
     private var content: MixContent
     private let createsEphemerals: Bool
+    private let checksContent: Bool
 
-    init(_ address: ServerAddress, _ content: MixContent, createsEphemerals: Bool) throws {
+    init(_ address: ServerAddress, _ content: MixContent, createsEphemerals: Bool, checksContent: Bool) throws {
+        self.checksContent = checksContent
         session = try PipelinedSession(address)
         self.content = content
         self.createsEphemerals = createsEphemerals
@@ -38,7 +40,9 @@ final class ZooKeeperMixConnection: MixConnection {
     func receive(_ body: (MixRequest) -> Void) throws {
         try session.receive { request, reply in
             guard reply.error == 0 else { throw content.wrongReply(to: request, "has error \(reply.error)") }
-            guard isValid(reply, to: request) else { throw content.wrongReply(to: request, "has the wrong content") }
+            guard !checksContent || isValid(reply, to: request) else {
+                throw content.wrongReply(to: request, "has the wrong content")
+            }
             body(request)
         }
     }

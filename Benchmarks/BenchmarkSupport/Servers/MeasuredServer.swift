@@ -50,7 +50,8 @@ package final class MeasuredServer {
                 try TextFile.write(text, to: "\(own)/\(recipe.configurationName)")
                 let (path, arguments) = try recipe.command(
                     directory: own, port: clientPorts[replica - 1], tool: ScratchDirectory.ownProgram)
-                let words = (wrapper.isEmpty ? [] : ["/usr/bin/env"] + wrapper) + [path] + arguments
+                let ring = recipe.ringArguments(replica: replica, peerPorts: peerPorts)
+                let words = (wrapper.isEmpty ? [] : ["/usr/bin/env"] + wrapper) + [path] + arguments + ring
                 commands.append((words[0], Array(words.dropFirst()), "\(own)/output.log"))
             }
             try launch()
@@ -326,7 +327,7 @@ package final class MeasuredServer {
     }
 
     private func plainPlace(_ placement: Placement?) throws -> [ServerAddress] {
-        guard let placement else { return addresses }
+        guard let placement, recipe.program != .floor else { return addresses }
         let end = monotonicNanoseconds() + 20_000_000_000
         while true {
             let states = addresses.map { (try? state(at: $0)) ?? "unknown" }

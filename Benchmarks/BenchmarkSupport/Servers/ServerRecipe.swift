@@ -170,6 +170,12 @@ extension ServerRecipe {
         }
     }
 
+    /// The additional arguments of a baseline server in a cluster.
+    func ringArguments(replica: Int, peerPorts: [UInt16]) -> [String] {
+        guard program == .floor, replicaCount > 1 else { return [] }
+        return ["--peer-port", "\(peerPorts[replica - 1])", "--next-port", "\(peerPorts[replica % replicaCount])"]
+    }
+
     /// Returns the configuration file of one replica, numbered from 1. It keeps ZooKeeper's defaults, except for the
     /// settings needed to run several servers on one machine and to read their counters.
     ///

@@ -34,7 +34,7 @@ extension Experiment {
         let (memory, disk) = (Peak(), Peak())
         func watched<Value>(_ body: () throws -> Value) throws -> Value {
             let (processes, directory) = (server.processes, server.directory)
-            return try memory.watch({ Int(ProcessUsage(processes: processes).anonymousBytes) }) {
+            return try memory.watch({ ProcessUsage.anonymousByteCount(of: processes) }) {
                 try disk.watch({ ScratchDirectory.byteCount(directory) }, during: body)
             }
         }

@@ -48,6 +48,7 @@ extension Experiment {
         findings.evaluate(
             "\(subject), \(server.name): peak store file / compacted", of: [Double(file.value)], to: [compacted],
             .atMost(2))
+        findings.goals.append(Goal("\(subject), \(server.name): completed scrubs", Spread([scrubCount]), .atLeast(1)))
         if scrubCount == 0 {
             findings.notes.append("\(subject): \(server.name) completed no scrub; increase --seconds")
         }
