@@ -94,6 +94,16 @@ struct SpaceTests {
         #expect(log.status.recycledSegmentCount > log.status.createdSegmentCount)
     }
 
+    @Test("surplus segments are removed gradually")
+    func gradual() throws {
+        let fixture = try LogFixture()
+        let (log, _) = try fixture.open()
+        try fill(log, 1...100)
+        log.retain(checkpoint: Slot(rawValue: 95), snapshot: Slot(rawValue: 95))
+        while log.stepPreparer() {}
+        #expect(fixture.fileSystem.gradualRemovalCount > 0)
+    }
+
     @Test("a tail is kept for peers")
     func tail() throws {
         var fixture = try LogFixture()

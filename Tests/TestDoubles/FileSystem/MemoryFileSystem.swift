@@ -14,6 +14,7 @@ package final class MemoryFileSystem: FileSystem {
         var faults: [FaultInjection] = []
         var calls: [RecordedCall] = []
         var isRecording = false
+        var gradualRemovalCount = 0
         var callCounts: [FileOperation: Int] = [:]
         /// The files `LOCK` and the directories that are locked.
         var locked: [FilePath] = []
@@ -145,6 +146,13 @@ package final class MemoryFileSystem: FileSystem {
             state.image.change(directory: directory, removed: path, added: nil, entry: entry)
         }
     }
+
+    package func removeGradually(_ path: FilePath) throws(FileError) {
+        try remove(path)
+        state.withLock { $0.gradualRemovalCount += 1 }
+    }
+
+    package var gradualRemovalCount: Int { state.withLock { $0.gradualRemovalCount } }
 
     package func exists(_ path: FilePath) throws(FileError) -> Bool {
         try perform(RecordedCall(operation: .exists, path: path)) { state throws(Errno) in

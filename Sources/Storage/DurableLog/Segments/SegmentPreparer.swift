@@ -70,7 +70,8 @@ final class SegmentPreparer: @unchecked Sendable {
                 return .worked
             }
             if let surplus = takeSurplus() {
-                try shared.fileSystem.remove(surplus)
+                // A snapshot can retire dozens of segments, and discarding them at once would delay the writer's syncs.
+                try shared.fileSystem.removeGradually(surplus)
                 return .worked
             }
             clearShortage()
