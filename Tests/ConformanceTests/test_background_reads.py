@@ -240,6 +240,23 @@ def test_a_read_of_many_large_values_leaves_the_event_loop(server):
     assert server.figure("large_reads") == 2
 
 
+@pytest.mark.parametrize("ending", ["reply", "close"])
+def test_large_replies_arrive_whole_and_in_order(server, ending):
+    values = [random.Random(size).randbytes(size) for size in (131_000, 140_000, 400_000)]
+    with connect(server.start()) as quiet:
+        for number, data in enumerate(values):
+            quiet.create(f"/{number}", data)
+        for numbers in ([2], [1, 0], [0, 1, 2] * 20):
+            with connect(server) as wire:
+                quiet.exists("/")
+                closing = [(Op.CLOSE_SESSION, b"")] if ending == "close" else []
+                wire.submit_together(*(multi_get(f"/{number}") for number in numbers), *closing)
+                for number in numbers:
+                    assert wire.receive().body[0] == values[number]
+                    quiet.exists("/")
+                assert (wire.receive() if closing else wire.exists("/")).error == 0
+
+
 def test_large_keeper_lists(server):
     with connect(server.start()) as wire:
         make_wide(wire)

@@ -200,11 +200,12 @@ extension ClientConnection {
             // If the channel is empty, the socket has accepted all earlier replies, so only the pending output still
             // counts as unread.
             if isChannelEmpty { answerByteCount = min(answerByteCount, output.count) }
-            let written = isChannelEmpty && output.count <= Self.byteCountPastChannelMax ? writePastChannel() : 0
+            let written = isChannelEmpty && output.count < Self.outputByteCountPause ? writePastChannel() : 0
             if written < output.count {
                 writeToChannel(context, from: written, isChannelEmpty: isChannelEmpty)
             } else {
-                output.removeAll()
+                // A connection that has yielded needs its buffer again at once.
+                output.removeAll(keepingAtMost: isQueued ? Self.outputByteCountPause : Self.keptByteCountMax)
             }
         }
         if isFinished { endChannel(context) }
@@ -242,8 +243,8 @@ extension ClientConnection {
         if directWrite?.isEmpty != true, !context.channel.isWritable { checkUnreadReplies() }
     }
 
-    /// Writes directly to the socket. Most replies are small and are accepted at once, and the channel pipeline would
-    /// add a quarter to the cost of the write.
+    /// Writes directly to the socket. Most replies are accepted at once. The channel pipeline would add a quarter to the
+    /// cost of a small write, and a copy to a large one. Output that has paused the connection must use the channel.
     ///
     /// - Returns: the number of bytes written. After an error, the channel's own write fails too and closes it.
     private func writePastChannel() -> Int {
@@ -253,7 +254,6 @@ extension ClientConnection {
     }
 
     private static let keptByteCountMax = 1 << 16
-    private static let byteCountPastChannelMax = 1 << 14
 
     /// Whether the channel has written all of its output. Only then may a write bypass it.
     private func isChannelEmpty() -> Bool {
