@@ -221,9 +221,10 @@ package final class Journal: Sendable {
             writer.firstTime = now
         }
         let start = extended?.start ?? end
-        var size = 0
+        var (size, yields) = (0, YieldSchedule())
         for block in blocks where block.start == end && size < options.fileByteCount {
             block.encode(into: bytes, writer.codec)
+            yields.yieldIfDue()
             (end, size) = (block.end, size + block.byteCount)
         }
         var file = JournalFile(
