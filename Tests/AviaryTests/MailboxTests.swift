@@ -22,6 +22,18 @@ struct MailboxTests {
         return outcome
     }
 
+    @Test("a job, such as a sync, keeps its place among the writes")
+    func jobOrder() async {
+        var taken = Inbox()
+        for _ in 0..<2 {
+            _ = mailbox.append { _, _ in }
+            _ = await append([1])
+        }
+        mailbox.takeAll(into: &taken, awaiting: 0)
+        let places = taken.jobs.map(\.writeCount)
+        #expect(places == [0, 1])
+    }
+
     @Test("a write needs a wakeup unless the driver is polling; each write is drained once and intact")
     func polling() async {
         var taken = Inbox()

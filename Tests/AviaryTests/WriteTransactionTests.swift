@@ -1,8 +1,9 @@
-import Aviary
 import AviaryClient
 import Synchronization
 import TestSupport
 import Testing
+
+@testable import Aviary
 
 @Suite("Read-write transactions", .serialized, .timeLimit(.minutes(5)))
 struct WriteTransactionTests {
@@ -286,6 +287,38 @@ struct WriteTransactionTests {
                 }
             }
         }
+    }
+
+    @Test("a sync waits for a write that was queued before it")
+    func syncAfterQueuedWrite() async throws {
+        try await Deployment.withStore { store in
+            let (hasBegun, isReleased) = (Count(), Count())
+            _ = store.driver.perform { _, _ in
+                hasBegun.add()
+                while isReleased.value == 0 {}
+            }
+            while hasBegun.value == 0 { await Task.yield() }
+            async let write: Void = store.write { _ = try await $0.create("/queued") }
+            // A later transaction sees the write once it is queued.
+            while await !Self.isPredicted("/queued", in: store) { await Task.yield() }
+            let isApplied = await withCheckedContinuation { done in
+                _ = store.driver.perform { engine, gateway in
+                    gateway.barrier(on: engine, mayUseLease: false) { _ in
+                        done.resume(returning: (try? store.get("/queued")) != nil)
+                    }
+                }
+                isReleased.add()
+            }
+            #expect(isApplied)
+            try await write
+        }
+    }
+
+    /// Returns without waiting for the transaction that reads the path.
+    private static func isPredicted(_ path: String, in store: MetadataStore) async -> Bool {
+        let (results, sink) = AsyncStream.makeStream(of: Bool.self)
+        Task { try await store.write { _ = sink.yield(try await $0.exists(path)) } }
+        return await results.first { _ in true } ?? false
     }
 
     @Test("a transaction creates a missing chroot")

@@ -351,17 +351,21 @@ final class EngineDriver: @unchecked Sendable {
         passTime()
     }
 
-    /// Takes all work out of the mailbox, runs the jobs and submits the writes to the engine.
+    /// Takes all work out of the mailbox, and runs the jobs and submits the writes in their order.
     ///
     /// - Parameter count: the number of writes that the driver still expects before it syncs, including those drained
     ///   now, or 0.
     /// - Returns: the number of writes drained.
     private func drainMailbox(awaiting count: Int) -> Int {
         mailbox.takeAll(into: &taken, awaiting: count)
-        for job in taken.jobs { job(engine, gateway) }
+        var submittedCount = 0
+        for job in taken.jobs {
+            submitTaken(exchange(&submittedCount, with: job.writeCount)..<job.writeCount)
+            job.run(engine, gateway)
+        }
         isInterrupted = !taken.jobs.isEmpty || taken.stop != nil
         let count = taken.writes.count
-        submitTaken()
+        submitTaken(submittedCount..<count)
         taken.removeAll()
         return count
     }
@@ -405,11 +409,11 @@ final class EngineDriver: @unchecked Sendable {
 
     /// Submits the drained writes as several slots that share one sync, so that the writers of the first slots can
     /// continue while later slots are applied.
-    private func submitTaken() {
+    private func submitTaken(_ range: Range<Int>) {
         let bytes = taken.bytes
         let turnCount = max(taken.writes.count, releasedCount)
         let laterCount = max(Self.slotCommandCountMin, turnCount / Self.iterationSlotCountMax)
-        for write in taken.writes {
+        for write in taken.writes[range] {
             gateway.submit(write, body: bytes.bytes.extracting(write.bytes), to: engine)
             openCommandCount += 1
             // A transaction that starts between two slots must predict the rest of its predecessors again.

@@ -55,7 +55,7 @@ final class Mailbox: @unchecked Sendable {
     func append(job: @escaping @Sendable (ReplicaEngine, EmbeddedGateway) -> Void) -> Bool {
         locked { inbox in
             guard inbox.stop == nil else { return false }
-            inbox.jobs.append(job)
+            inbox.jobs.append((inbox.writes.count, job))
             return true
         }
     }
@@ -101,7 +101,8 @@ struct Inbox {
     var writes: [WriteRequest] = []
     /// The concatenated bodies of `writes`.
     var bytes = ByteBuilder(capacity: 64 * 1_024)
-    var jobs: [@Sendable (ReplicaEngine, EmbeddedGateway) -> Void] = []
+    /// Each job runs after the `writeCount` writes that were queued before it.
+    var jobs: [(writeCount: Int, run: @Sendable (ReplicaEngine, EmbeddedGateway) -> Void)] = []
     /// Set once, when the store is closed. Nothing is queued afterwards.
     var stop: (@Sendable (EngineError?) -> Void)?
     /// Whether the driver will check the mailbox again before it sleeps, so that a new write need not wake the driver.
