@@ -87,12 +87,6 @@ struct ClusterCommand: ParsableCommand {
     private func comparison() throws -> ComparisonRun {
         let recipes = try choice.recipes(
             servers, replicaCount: replicas, valueByteCount: options.valueByteCount)
-        let hasDelays = try delays.added(to: recipes).contains {
-            $0.delays.linkMicroseconds + $0.delays.syncMicroseconds > 0
-        }
-        guard !hasDelays || recipes.allSatisfy(\.checksContent) else {
-            throw BenchmarkError("a floor cluster does not support added delays; remove floor from --servers")
-        }
         return ComparisonRun(
             title: "cluster", recipes: try delays.added(to: recipes),
             workloads: try options.workloads(workloads, for: recipes),

@@ -28,6 +28,9 @@ struct DelayOptions: ParsableArguments {
             guard recipe.replicaCount > 1 || linkDelayMicroseconds == 0 else {
                 throw BenchmarkError("--link-delay-microseconds needs a cluster, but \(recipe.name) is standalone")
             }
+            guard recipe.program != .floor || linkDelayMicroseconds == 0 else {
+                throw BenchmarkError("cannot delay the links of \(recipe.name); remove it from --servers")
+            }
             var delayed = recipe
             delayed.delays = delays
             return delayed

@@ -20,8 +20,7 @@ struct ServerChoice: ParsableArguments {
     @Option(help: "Command prefix that execs each server, such as 'taskset -c 1'.")
     var wrapper: String?
 
-    /// Returns the recipes for a comma-separated list of names, each with `replicaCount` replicas. The baseline server
-    /// always has one.
+    /// Returns the recipes for a comma-separated list of names, each with `replicaCount` replicas.
     func recipes(_ list: String, replicaCount: Int, valueByteCount: Int) throws -> [ServerRecipe] {
         // `NAME=HOST:PORT,HOST:PORT` contains commas itself, so an address belongs to the preceding name.
         var words: [String] = []

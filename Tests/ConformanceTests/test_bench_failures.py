@@ -67,6 +67,7 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
     ("cluster --servers etcd --workloads clickhouse", "etcd supports only"),
     ("cluster --servers etcd --sync-delay-microseconds 1", "cannot delay the syncs"),
     ("server --link-delay-microseconds 1", "needs a cluster"),
+    ("cluster --servers floor --link-delay-microseconds 1", "cannot delay the links"),
     ("timeline --workload churn", "or a file"),
     ("soak --workload set/1x1", "must be a workload file"),
     ("replay . --speed nan", "--speed must be"),

@@ -8,6 +8,7 @@ package struct SpeedTargets {
     package init(_ experiment: Experiment) {
         var floor = ServerRecipe(name: "floor", program: .floor)
         floor.valueByteCount = experiment.options.valueByteCount
+        floor.wrapper = experiment.recipes[0].wrapper
         cluster = Experiment(experiment.recipes + [floor], experiment.options, directory: experiment.directory)
             .replicated(3)
     }
