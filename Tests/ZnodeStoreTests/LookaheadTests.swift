@@ -143,8 +143,10 @@ struct LookaheadTests {
     @Test("a page fault or many misses end the trust in pages that were only seen, until a quiet period has passed")
     func aging() {
         var aging = CacheAging()
-        func advance(seconds: UInt64, faultCount: Int) -> [Bool] {
-            [aging.advance(to: seconds * 1_000_000_000) { faultCount }, aging.trustsNeighbors]
+        func advance(seconds: UInt64, faultCount: Int, residentCount: Int = 0) -> [Bool] {
+            let hasEnded = aging.advance(
+                to: seconds * 1_000_000_000, majorFaultCount: { faultCount }, residentPageCount: { residentCount })
+            return [hasEnded, aging.trustsNeighbors]
         }
         #expect(advance(seconds: 1, faultCount: 5) == [true, true])
         #expect(advance(seconds: 2, faultCount: 5) == [false, true])
@@ -156,6 +158,11 @@ struct LookaheadTests {
         #expect(advance(seconds: 35, faultCount: 7) == [false, false])
         aging.missCount = 9_000
         #expect(advance(seconds: 36, faultCount: 7) == [true, false])
+        // Misses that enlarge the resident set have evicted nothing.
+        aging.missCount = 9_000
+        #expect(advance(seconds: 37, faultCount: 7, residentCount: 9_000) == [false, false])
+        aging.missCount = 18_000
+        #expect(advance(seconds: 38, faultCount: 7, residentCount: 10_000) == [true, false])
     }
 
     @Test("a probe of corrupt pages returns only values within a page")

@@ -10,8 +10,10 @@ struct CacheAging {
     private var expiry: UInt64 = 0
     private var faultCheckTime: UInt64 = 0
     private var faultCount: Int?
+    /// The last comparison of the misses with the growth of the store's resident pages.
+    private var compared = (missCount: 0, residentPageCount: 0)
 
-    /// A period ends after this time, or after this many misses.
+    /// A period ends after this time, or after this many misses that mostly replaced other pages.
     private static let periodNanoseconds: UInt64 = 30_000_000_000
     private static let missCountMax = 8_192
     private static let warmMissCountMax = 256
@@ -21,8 +23,15 @@ struct CacheAging {
     var trustsNeighbors: Bool { wasWarm && missCount < Self.warmMissCountMax }
 
     /// Returns whether a new period begins, so that all pages must be checked again.
-    mutating func advance(to now: UInt64, majorFaultCount: () -> Int) -> Bool {
-        var isEvicting = missCount >= Self.missCountMax
+    ///
+    /// - Parameter residentPageCount: returns the number of the store's pages that this process has mapped.
+    mutating func advance(to now: UInt64, majorFaultCount: () -> Int, residentPageCount: () -> Int) -> Bool {
+        var isEvicting = false
+        if missCount - compared.missCount >= Self.missCountMax {
+            let count = residentPageCount()
+            isEvicting = count - compared.residentPageCount < Self.missCountMax / 2
+            compared = (missCount, count)
+        }
         if wasWarm, now >= faultCheckTime {
             let count = majorFaultCount()
             if count != faultCount ?? count { isEvicting = true }
@@ -31,6 +40,7 @@ struct CacheAging {
         guard isEvicting || now >= expiry else { return false }
         if isEvicting { faultCount = nil }
         (wasWarm, expiry, missCount) = (!isEvicting, now + Self.periodNanoseconds, 0)
+        compared = (0, residentPageCount())
         return true
     }
 }

@@ -123,9 +123,11 @@ struct RowProbe: ~Copyable {
     }
 
     private mutating func ageCachedPages(_ view: borrowing StoreView) {
-        if aging.advance(to: MonotonicClock.nanoseconds, majorFaultCount: { PageFaults.majorCount }) {
-            view.transaction.forgetCachedPages()
-        }
+        let file = view.file
+        let hasPeriodEnded = aging.advance(
+            to: MonotonicClock.nanoseconds, majorFaultCount: { PageFaults.majorCount },
+            residentPageCount: { (file.residency.byteCount ?? 0) / file.environment.pageByteCount })
+        if hasPeriodEnded { view.transaction.forgetCachedPages() }
         pages.checksNeighbors = aging.trustsNeighbors
     }
 

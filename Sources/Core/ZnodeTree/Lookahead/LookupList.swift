@@ -1,7 +1,7 @@
 package import CoreTypes
 
 /// The store rows that upcoming requests will read.
-// Safe to share: a list is passed to another thread only as a private copy (`coldLookups`), which no thread changes.
+// Safe to share: another thread gets only a copy (`coldLookups`), whose bytes no longer change once that thread reads them.
 package struct LookupList: @unchecked Sendable {
     /// The part of a znode that a request reads.
     package enum Need: Sendable { case row, data, children }
@@ -10,7 +10,7 @@ package struct LookupList: @unchecked Sendable {
         /// The position of the row's key in `bytes`.
         package var key: Range<Int>
         /// If the row is that of an ancestor: the size of the rest of the path, which follows the key.
-        var restByteCount: Int
+        package var restByteCount: Int
         package var need: Need
         /// Set by `ZnodeBaseReader.probe`: the first page that the lookup needs and the page cache lacks.
         package var coldPage: Int?
@@ -41,6 +41,15 @@ package struct LookupList: @unchecked Sendable {
         if !rest.isEmpty { bytes.append(rest) }
     }
 
+    package mutating func add(contentsOf other: LookupList) {
+        let (start, added) = (bytes.count, other.bytes)
+        bytes.append(added.bytes)
+        for var lookup in other.lookups {
+            lookup.key = start + lookup.key.lowerBound..<start + lookup.key.upperBound
+            lookups.append(lookup)
+        }
+    }
+
     /// A copy of the lookups that would wait for the disk, or nil if there are none.
     var coldLookups: LookupList? {
         guard lookups.contains(where: { $0.coldPage != nil }) else { return nil }
@@ -49,6 +58,9 @@ package struct LookupList: @unchecked Sendable {
         cold.lookups = lookups.filter { $0.coldPage != nil }
         return cold
     }
+
+    /// Lets the tree's reader find the rows, so that the reads that follow need no search.
+    package mutating func probe(in tree: inout ZnodeTree) { tree.reader.probe(&self) }
 
     /// Reads the rows from the newest state of the store, to bring their pages into the page cache. This waits for the
     /// disk. Faults are ignored, because the request hits the same fault and reports it.

@@ -14,6 +14,8 @@ package final class BackgroundReads {
     /// Set by a server. It looks ahead at its own writes or reports them to `noteUnexamined`, and calls `loadPending`
     /// after it has sent its replies.
     @safe @exclusivity(unchecked) package var isDrivenByServer = false
+    /// The newest batch that other lookups may join.
+    private var openBatch: LoadBatch?
     /// The last pending slot whose pages were requested.
     private var requestedSlot = Slot.none
 
@@ -52,10 +54,17 @@ package final class BackgroundReads {
     package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {
         warmth.noteMiss(now: engine.now)
         engine.counters.coldLookups += UInt64(lookups.lookups.count)
-        let job: @Sendable () -> Void = { [store = engine.store] in
-            if let reader = try? store.makeReader() { lookups.load(with: reader) }
+        let isShareable = LoadBatch.isShareable(lookups)
+        if isShareable, openBatch?.add(lookups, completion: completion) == true { return }
+        let batch = LoadBatch(lookups, completion: completion)
+        if isShareable { openBatch = batch }
+        start(batch, engine.store, engine.shared)
+    }
+
+    private func start(_ batch: LoadBatch, _ store: any EngineStore, _ shared: SharedTree) {
+        loaders.perform(batch.job(store)) { [self] in
+            for next in batch.finish(shared) { start(next, store, shared) }
         }
-        loaders.perform(job, completion: completion)
     }
 
     /// Runs a long read of a view on another thread, and passes its result to `completion` on the driver.
@@ -101,6 +110,7 @@ package final class BackgroundReads {
 
     func stop() {
         loaders.stop()
+        openBatch = nil
         scanner.stop()
     }
 }

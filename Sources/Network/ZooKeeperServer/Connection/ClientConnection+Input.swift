@@ -217,12 +217,15 @@ extension ClientConnection {
     }
 
     private func awaitsPages(from offset: Int, in bytes: RawSpan) -> Bool {
-        guard offset >= cold.examinedByteCount, engine.reads.looksAhead,
-            let lookups = cold.examine(bytes, from: offset, for: server)
-        else { return false }
+        guard offset >= cold.examinedByteCount, engine.reads.looksAhead else { return false }
+        if exchange(&cold.expectsMisses, with: false) {
+            server.heavyClients.add(self, server)
+            return true
+        }
+        guard let lookups = cold.examine(bytes, from: offset, for: server) else { return false }
         cold.isLoading = true
         engine.reads.load(lookups, engine) { [self] in
-            cold.isLoading = false
+            (cold.isLoading, cold.expectsMisses) = (false, true)
             server.noteInput(of: self)
         }
         return true

@@ -9,6 +9,9 @@ import ZooKeeperWire
 struct ColdRequests {
     /// Whether pages are being read for this connection.
     var isLoading = false
+    /// Whether the last examination needed the disk. A cold request costs the event loop ten times as much as a cached
+    /// one, so the next examination waits for an iteration of its own.
+    var expectsMisses = false
     /// The number of leading bytes of the input that have been examined. A request is examined once, so it proceeds
     /// even if its pages are evicted again.
     var examinedByteCount = 0
