@@ -49,10 +49,13 @@ struct FeedCost {
         -> Double
     {
         let feed = rows.store.changes(under: "/rows", after: try rows.store.openView().zxid)
-        async let end = feed.first { $0.changes.first?.path == "/rows" }
+        let consumer = Task {
+            for try await transaction in feed where transaction.changes.first?.path == "/rows" { break }
+        }
+        defer { consumer.cancel() }
         let rate = try await work.writeRate(rows, taskCount: writerCount)
         try await rows.set("/rows", [])
-        _ = try await end
+        try await consumer.value
         return rate
     }
 

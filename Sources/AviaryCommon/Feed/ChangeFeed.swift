@@ -14,7 +14,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
     private let store: any CoordinationStore
     private let path: String
     private let zxid: Int64
-    private let clientPath: @Sendable (String) -> String
+    private let clientPath: (@Sendable (String) -> String)?
     private let fetch: Fetch
     private var progressInterval: Duration?
 
@@ -27,7 +27,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
 
     package init(
         _ store: any CoordinationStore, path: String, after zxid: Int64,
-        clientPath: @escaping @Sendable (String) -> String = { $0 }, fetch: @escaping Fetch
+        clientPath: (@Sendable (String) -> String)? = nil, fetch: @escaping Fetch
     ) {
         (self.store, self.path, self.zxid, self.clientPath, self.fetch) = (store, path, zxid, clientPath, fetch)
     }
@@ -62,18 +62,24 @@ public struct ChangeFeed: AsyncSequence, Sendable {
         /// Returns the next transaction if it has been fetched already.
         package mutating func nextFetched() throws -> CommittedTransaction? {
             guard let zxid = cursor.nextZxid else { return nil }
-            var transaction = CommittedTransaction(zxid: zxid, milliseconds: nil, changes: [])
+            let first = try takeChange()
+            var transaction = CommittedTransaction(zxid: zxid, milliseconds: first.time, changes: [ZnodeChange(first)])
+            while let next = cursor.nextZxid {
+                guard next == zxid else { return transaction }
+                transaction.changes.append(ZnodeChange(try takeChange()))
+            }
+            delivered = (zxid, .now)
+            return transaction
+        }
+
+        private mutating func takeChange() throws -> ChangeRecord {
             do throws(JuteError) {
-                repeat {
-                    let record = try cursor.takeChange()
-                    transaction.milliseconds = record.time
-                    transaction.changes.append(ZnodeChange(record, path: feed.clientPath(String(utf8: record.path))))
-                } while cursor.nextZxid == zxid
+                var record = try cursor.takeChange()
+                if let clientPath = feed.clientPath { record.path = clientPath(record.path) }
+                return record
             } catch {
                 throw AviaryError(.system, "\(feed.path.short): cannot decode the change feed: \(error)")
             }
-            if cursor.nextZxid == nil { delivered = (zxid, .now) }
-            return transaction
         }
 
         /// Waits for the next transaction. Returns nil if the task is cancelled.

@@ -35,7 +35,7 @@ public struct ZnodeChange: Hashable, Sendable {
     /// The new ACL, for `created` and `accessChanged`, if it gives the reader the admin permission.
     public var access: [AccessRule]?
 
-    init(_ record: ChangeRecord, path: String) {
+    init(_ record: ChangeRecord) {
         kind =
             switch record.kind {
             case .created: .created
@@ -43,7 +43,7 @@ public struct ZnodeChange: Hashable, Sendable {
             case .dataChanged: .dataChanged
             case .accessChanged: .accessChanged
             }
-        self.path = path
+        path = record.path
         data = record.data
         stat = record.stat.map { NodeStat($0) }
         access = record.acl?.entries.map { AccessRule($0) }

@@ -84,7 +84,7 @@ package struct ChangeRecord: Equatable, Sendable {
     package var zxid: Int64
     package var time: Int64
     package var kind: Kind
-    package var path: [UInt8]
+    package var path: String
     /// The new ACL, if the change sets one and the reader may see it.
     package var acl: ACL?
     /// Nil for a deletion.
@@ -99,7 +99,7 @@ package struct ChangeRecord: Equatable, Sendable {
             throw JuteError(.unreasonableCount(Int32(code)), offset: reader.offset)
         }
         kind = known
-        path = [UInt8](copying: try reader.string())
+        path = unsafe try reader.string().withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
         if let bytes = try reader.buffer() {
             var list = JuteReader(bytes)
             acl = bytes.byteCount == 0 ? .worldAnyoneAll : try ACL(from: &list)

@@ -88,12 +88,13 @@ struct FeedConsumer {
     private mutating func apply(_ changes: ArraySlice<ChangeRecord>) -> Bool {
         guard let zxid = changes.first?.zxid, exchange(&lastZxid, with: zxid) < zxid else { return false }
         for change in changes {
-            let old = copy[change.path]
+            let path = Array(change.path.utf8)
+            let old = copy[path]
             guard (old == nil) == (change.kind == .created) else { return false }
             if let old, let new = change.stat, new.version + new.aversion != old.stat.version + old.stat.aversion + 1 {
                 return false
             }
-            copy[change.path] = change.stat.map { Entry(change.kind == .accessChanged ? old?.data : change.data, $0) }
+            copy[path] = change.stat.map { Entry(change.kind == .accessChanged ? old?.data : change.data, $0) }
         }
         return true
     }
