@@ -31,7 +31,7 @@ package final class ReplicaEngine {
     /// The tree, for readers on other threads.
     package let shared: SharedTree
     let directory: DataDirectory
-    let store: any EngineStore
+    package let store: any EngineStore
     let log: DurableLog
     package let journal: Journal?
     /// The background threads for checkpoints, snapshots, scrubs and transfers.

@@ -71,6 +71,7 @@ final class SimulatedReplica {
     var transport: SimulatedTransport?
     var isRunning: Bool { engine != nil || transport != nil }
     var removals = RemovalWatch()
+    let compactions = CompactionWatch()
     /// The number of starts. Events that were scheduled for an earlier run are ignored.
     var runCount = 0
     var isPaused = false

@@ -19,6 +19,9 @@ package final class SimulatedStore: EngineStore {
     /// The merge steps that checkpoints have left. They change no row, but the engine must schedule them, hold
     /// checkpoints for them and slow writers down.
     private let owedStepCount = Atomic(0)
+    /// The remaining steps of the running compaction. Checkpoints can come between them.
+    private let compactionStepCount = Atomic(0)
+    private let compactionStart = Mutex(Slot.none)
 
     /// - Parameters:
     ///   - base: the durable state, which outlives the process.
@@ -38,18 +41,26 @@ package final class SimulatedStore: EngineStore {
         if allowsRuns { owedStepCount.add(Int(delta.meta.appliedSlot.rawValue % 5), ordering: .relaxed) }
     }
 
-    package var hasRuns: Bool { maintenanceNeed != .none }
+    package var hasRuns: Bool { owedStepCount.load(ordering: .relaxed) > 0 }
 
     package var maintenanceNeed: MaintenanceNeed {
         let count = owedStepCount.load(ordering: .relaxed)
-        return count == 0 ? .none : count > 2 ? .overdue : .due
+        return count > 2 ? .overdue : count + compactionStepCount.load(ordering: .relaxed) > 0 ? .due : .none
     }
 
     package func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
         try refuseIfCorrupt()
-        if maintenanceNeed != .none { owedStepCount.subtract(1, ordering: .relaxed) }
-        return compacts ? CompactionReport(formerByteCount: 0, byteCount: 0) : nil
+        if hasRuns { owedStepCount.subtract(1, ordering: .relaxed) }
+        let stepCount = compactionStepCount.load(ordering: .relaxed)
+        if stepCount == 0, compacts, let meta = try? MetaRow.read(from: base.makeReader()) {
+            compactionStart.withLock { $0 = meta.appliedSlot }
+        }
+        compactionStepCount.store(stepCount > 0 ? stepCount - 1 : compacts ? 3 : 0, ordering: .relaxed)
+        return stepCount == 1 ? CompactionReport(formerByteCount: 0, byteCount: 0) : nil
     }
+
+    /// The checkpoint with which the last compaction began.
+    var compactedSlot: Slot { compactionStart.withLock { $0 } }
 
     private func refuseIfCorrupt() throws(MaintenanceFailure) {
         guard base.isCorrupt else { return }
@@ -89,6 +100,7 @@ package final class SimulatedStore: EngineStore {
     package func switchToPrepared() throws(MaintenanceFailure) {
         guard !prepared.systemRows.isEmpty else { throw MaintenanceFailure("nothing is prepared") }
         base.replace(with: prepared)
+        compactionStepCount.store(0, ordering: .relaxed)
         prepared.replace(with: ModelZnodeBase())
     }
 

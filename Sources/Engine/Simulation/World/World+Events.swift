@@ -244,6 +244,7 @@ extension World {
         replica.setClocks(now)
         expectCheckpoints(of: replica, engine)
         feed?.visit(replica, in: self)
+        replica.compactions.visit(replica, engine, in: self)
         while engine.stepLogPreparer() {}
         if now >= replica.workEnd, engine.stepMaintenance() {
             scheduleCompletions(replica)

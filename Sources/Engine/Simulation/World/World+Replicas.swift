@@ -17,6 +17,7 @@ extension World {
         replica.commandVersionMax = commandVersionMax(ofRun: replica.isSpare ? 2 : replica.runCount)
         (replica.isIterationEndDue, replica.isWriteDue, replica.isCompletionDue) = (false, false, false)
         replica.removals = RemovalWatch()
+        replica.compactions.forgetRequest()
         replica.detaching.removeAll()
         replica.held.removeAll()
         replica.heldFrames.removeAll()

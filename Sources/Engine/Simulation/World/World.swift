@@ -272,6 +272,7 @@ package final class World {
             return engine.appliedSlot == newest.appliedSlot || wasRemoved(replica, by: newest)
         }
         guard areEqual, tenant?.isSettled(in: newest) != false else { return false }
+        if replicas.contains(where: \.compactions.isWaiting) { return false }
         // No replica may still hold a pending batch of commands. A batch that is never released would block every later
         // `sync` at its replica.
         return replicas.allSatisfy { $0.engine?.status.pendingByteCount == 0 || wasRemoved($0, by: newest) }
@@ -290,7 +291,7 @@ package final class World {
                 return "\(name) \(replica.isRunning ? "waits for its cluster" : "is down")" + losses
             }
             return "\(name) is \(engine.mode.rawValue) \(engine.roleState) at slot \(engine.appliedSlot.rawValue)"
-                + losses
+                + losses + (replica.compactions.isWaiting ? ", owes a compaction" : "")
                 + (options.isChanging
                     ? ", voters \(engine.voters.listed), \(engine.changeInProgress ?? "settled")" : "")
         }

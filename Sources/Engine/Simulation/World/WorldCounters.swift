@@ -100,6 +100,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var refusals = 0
     package var events = 0
     package var feedTransactions = 0
+    package var compactions = 0
     package var cutOffs = 0
     package var aclRefusals = 0
     package var quotaRefusals = 0
@@ -159,7 +160,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.segmentsCreated, "segments created"), (\.segmentsRecycled, "segments recycled"),
             (\.checkpoints, "checkpoints"), (\.digestsAgreed, "digests agreed"), (\.slots, "slots"),
             (\.snapshots, "snapshots"), (\.installations, "snapshots installed"),
-            (\.installationsCut, "installations cut"),
+            (\.installationsCut, "installations cut"), (\.compactions, "compactions"),
             (\.sessionsOpened, "sessions opened"), (\.sessionsMoved, "attached again"),
             (\.sessionsRefused, "refused"), (\.sessionsClosed, "closed"), (\.sessionsExpired, "expired"),
             (\.writesAnswered, "writes answered"), (\.readsAnswered, "reads answered"),
