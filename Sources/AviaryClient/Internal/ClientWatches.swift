@@ -18,8 +18,7 @@ struct ClientWatches {
         var isOver = false
 
         func wants(_ event: ZnodeEvent) -> Bool {
-            // The server compares bytes, whereas `String` compares normalized characters.
-            let isOwn = event.path.utf8.elementsEqual(path.utf8)
+            let isOwn = ExactPath(event.path) == ExactPath(path)
             return switch scope {
             case .nextChange: isOwn && event.kind != .childrenChanged
             case .nextChildrenChange: isOwn && (event.kind == .childrenChanged || event.kind == .deleted)
@@ -55,7 +54,7 @@ struct ClientWatches {
     }
 
     private var watches: [UInt64: Watch] = [:]
-    private var paths: [String: PathState] = [:]
+    private var paths: [ExactPath: PathState] = [:]
     /// All paths in this type are the server's. They are translated when an event is delivered.
     private let chroot: Chroot
 
@@ -63,7 +62,7 @@ struct ClientWatches {
 
     mutating func add(_ number: UInt64, _ path: String, _ scope: WatchScope, _ feed: WatchStream) {
         watches[number] = Watch(path: path, scope: scope, feed: feed)
-        paths[path, default: PathState()].isRecursive = isRecursive(path) || scope == .subtree
+        paths[ExactPath(path), default: PathState()].isRecursive = isRecursive(path) || scope == .subtree
     }
 
     func isRecursive(_ path: String) -> Bool { paths[path]?.isRecursive == true }
@@ -77,7 +76,7 @@ struct ClientWatches {
     ///   server. Otherwise nil.
     mutating func remove(_ number: UInt64) -> String? {
         guard let watch = watches.removeValue(forKey: number) else { return nil }
-        if watches.values.contains(where: { $0.path == watch.path }) { return nil }
+        if watches.values.contains(where: { ExactPath($0.path) == ExactPath(watch.path) }) { return nil }
         paths[watch.path] = nil
         return watch.path
     }
@@ -159,7 +158,7 @@ struct ClientWatches {
                     the subtree again and set a new watch
                     """))
         }
-        return paths.keys.sorted()
+        return paths.keys.map(\.text).sorted()
     }
 
     /// Called when the cluster has lost writes that the client has seen. The recorded zxids then mean nothing, so
