@@ -114,3 +114,19 @@ def test_lists_during_a_large_clean_up_wait_and_are_complete(server):
         for _ in range(5):
             assert wire.children("/d").body[0] == ["kept"]
             assert wire.call(Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/d").bytes).body == 1
+
+
+def test_steps_are_short_while_a_client_waits_for_single_requests(server):
+    with connect(server.start()) as writer, connect(server) as quiet:
+        writer.create("/n")
+
+        def step_count(*, has_quiet_client):
+            before = server.figure("large_write_steps")
+            if has_quiet_client:
+                quiet.children("/")
+            writer.submit_together(*[multi_set("/n", b"x")] * 1_000)
+            assert all(writer.receive().error == 0 for _ in range(1_000))
+            return server.figure("large_write_steps") - before
+
+        wait_until(lambda: step_count(has_quiet_client=False) == 0, 20, "small writes are applied without a pause")
+        wait_until(lambda: step_count(has_quiet_client=True) > 0, 20, "the same writes are applied in steps")
