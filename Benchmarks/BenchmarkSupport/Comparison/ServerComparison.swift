@@ -144,8 +144,9 @@ package final class ServerComparison {
 
     static func backgroundWork(of server: MeasuredServer, increase: (_ counter: String) -> Double) -> String {
         let counts = ["zk_checkpoint_count", "zk_snap_count", "zk_store_merge_steps"].map { Int(increase($0)) }
-        return "\(server.name) completed \(counts[0]) checkpoints and \(counts[1]) snapshots during the rounds"
-            + (counts[2] > 0 ? ", and \(counts[2]) merge steps" : "")
+        let texts = zip(counts, ["checkpoint", "snapshot", "merge step"]).map { "\($0) \($1)\($0 == 1 ? "" : "s")" }
+        return "\(server.name) completed \(texts[0]) and \(texts[1]) during the rounds"
+            + (counts[2] > 0 ? ", and \(texts[2])" : "")
     }
 
     /// Measures the stale-read rate of each cluster, in alternating rounds.

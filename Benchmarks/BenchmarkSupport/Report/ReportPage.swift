@@ -7,7 +7,7 @@ package struct ReportPage {
         "Columns that end in “each” are costs per write, or per read for a read-only workload, summed over the "
             + "server’s processes.",
         "The baseline “floor” is a minimal program without a tree. It receives a request, syncs a write to a log, and "
-            + "replies. For a cluster, it also waits for one other server’s sync. It shows what this machine allows.",
+            + "replies. For a cluster, it also waits for one other server’s sync. It is a reference, not a limit.",
     ]
 
     package let path: String
