@@ -52,7 +52,7 @@ struct ScaleCommand: ParsableCommand {
               huge-tree   inserts, memory and the first read after kill -9
                           (1000000,100000000; 16; 10)
               space       the store's size during scrubs and snapshots, and after
-                          90 % of the znodes are deleted (2000000; 100; 180)
+                          90 % of the znodes are deleted (2000000; 100; 240)
               rejoin      the return of a wiped server (2000000; 1024; 10)
 
             They run one round (three for huge-tree) and repeat none, unless --rounds or --repeats is set. Only \

@@ -432,6 +432,29 @@ struct DamageTests {
         #expect(try round().isEmpty)
     }
 
+    @Test("a scrub ends although the log grows faster than it is read")
+    func scrubOfGrowingLog() throws {
+        let fixture = try LogFixture()
+        let (log, _) = try fixture.open()
+        var slot: UInt64 = 0
+        func addSegment() throws {
+            let count = log.status.segmentCount
+            while log.status.segmentCount == count {
+                slot += 1
+                try log.accept(slot)
+                log.flush()
+            }
+        }
+        try addSegment()
+        let (scrub, formerCount) = (log.makeScrub(), log.status.segmentCount)
+        var readCount = 0
+        while readCount <= formerCount, try scrub.step() != nil {
+            readCount += 1
+            try addSegment()
+        }
+        #expect(readCount == formerCount)
+    }
+
     @Test("random corruption never yields wrong bytes", arguments: 1...40 as ClosedRange<UInt64>)
     func randomDamage(seed: UInt64) throws {
         let victim = try Victim(isMarked: seed % 2 == 0)

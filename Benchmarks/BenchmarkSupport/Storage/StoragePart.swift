@@ -29,7 +29,7 @@ package enum StoragePart: String, Sendable, CaseIterable {
         switch self {
         case .largeTree: 60
         case .coldStore, .hugeTree, .rejoin: 10
-        case .space: 180
+        case .space: 240
         }
     }
 

@@ -14,6 +14,9 @@ package final class LogScrub {
     private let shared: LogShared
     /// The segment that was read last; 0 at the start of a round.
     private var lastOrdinal: UInt64 = 0
+    /// The newest segment when this pass began. A pass that included later ones would never end while the log grows
+    /// faster than it is read.
+    private var finalOrdinal: UInt64 = 0
 
     init(_ shared: LogShared) { self.shared = shared }
 
@@ -21,8 +24,9 @@ package final class LogScrub {
     ///
     /// - Complexity: reads one segment once, in chunks of 1 MiB.
     package func step() throws(LogError) -> Finding? {
+        if lastOrdinal == 0 { finalOrdinal = shared.locked { shared.catalog.live.last?.ordinal ?? 0 } }
         let (found, end) = shared.locked { target }
-        guard let segment = found else {
+        guard let segment = found, segment.ordinal <= finalOrdinal else {
             lastOrdinal = 0
             return nil
         }
