@@ -56,6 +56,7 @@ def test_a_server_that_waits_for_the_others_stops(cluster):
     waiting = cluster[1]
     waiting.launch()
     wait_until(lambda: "missing: 2, 3\n" in waiting.output, 20, "it says who is missing")
+    waiting.wait_until_listening()
     assert "zk_not_ready_reason\tbootstrapping\n" in waiting.word(b"mntr")
     assert "; start server 2, 3" in waiting.word(b"mntr")
     assert "has not joined a cluster yet" in aviaryctl("cluster", "status", waiting.data, status=69)

@@ -225,6 +225,7 @@ def test_an_untrusted_tree_is_not_served(tmp_path, fault, reason):
         elif fault == "erased":
             erase(victim)
         victim.launch().wait_for_output(f"read-only mode is unavailable.*({reason})", seconds=30)
+        victim.wait_until_listening()
         assert isro(victim) == "null" and is_turned_away(victim, read_only=True)
 
 
@@ -238,4 +239,5 @@ def test_a_server_that_is_to_check_acls_does_not_serve_a_tree_that_skips_them(tm
         assert server.stop() == 0
         del server.settings["skipACL"]
         server.launch().wait_for_output("read-only mode is unavailable.*skips ACL checks", seconds=30)
+        server.wait_until_listening()
         assert is_turned_away(server, read_only=True)

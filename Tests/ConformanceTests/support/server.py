@@ -106,6 +106,18 @@ class Server:
         """All that the process printed, of all its lives."""
         return self.output_path.read_text(errors="replace") if self.output_path.exists() else ""
 
+    def wait_until_listening(self, seconds: float = START_SECONDS):
+        """Waits for the client port to open. A server logs its start-up notices before that."""
+
+        def is_listening():
+            try:
+                four_letter_word(self.port, b"ruok")
+            except OSError:
+                return False
+            return True
+
+        wait_until(is_listening, seconds, f"{self.name} listens on port {self.port}")
+
     def wait_for_output(self, *patterns: str, seconds: float = 10):
         """Until it has printed a match of each: a server that answers may not yet have said what it did before."""
         for pattern in patterns:
