@@ -136,6 +136,25 @@ struct CheckpointScheduleTests {
         #expect(counts == [15, 5, 5, 5, 70])
     }
 
+    @Test(
+        "replicas with the same writes take their snapshots at different times, and none later than a standalone server"
+    )
+    func staggersSnapshots() {
+        func firstPercent(of replica: UInt8, bySize: Bool) -> Int? {
+            var schedule = CheckpointSchedule()
+            schedule.staggerSnapshots(for: ReplicaID(rawValue: replica))
+            schedule.installed(slot: Slot(rawValue: 1), now: tick(0))
+            schedule.checkpointSlot = Slot(rawValue: 9)
+            return (1...100).first { percent in
+                if bySize { schedule.noteWritten(byteCount: 1 << 25) }
+                let now = tick(bySize ? 1 : options.snapshotIntervalMilliseconds / 100 * UInt64(percent))
+                return schedule.isSnapshotDue(now: now, storeByteCount: 100 << 25, options: options)
+            }
+        }
+        #expect((1...6).map { firstPercent(of: $0, bySize: true) } == [100, 94, 88, 82, 76, 100])
+        #expect((1...6).map { firstPercent(of: $0, bySize: false) } == [100, 94, 88, 82, 76, 100])
+    }
+
     @Test("a store that grows faster than its log gets a snapshot, and so does a log from earlier process runs")
     func boundsLog() {
         var schedule = CheckpointSchedule()

@@ -44,6 +44,14 @@ package struct CheckpointSchedule {
     var formerStoreByteCount = Int.max
     /// When to retry after a snapshot in the data directory has failed.
     private var snapshotRetryTick: Tick?
+    /// The percentage of the store's size, and of the snapshot interval, after which this replica's snapshot is due.
+    private var snapshotPercent = 100
+
+    /// Gives each of five consecutive replicas a different snapshot period. They receive the same writes, so they would
+    /// otherwise always take their snapshots together, and slow down every quorum.
+    mutating func staggerSnapshots(for replica: ReplicaID) {
+        snapshotPercent = 100 - (Int(replica.rawValue) + 4) % 5 * 6
+    }
 
     // MARK: The log on disk
 
@@ -184,9 +192,9 @@ package struct CheckpointSchedule {
 
     /// Resets the schedule after a peer's snapshot has replaced the store. That snapshot is now the directory's newest.
     mutating func installed(slot: Slot, now: Tick) {
-        let written = writtenByteCountPerSnapshotMin
+        let kept = (writtenByteCountPerSnapshotMin, snapshotPercent)
         self = CheckpointSchedule()
-        writtenByteCountPerSnapshotMin = written
+        (writtenByteCountPerSnapshotMin, snapshotPercent) = kept
         checkpointSlot = slot
         snapshotSlot = slot
         checkpointTick = now
@@ -214,9 +222,11 @@ package struct CheckpointSchedule {
         // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
         let isLogLong =
             logByteCountSinceSnapshot >= options.logByteCountPerSnapshot
-            && logByteCountSinceSnapshot >= min(storeByteCount(), formerStoreByteCount)
+            && logByteCountSinceSnapshot >= min(storeByteCount(), formerStoreByteCount) * snapshotPercent / 100
         if let snapshotRetryTick { return now >= snapshotRetryTick }
-        return isLogLong || now >= snapshotTick.adding(milliseconds: options.snapshotIntervalMilliseconds)
+        let interval = options.snapshotIntervalMilliseconds
+        let advance = interval / 100 * UInt64(100 - snapshotPercent)
+        return isLogLong || now >= snapshotTick.adding(milliseconds: interval - advance)
     }
 
     /// Whether a requested snapshot may start now. False for a while after a snapshot or a checkpoint has failed.
