@@ -103,7 +103,7 @@ def test_a_large_session_ends_at_one_zxid(server, ending):
         assert wire.get(STATS).body[0] == b"count=2,bytes=0"
 
 
-def test_lists_during_a_large_clean_up_wait_and_are_complete(server):
+def test_lists_during_a_large_clean_up_are_complete(server):
     count = 300_000
     with connect(server.start()) as owner, connect(server) as wire:
         owner.create("/d")

@@ -103,7 +103,7 @@ struct RunCommand: ParsableCommand {
 
     /// Fails if some kind of fault or repair never occurred, because it was then not tested.
     private func requireAll(_ sums: ReportSums) throws {
-        let missing = sums.counters.missing(isChanging: changing)
+        let missing = sums.counters.missing(isChanging: changing, runsTransactions: transactions)
         guard requireAll || seeds >= 2_000, !missing.isEmpty else { return }
         print("NEVER HAPPENED: \(missing.joined(separator: ", "))")
         throw ExitCode(130)

@@ -174,11 +174,11 @@ package struct WorldCounters: Hashable, Sendable {
 
     /// The names of the counters that are still zero although their events could have occurred with these options. They
     /// point to behavior that the simulation did not exercise.
-    package func missing(isChanging: Bool) -> [String] {
+    package func missing(isChanging: Bool, runsTransactions: Bool = false) -> [String] {
         let impossible: [WritableKeyPath<WorldCounters, Int>] =
             isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]
-        let optional =
-            impossible + [\.refusedStarts, \.standalonesGrown, \.pipelinedCommits, \.failedCommits, \.oldViewReads]
+        var optional = impossible + [\.refusedStarts, \.standalonesGrown]
+        if !runsTransactions { optional += [\.pipelinedCommits, \.failedCommits, \.oldViewReads] }
         return Self.rows.filter { self[keyPath: $0.0] == 0 && !optional.contains($0.0) }.map(\.1)
     }
 
