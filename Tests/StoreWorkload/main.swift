@@ -28,6 +28,7 @@ final class Workload {
         var options = ZnodeStoreOptions()
         (options.tuning.pageCreditByteCount, options.tuning.pagesPerMergeStep) = (1, 2)
         options.tuning.bytesPerCompactionStep = 24_000
+        options.tuning.combinedRunByteCounts = 8_000...8_000
         store = try ZnodeStore.open(directory, options: options)
         say("opened")
         tree = try ZnodeTree.open(store)

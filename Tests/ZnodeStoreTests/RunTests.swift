@@ -22,6 +22,14 @@ extension ZnodeStoreOptions {
         options.tuning.rowsPerMergeStep = 12
         options.tuning.bytesPerCompactionStep = 6_000
         options.tuning.idleNanoseconds = 0
+        options.tuning.combinedRunByteCounts = 0...0
+        return options
+    }
+
+    /// The same thresholds, but checkpoints combine small runs up to this size.
+    static func miniature(combiningUpTo byteCount: Int) -> ZnodeStoreOptions {
+        var options = miniature
+        options.tuning.combinedRunByteCounts = byteCount...byteCount
         return options
     }
 }
@@ -43,11 +51,14 @@ func makeStoreWithRuns(_ directory: FilePath) throws -> StoreDriver {
 
 @Suite("Runs and compaction")
 struct RunTests {
-    @Test("hold the model's rows through random checkpoints, merges, compactions and restarts", arguments: 1...4)
-    func model(seed: UInt64) throws {
+    @Test(
+        "hold the model's rows through random checkpoints, merges, compactions and restarts", arguments: 1...4,
+        [0, 3_000])
+    func model(seed: UInt64, combinedByteCount: Int) throws {
+        let options = ZnodeStoreOptions.miniature(combiningUpTo: combinedByteCount)
         var random = SplitMix64(seed: 0x5255_4E00 + seed)
         let directory = try ScratchDirectory("runs-model")
-        var driver: StoreDriver? = try StoreDriver(directory.path, options: .miniature)
+        var driver: StoreDriver? = try StoreDriver(directory.path, options: options)
         let model = try #require(driver?.model)
         var (mostRuns, compactionCount) = (0, 0)
         try driver?.open()
@@ -56,7 +67,7 @@ struct RunTests {
             if round % 35 == 34 {
                 let sequence = driver?.sequence ?? 0
                 driver = nil
-                driver = try StoreDriver(directory.path, options: .miniature, model: model)
+                driver = try StoreDriver(directory.path, options: options, model: model)
                 driver?.sequence = sequence
             }
             let driver = try #require(driver)
@@ -74,7 +85,9 @@ struct RunTests {
             if try last.store.maintain() != nil { compactionCount += 1 }
         }
         try compare(last, isThorough: true, "seed \(seed), merged")
-        #expect(mostRuns >= 4 && compactionCount >= 1, "\(mostRuns) runs, \(compactionCount) compactions")
+        #expect(
+            mostRuns >= (combinedByteCount == 0 ? 4 : 3) && compactionCount >= 1,
+            "\(mostRuns) runs, \(compactionCount) compactions")
         #expect(try last.store.systemRows().filter { $0.key[0] < 97 }.map(\.key) == [StoreMarker.key])
     }
 

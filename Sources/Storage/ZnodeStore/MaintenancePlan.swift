@@ -71,4 +71,13 @@ package struct StoreTuning: Sendable {
     package var idleNanoseconds: UInt64 = 5_000_000_000
     /// A compaction that would gain less does not start by itself.
     package var toleratedByteCount = 32 * 1_048_576
+    /// The bounds of `combinedRunByteCountMax`. The upper one is about the size of a checkpoint under full load.
+    package var combinedRunByteCounts = 0...12 * 1_048_576
+
+    /// The largest run that a checkpoint may produce by rewriting the newest run. With larger runs, a pass of the merge
+    /// would have to collect fewer of them.
+    func combinedRunByteCountMax(mainByteCount: Int) -> Int {
+        let fittingByteCount = mainByteCount / 5 * 2 / RunTable.runsPerPassMax
+        return min(max(fittingByteCount, combinedRunByteCounts.lowerBound), combinedRunByteCounts.upperBound)
+    }
 }

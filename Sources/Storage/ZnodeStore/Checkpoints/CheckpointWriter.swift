@@ -61,7 +61,16 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
             counts = try writer.put(delta, view, progress)
         }
         do throws(LMDBError) {
-            try run.write(after: view.runs?.table ?? RunTable(), &transaction, file)
+            var table = view.runs?.table ?? RunTable()
+            let pageCount = try min(view.transaction.statistics(file.databases.nodes).pageCount, 1 << 32)
+            let byteCountMax = file.tuning.combinedRunByteCountMax(
+                mainByteCount: pageCount * file.environment.pageByteCount)
+            let combined = run.combinedWithNewest(of: view, byteCountMax: byteCountMax)
+            if let combined {
+                try table.drop(at: 0, &transaction, file)
+                counts.writtenByteCount += combined.byteCount - run.byteCount
+            }
+            try (combined ?? run).write(after: table, &transaction, file)
             let start = MonotonicClock.nanoseconds
             try transaction.commit()
             return (counts, MonotonicClock.nanoseconds - start)

@@ -17,13 +17,23 @@ struct RowList {
     func removeAll() { builder.removeAll() }
 
     func forEach<Failure: Error>(_ body: (_ key: RawSpan, _ value: RawSpan) throws(Failure) -> Void) throws(Failure) {
+        var offset = 0
+        try advance(&offset) { key, value throws(Failure) in
+            try body(key, value)
+            return true
+        }
+    }
+
+    /// Moves `offset` past each following row for which `body` returns true, and stops at the first other row.
+    func advance<Failure: Error>(
+        _ offset: inout Int, while body: (_ key: RawSpan, _ value: RawSpan) throws(Failure) -> Bool
+    ) throws(Failure) {
         let builder = builder
         let bytes = builder.bytes
-        var offset = 0
         while offset < bytes.byteCount {
             let keyEnd = offset + 8 + Int(bytes.integer(at: offset, UInt32.self))
             let end = keyEnd + Int(bytes.integer(at: offset + 4, UInt32.self))
-            try body(bytes.extracting((offset + 8)..<keyEnd), bytes.extracting(keyEnd..<end))
+            guard try body(bytes.extracting((offset + 8)..<keyEnd), bytes.extracting(keyEnd..<end)) else { return }
             offset = end
         }
     }

@@ -88,11 +88,7 @@ struct RunMerge {
 
     /// Drops runs oldest first. A newer run must outlive an older one, whose rows it hides.
     private mutating func dropMergedRuns(_ transaction: inout WriteTransaction) throws(LMDBError) {
-        while let oldest = table.runs.last, oldest.isMerged {
-            try transaction.removeAll(file.runDatabases[oldest.slot])
-            try RunFilter.remove(of: oldest, &transaction, file.databases.system)
-            table.runs.removeLast()
-        }
+        while table.runs.last?.isMerged == true { try table.drop(at: table.runs.count - 1, &transaction, file) }
         try table.write(&transaction, file.databases)
     }
 }

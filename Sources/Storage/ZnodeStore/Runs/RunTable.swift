@@ -50,6 +50,13 @@ struct RunTable: Equatable {
         return max(Double(owed) / Double(rowCount), Double(runs.count - Self.runsPerPassMax))
     }
 
+    /// Removes a run from the table, and deletes its rows and its filter.
+    mutating func drop(at index: Int, _ transaction: inout WriteTransaction, _ file: StoreFile) throws(LMDBError) {
+        let run = runs.remove(at: index)
+        try transaction.removeAll(file.runDatabases[run.slot])
+        try RunFilter.remove(of: run, &transaction, file.databases.system)
+    }
+
     /// Writes the table, and the format version that a store with these runs needs.
     func write(_ transaction: inout WriteTransaction, _ databases: StoreDatabases) throws(LMDBError) {
         let (key, value) = (Self.key, ByteBuilder())
