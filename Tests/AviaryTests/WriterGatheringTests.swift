@@ -30,7 +30,7 @@ struct WriterGatheringTests {
         #expect(missing == [8, 8, 5, 0])
     }
 
-    @Test("each wasted wait doubles the back-off up to a limit; a useful wait resets it")
+    @Test("each wasted wait quadruples the back-off up to a limit; a useful wait halves it")
     func pauses() {
         var gathering = WriterGathering()
         var pauses: [Int] = []
@@ -38,21 +38,33 @@ struct WriterGatheringTests {
             note(2, of: 4, in: &gathering)
             pauses.append(pause(&gathering))
         }
-        #expect(pauses == [16, 32, 64, 128, 256, 512, 1_024, 1_024, 1_024])
+        #expect(pauses == [0, 2, 8, 32, 128, 512, 1_024, 1_024, 1_024])
         note(3, of: 4, in: &gathering)
         pauses = [pause(&gathering)]
         note(0, of: 2, in: &gathering)
         pauses.append(pause(&gathering))
-        #expect(pauses == [0, 16])
+        #expect(pauses == [0, 512])
+    }
+
+    @Test(
+        "the driver keeps waiting if one of eight waits is wasted, and rarely waits if every second one is",
+        arguments: [8, 2])
+    func wastedShare(period: Int) {
+        var (gathering, waitCount) = (WriterGathering(), 0)
+        for _ in 0..<10_000 where gathering.waits(afterReleasing: 4) {
+            waitCount += 1
+            note(waitCount.isMultiple(of: period) ? 0 : 4, of: 4, in: &gathering)
+        }
+        #expect(period == 8 ? waitCount == 10_000 : waitCount < 100)
     }
 
     @Test("iterations with no writers to wait for do not count towards the back-off")
     func idleTurns() {
         var gathering = WriterGathering()
-        note(0, of: 2, in: &gathering)
+        for _ in 0..<3 { note(0, of: 2, in: &gathering) }
         for _ in 0..<100 { _ = gathering.waits(afterReleasing: 1) }
         let left = pause(&gathering)
-        #expect(left == 16)
+        #expect(left == 8)
     }
 
     @Test("the next poll comes after half of the missing writers' expected time")

@@ -5,8 +5,9 @@
 /// other's syncs. The driver therefore waits until all of them have written again, for at most about one sync time.
 /// That costs no more than missing the sync would.
 ///
-/// If the writers do not write again, the wait is wasted and the driver backs off. It skips the wait for 16 iterations
-/// at first, and for twice as many after each further wasted wait.
+/// If the writers do not write again, the wait is wasted and the driver skips it for some iterations. Each wasted wait
+/// quadruples that back-off, and each useful wait halves it. So the driver keeps waiting while more than two of three waits
+/// are useful. An occasional delay of the writers, for example by another task, then costs no further small groups.
 ///
 /// This type does not read the clock. `GroupCommitController` makes the same decision for the WAL thread on slower
 /// disks.
@@ -17,11 +18,11 @@ struct WriterGathering: Equatable {
     private var pauseCount = 0
     /// The number of driver iterations that will skip waiting for more writes if the next wait is wasted. A wait is
     /// wasted if fewer than three quarters of the expected writers write again.
-    private var nextPauseCount = Self.pauseCountMin
+    private var nextPauseCount = 0
     /// The moving average of the time between two writes that arrive while the driver waits for the resumed writers.
     private var nanosecondsPerWriter: UInt64 = 1_000
 
-    private static let pauseCountMin = 16
+    private static let pauseCountMin = 2
     private static let pauseCountMax = 1_024
     private static let nanosecondsPerWriterMax: UInt64 = 100_000
 
@@ -60,10 +61,10 @@ struct WriterGathering: Equatable {
             nanosecondsPerWriter = (nanosecondsPerWriter * 7 + each) / 8
         }
         if count * 4 >= releasedCount * 3 {
-            nextPauseCount = Self.pauseCountMin
+            nextPauseCount /= 2
         } else {
             pauseCount = nextPauseCount
-            nextPauseCount = min(nextPauseCount * 2, Self.pauseCountMax)
+            nextPauseCount = min(max(nextPauseCount * 4, Self.pauseCountMin), Self.pauseCountMax)
         }
     }
 }
