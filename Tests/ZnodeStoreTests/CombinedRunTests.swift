@@ -42,11 +42,32 @@ struct CombinedRunTests {
         let directory = try ScratchDirectory("runs-combined-merge")
         let driver = try reopen(directory, combiningUpTo: 1_000_000)
         for _ in 0..<2 { _ = try driver.store.maintain() }
-        #expect(try checkpoint(driver, offset: 0) == 2)
+        try driver.set("/dir/z650", [9])
+        #expect(try checkpoint(driver, offset: 10) == 2)
         let expected = driver.model.rows.map { StoredRow($0) }
         #expect(try driver.store.nodeRows() == expected)
         while driver.store.status.runCount > 0 { _ = try driver.store.maintain() }
         #expect(try driver.store.nodeRows() == expected)
+    }
+
+    @Test("checkpoints that repeat the same keys add runs, so that the merge advances")
+    func repeatedKeys() throws {
+        let directory = try ScratchDirectory("runs-combined-repeated")
+        let driver = try reopen(directory, combiningUpTo: 1_000_000)
+        #expect(try (0..<4).map { _ in try checkpoint(driver, offset: 10) } == [2, 3, 4, 5])
+    }
+
+    @Test("an old reader keeps the rows of a run that was replaced in the same database")
+    func oldReader() throws {
+        let directory = try ScratchDirectory("runs-combined-reader")
+        let driver = try reopen(directory, combiningUpTo: 1_000_000)
+        let (old, buffer, name) = (try driver.store.makeStoreReader(), ZnodeBuffer(), Array("z650".utf8))
+        let parent = try #require(try driver.tree.znode(at: Array("/dir".utf8).span.bytes)).id
+        try driver.set("/dir/z650", [9])
+        #expect(try checkpoint(driver, offset: 10) == 2)
+        #expect(try old.read(parent: parent, keyName: name.span.bytes, includingLargeData: true, into: buffer))
+        #expect(buffer.data.copied == [3])
+        #expect(try driver.data("/dir/z650") == [9])
     }
 
     @Test(

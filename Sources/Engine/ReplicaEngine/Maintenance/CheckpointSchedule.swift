@@ -218,7 +218,7 @@ package struct CheckpointSchedule {
     ) -> Bool {
         guard !isSnapshotRunning, checkpointSlot > snapshotSlot else { return false }
         let logByteCountSinceSnapshot = isSendingSnapshot ? logByteCountSinceSnapshot / 2 : logByteCountSinceSnapshot
-        // A snapshot of a large store costs more than the log it frees, so wait until the log is as large as the store.
+        // A snapshot of a large store costs more than the log it frees, so wait until the log is about as large.
         // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
         let isLogLong =
             logByteCountSinceSnapshot >= options.logByteCountPerSnapshot

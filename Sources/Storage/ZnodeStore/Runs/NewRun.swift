@@ -31,16 +31,20 @@ final class NewRun {
 
     /// Returns a run with these rows and those of the store's newest run, which it must replace.
     ///
-    /// - Returns: nil if the newest run is too large to be worth rewriting. Also nil if it is corrupt, which the reads and
-    ///   the merge then report.
+    /// - Returns: nil if the newest run is too large to be worth rewriting, or if it is corrupt. Also nil if it has most of
+    ///   these keys: it could then be replaced forever, and only additional runs make the merge advance.
     func combinedWithNewest(of view: borrowing StoreView, byteCountMax: Int) -> NewRun? {
         guard let runs = view.runs, let newest = runs.table.runs.first,
             newest.byteCount <= min(byteCount * 7 / 2, byteCountMax - byteCount)
         else { return nil }
-        let combined = NewRun()
+        let (combined, previousKey) = (NewRun(), ByteBuilder())
         var (offset, intactCount, yields) = (0, 0, YieldSchedule())
         try? view.forEachRow(runs.databases[0], "run \(newest.slot)", from: RawSpan()) { olderKey, olderValue in
-            guard olderKey.byteCount >= 8, ZnodeRow.verify(key: olderKey, value: olderValue) else { return false }
+            guard olderKey.byteCount >= 8, previousKey.bytes.precedes(olderKey),
+                ZnodeRow.verify(key: olderKey, value: olderValue)
+            else { return false }
+            previousKey.removeAll()
+            previousKey.append(olderKey)
             intactCount += 1
             yields.noteRow()
             var isReplaced = false
@@ -58,7 +62,7 @@ final class NewRun {
             combined.add(key, value)
             return true
         }
-        return combined
+        return (combined.rowCount - newest.rowCount) * 2 >= rowCount ? combined : nil
     }
 
     /// Writes the run, its filter and the table that lists it. Does nothing if there are no rows.
