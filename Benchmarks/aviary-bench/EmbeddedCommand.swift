@@ -54,6 +54,8 @@ struct EmbeddedCommand: AsyncParsableCommand {
     var seconds = 2.0
     @Option(help: "Number of concurrent writers in the write64 cases.")
     var writers = 64
+    @Option(help: "Number of slices that measure the cost of the change feed. (default: four per round)")
+    var feedSlices: Int?
     @Option(name: .customLong("delta-keys"), help: "Number of znodes to write and then read from the delta.")
     var deltaKeyCount = 10_000
     @Option(help: "Exit with 2 unless this bound is met, such as 'write1<=1.3'. Can be repeated.")
@@ -62,6 +64,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
 
     func validate() throws {
         try check(seconds, in: 0.001...86_400, "--seconds")
+        if let feedSlices { try check(feedSlices, in: 2...100_000, "--feed-slices") }
         guard 1000...10_000_000 ~= keys, rounds >= 1, writers >= 1, 1...keys ~= deltaKeyCount,
             8...1_000_000 ~= valueByteCount
         else {
@@ -96,7 +99,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let results = try await work.run(roundCount: rounds)
         common.print(["\(rows) rows of 100 bytes, \(writers) concurrent writers, \(rounds) rounds", results.text, ""])
         work.nanoseconds /= 4
-        let feed = try await FeedCost(work, sliceCount: 4 * rounds)
+        let feed = try await FeedCost(work, sliceCount: feedSlices ?? 4 * rounds)
         common.print([feed.text, ""])
         return [("sqlite", results.json), ("feed", feed.json)]
     }

@@ -10,9 +10,28 @@ struct FeedCost {
         case disabled, recording, consumed
     }
 
-    private var rates: [(writerCount: Int, means: [Double])] = []
+    private struct Row {
+        let writerCount: Int
+        /// The write rate of each slice, for each setting.
+        var rates: [[Double]] = Setting.allCases.map { _ in [] }
 
-    /// - Parameter work: the rows, and the duration of one slice.
+        var means: [Double] { rates.map { $0.reduce(0, +) / Double($0.count) } }
+        /// The mean rate with a consumer, compared with the mean rate without a feed.
+        var ratio: Double { means[2] / means[0] }
+
+        /// Twice the standard error of `ratio`, from the paired slices.
+        var margin: Double {
+            let (ratio, count) = (ratio, Double(rates[0].count))
+            let residuals = zip(rates[2], rates[0]).map { $0 - ratio * $1 }
+            return 2 * (residuals.reduce(0) { $0 + $1 * $1 } / (count * (count - 1))).squareRoot() / means[0]
+        }
+    }
+
+    private var results: [Row] = []
+
+    /// - Parameters:
+    ///   - work: the rows, and the duration of one slice.
+    ///   - sliceCount: at least two.
     init(_ work: SQLiteComparison, sliceCount: Int) async throws {
         try ScratchDirectory.make(work.directory)
         defer { ScratchDirectory.remove(work.directory) }
@@ -28,7 +47,7 @@ struct FeedCost {
         }
         for count in [1, work.writerCount] {
             ProgressReporter.step("cost of the change feed, \(count) writers")
-            var means = stores.map { _ in 0.0 }
+            var result = Row(writerCount: count)
             for _ in 0..<sliceCount {
                 for (index, setting) in Setting.allCases.enumerated().shuffled(using: &generator) {
                     let rows = stores[index]
@@ -36,10 +55,10 @@ struct FeedCost {
                         setting == .consumed
                         ? try await Self.consumedRate(work, rows, count)
                         : try await work.writeRate(rows, taskCount: count)
-                    means[index] += rate / Double(sliceCount)
+                    result.rates[index].append(rate)
                 }
             }
-            rates.append((count, means))
+            results.append(result)
         }
         for rows in stores { try await rows.close() }
     }
@@ -60,19 +79,21 @@ struct FeedCost {
     }
 
     var text: String {
-        var table = TextTable(["writers", "feed disabled", "recording", "with a consumer", "ratio to disabled"])
-        for (count, means) in rates {
-            table.add(["\(count)"] + means.map(Format.rate) + [Format.ratio(means[2] / means[0])])
+        var table = TextTable([
+            "writers", "feed disabled", "recording", "with a consumer", "ratio to disabled", "95% margin",
+        ])
+        for row in results {
+            table.add(["\(row.writerCount)"] + row.means.map(Format.rate) + [row.ratio, row.margin].map(Format.ratio))
         }
         return table.text
     }
 
     var json: JSONValue {
         .list(
-            rates.map { count, means in
+            results.map { row in
                 .object(
-                    [("writers", .signed(Int64(count)))]
-                        + zip(Setting.allCases, means).map { ($0.rawValue, .rounded($1)) })
+                    [("writers", .signed(Int64(row.writerCount))), ("margin", .rounded(row.margin))]
+                        + zip(Setting.allCases, row.means).map { ($0.rawValue, .rounded($1)) })
             })
     }
 }
