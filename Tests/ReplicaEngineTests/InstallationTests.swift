@@ -1,6 +1,7 @@
 import Consensus
 import CoreTypes
 import DurableLog
+import Synchronization
 import TestDoubles
 import Testing
 import ZnodeTree
@@ -60,6 +61,19 @@ struct InstallationTests {
         cluster.wait("a session") { away.sessionEvents.count == 2 }
         away.create("/after", data: [1])
         cluster.wait("its write") { cluster.replicas.allSatisfy { $0.has("/after") } }
+    }
+
+    @Test("refuses a compaction while no peer supplies the snapshot")
+    func refusesCompaction() throws {
+        let (cluster, away) = try Self.leftBehind()
+        cluster.isolated = []
+        cluster.wait("the installation", milliseconds: 20_000) { away.engine?.isInstalling == true }
+        cluster.isolated = [away.identity.replica]
+        let message = Mutex("")
+        away.engine?.requestCompaction { result in
+            if case .failure(let failure) = result { message.withLock { $0 = failure.message } }
+        }
+        #expect(message.withLock { $0 }.contains("the store is being replaced"))
     }
 
     @Test("keeps the installed snapshot across a restart, and can lead")

@@ -161,7 +161,12 @@ final class Checkpointer {
         let now = engine.now
         schedule.isDeferred = engine.deferred.isPending
         writeFrozen(engine)
-        guard !engine.isInstalling else { return }
+        guard !engine.isInstalling else {
+            // An installation can wait forever, for example on a removed server. A compaction must not wait with it.
+            return upkeep.failRequests(
+                MaintenanceFailure("the store is being replaced with a peer's snapshot; try again when it is installed")
+            )
+        }
         if engine.isAppliedRecorded, schedule.isCheckpointDue(now: now, options: engine.options) { freeze(engine) }
         if !schedule.isRunning || frozen != nil { upkeep.startStep(checkpointSlot: schedule.checkpointSlot, engine) }
         if !requests.isEmpty, !schedule.isSnapshotRunning, !lacksCheckpoint(engine),
