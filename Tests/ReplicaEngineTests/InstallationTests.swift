@@ -66,9 +66,9 @@ struct InstallationTests {
     @Test("refuses a compaction while no peer supplies the snapshot")
     func refusesCompaction() throws {
         let (cluster, away) = try Self.leftBehind()
-        cluster.isolated = []
-        cluster.wait("the installation", milliseconds: 20_000) { away.engine?.isInstalling == true }
-        cluster.isolated = [away.identity.replica]
+        away.engine?.storeFailed("the store is corrupt")
+        cluster.pass(milliseconds: 100)
+        #expect(away.engine?.isInstalling == true)
         let message = Mutex("")
         away.engine?.requestCompaction { result in
             if case .failure(let failure) = result { message.withLock { $0 = failure.message } }
