@@ -16,6 +16,22 @@ struct SpaceTests {
         }
     }
 
+    @Test("a new segment's zeros are synced in small pieces, so that the writer's syncs do not flush them")
+    func zerosInPieces() throws {
+        var fixture = try LogFixture()
+        fixture.options.segmentByteCount = 1 << 20
+        let (log, _) = try fixture.open()
+        try fill(log, 1...1)
+        fixture.fileSystem.record(true)
+        try fill(log, 2...150)
+        var (unsynced, most) = (0, 0)
+        for call in fixture.fileSystem.calls where call.path.extension == "new" {
+            unsynced = call.operation == .write ? unsynced + call.byteCount : 0
+            most = max(most, unsynced)
+        }
+        #expect(most == 128 << 10)
+    }
+
     @Test(
         "segments are recycled when checkpoint and snapshot have both passed them, and slots stay readable until then")
     func recycles() throws {

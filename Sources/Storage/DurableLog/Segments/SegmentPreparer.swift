@@ -267,8 +267,10 @@ final class SegmentPreparer: @unchecked Sendable {
                 let count = min(Self.pieceByteCount(after: written - before), byteCount - offset)
                 if count > zeros.byteCount { zeros = AlignedBuffer(byteCount: Self.pieceByteCounts.max) }
                 try file.write(zeros.bytes(0..<count), at: UInt64(offset))
-                if !isDirect, isSyncing { try file.sync() }
                 offset += count
+                // Even direct writes collect in the disk's cache, and the writer's next sync would have to flush them all.
+                let isWriterActive = written > 0 && !shared.locked { shared.isWriterStalled }
+                if isSyncing, !isDirect || isWriterActive && offset < byteCount { try file.sync() }
             }
         }
     }

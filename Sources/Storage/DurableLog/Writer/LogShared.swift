@@ -73,6 +73,8 @@ final class LogShared: @unchecked Sendable {
     var writerShortage: FileError? { didSet { noteShortage() } }
     /// Set when a write to a prepared segment ran out of space. Asks the preparer to free some.
     var lacksRoom = false
+    /// Whether the writer thread is waiting for the next segment.
+    var isWriterStalled = false
     var isClosing = false
     var failure: LogFailure?
     @safe @exclusivity(unchecked) var counters = LogCounters()

@@ -57,11 +57,13 @@ extension LogWriter {
     private func waitForSegment(_ shared: LogShared) -> Bool {
         let isClosing = shared.locked {
             shared.counters.stallCount += 1
+            shared.isWriterStalled = true
             return shared.isClosing
         }
         if isClosing { return false }
         shared.preparerWake.signal()
         sleep(shared, nanoseconds: 1_000_000_000)
+        shared.locked { shared.isWriterStalled = false }
         return true
     }
 }
