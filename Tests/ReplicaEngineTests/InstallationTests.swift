@@ -63,14 +63,18 @@ struct InstallationTests {
         cluster.wait("its write") { cluster.replicas.allSatisfy { $0.has("/after") } }
     }
 
-    @Test("refuses a compaction while no peer supplies the snapshot")
-    func refusesCompaction() throws {
+    @Test("refuses a compaction and a snapshot while no peer supplies its own")
+    func refusesRequests() throws {
         let (cluster, away) = try Self.leftBehind()
         away.engine?.storeFailed("the store is corrupt")
         cluster.pass(milliseconds: 100)
         #expect(away.engine?.isInstalling == true)
         let message = Mutex("")
         away.engine?.requestCompaction { result in
+            if case .failure(let failure) = result { message.withLock { $0 = failure.message } }
+        }
+        #expect(message.withLock { exchange(&$0, with: "") }.contains("the store is being replaced"))
+        away.engine?.requestSnapshot(to: nil) { result in
             if case .failure(let failure) = result { message.withLock { $0 = failure.message } }
         }
         #expect(message.withLock { $0 }.contains("the store is being replaced"))

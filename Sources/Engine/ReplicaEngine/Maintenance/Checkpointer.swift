@@ -162,10 +162,13 @@ final class Checkpointer {
         schedule.isDeferred = engine.deferred.isPending
         writeFrozen(engine)
         guard !engine.isInstalling else {
-            // An installation can wait forever, for example on a removed server. A compaction must not wait with it.
-            return upkeep.failRequests(
-                MaintenanceFailure("the store is being replaced with a peer's snapshot; try again when it is installed")
-            )
+            // An installation can wait forever, for example on a removed server. Callers must not wait with it.
+            let failure = MaintenanceFailure(
+                "the store is being replaced with a peer's snapshot; try again when it is installed")
+            let awaited = requests.filter(\.isAwaited)
+            requests.removeAll(where: \.isAwaited)
+            for request in awaited { request.done(.failure(failure)) }
+            return upkeep.failRequests(failure)
         }
         if engine.isAppliedRecorded, schedule.isCheckpointDue(now: now, options: engine.options) { freeze(engine) }
         if !schedule.isRunning || frozen != nil { upkeep.startStep(checkpointSlot: schedule.checkpointSlot, engine) }
