@@ -27,6 +27,8 @@ public struct StoreStatus: Sendable {
     public var checkpointCount: UInt64
     /// The size of the store file, in bytes.
     public var storeByteCount: Int
+    /// Whether the store has runs that are not merged yet. Releases 0.1 and 0.2 cannot open such a store.
+    public var hasRuns: Bool
     /// The number of slots replayed when the store was opened.
     public var replayedSlotCount: Int
     /// How long opening took, in nanoseconds.
@@ -51,6 +53,7 @@ extension StoreStatus {
             lastZxid: status.lastZxid.wireValue, znodeCount: status.znodeCount, watchCount: watchCount,
             deltaByteCount: status.deltaByteCount,
             checkpointCount: status.counters.checkpoints, storeByteCount: status.storeByteCount,
+            hasRuns: status.storeHasRuns,
             replayedSlotCount: status.replay.slotCount, openNanoseconds: status.replay.openNanoseconds,
             notices: status.recoveryNotices, trouble: status.healthWarning ?? "",
             stopReason: status.stopReason, cluster: cluster)

@@ -22,6 +22,7 @@ package struct EngineStatus: Sendable {
     package var deltaByteCount: Int
     package var watchCount: Int
     package var storeByteCount: Int
+    package var storeHasRuns: Bool
     package var storeMetrics: [(key: String, value: String)]
     /// The progress of receiving a snapshot and of sending one.
     package var receiving: TransferStatus
@@ -55,7 +56,8 @@ extension ReplicaEngine {
                 checkpointSlot: checkpoints.checkpointSlot, snapshotSlot: checkpoints.snapshotSlot,
                 znodeCount: Int(tree.nodeCount), ephemeralCount: tree.ephemeralCount, sessionCount: tree.sessionCount,
                 approximateByteCount: Int(clamping: tree.approximateByteCount), deltaByteCount: tree.deltaByteCount,
-                watchCount: watches.count, storeByteCount: store.byteCount, storeMetrics: store.figures,
+                watchCount: watches.count, storeByteCount: store.byteCount, storeHasRuns: store.hasRuns,
+                storeMetrics: store.figures,
                 receiving: receiver.status, sending: snapshotSender.status(now: now),
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
