@@ -17,12 +17,13 @@ def in_batches(client, numbers, add, size=500):
         assert not any(isinstance(result, Exception) for result in transaction.commit())
 
 
-def write_scattered(server, value=b"changed", creates=True):
+def write_scattered(server, value=b"changed", creates=True, compacts=True):
     """Changes so many pages that a run of them stays until the store has been idle for five seconds."""
     changed = random.Random(1).sample(range(COUNT), 1500)
     with kazoo(server) as client:
         if creates:
             in_batches(client, range(COUNT), lambda batch, path: batch.create(path, bytes(300)))
+        if creates and compacts:
             aviaryctl("compact", server.data)
         in_batches(client, changed, lambda batch, path: batch.set_data(path, value), size=len(changed))
     return changed
@@ -67,6 +68,18 @@ def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
         assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
     assert server.stop() == 0
     aviaryctl("verify", server.data)
+
+
+def test_the_space_returns_without_a_request(server):
+    store = server.data / "store/znodes.mdb"
+    with kazoo(server.start()) as client:
+        in_batches(client, range(600), lambda batch, path: batch.create(path, bytes(100_000)), size=10)
+        aviaryctl("snapshot", server.data)
+        assert store.stat().st_size > 60_000_000
+        in_batches(client, range(10, 600), lambda batch, path: batch.delete(path))
+        aviaryctl("snapshot", server.data)
+        wait_until(lambda: server.figure("store_compactions") == 1, 60, "a compaction")
+        assert store.stat().st_size < 10_000_000 and client.get("/n9")[0] == bytes(100_000)
 
 
 def test_checkpoints_leave_no_read_transaction_open(server):

@@ -1,12 +1,14 @@
 """Servers of a cluster under load get the new program one after another; until the last one has it, there is a way back."""
 
 import pathlib
+import shutil
 import time
 
 import pytest
 
 from support.clients import kazoo
 from support.cluster import Cluster
+from support.control import aviaryctl
 from support.disturbances import Disturbance, Load, judge
 from support.server import wait_until
 from test_compaction import wait_for_run, write_scattered
@@ -114,5 +116,29 @@ def test_a_standalone_server_rolls_back_once_its_runs_are_merged(server, former)
     wait_until(lambda: server.figure("store_runs") == 0, 60, "the runs are merged")
     assert server.stop() == 0
     server.program, server.settings = former, {}
+    with kazoo(server.start()) as client:
+        assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
+
+
+def test_an_older_release_refuses_a_store_with_runs(server, former):
+    server.settings["snapCount"] = 2
+    write_scattered(server.start())
+    wait_for_run(server)
+    server.kill()
+    store = server.data / "store/znodes.mdb"
+    before = store.read_bytes()
+    server.program, server.settings = former, {}
+    assert "format" in server.refuse()
+    assert store.read_bytes() == before
+
+
+def test_a_snapshot_of_an_older_release_restores(server, former, tmp_path):
+    server.program, server.settings = former, {}
+    changed = write_scattered(server.start(), compacts=False)
+    aviaryctl("snapshot", server.data, "--to", tmp_path / "backup")
+    assert server.stop() == 0
+    shutil.rmtree(server.data)
+    aviaryctl("restore", tmp_path / "backup", server.data)
+    server.program = None
     with kazoo(server.start()) as client:
         assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}

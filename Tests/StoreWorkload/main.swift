@@ -1,5 +1,5 @@
 // Creates a store in the directory given as the first argument, and writes some checkpoints. With a
-// second argument, it also writes runs, merges them and compacts the file. A test records this
+// second argument, it also writes runs, combines and merges them, and compacts the file. A test records this
 // process's system calls. Acknowledgements are printed line by line to standard output, so that they appear in the
 // recording too.
 
@@ -28,6 +28,7 @@ final class Workload {
         var options = ZnodeStoreOptions()
         (options.tuning.pageCreditByteCount, options.tuning.pagesPerMergeStep) = (1, 2)
         options.tuning.bytesPerCompactionStep = 24_000
+        options.tuning.idleNanoseconds = 0
         options.tuning.combinedRunByteCounts = 8_000...8_000
         store = try ZnodeStore.open(directory, options: options)
         say("opened")
@@ -86,14 +87,24 @@ for round in 0..<6 {
     }
     try workload.checkpoint()
 }
+var combinedCount = 0
 for round in 0..<(CommandLine.arguments.count > 2 ? 6 : 0) {
     for name in (0..<6).map({ "/d/\($0)-\(170 + round)" }) {
         try workload.run(.setData) { $0.append(setDataRequest: name, data: [UInt8(round)], version: -1) }
     }
     try workload.run(.delete) { $0.append(deleteRequest: "/d/5-\(130 + round)", version: -1) }
+    let runCount = workload.store.status.runCount
     try workload.checkpoint(allowsRuns: true)
-    for step in 0..<3 { _ = try workload.store.maintain(compacts: round == 1 && step == 0) }
+    let status = workload.store.status
+    if runCount > 0, status.runCount == runCount, status.last?.counts.deferredRowCount != 0 { combinedCount += 1 }
+    // The first run stays, so that the second checkpoint can combine with it.
+    for step in 0..<(round == 0 ? 0 : 3) { _ = try workload.store.maintain(compacts: round == 1 && step == 0) }
+    try workload.tree.renewReader()
+}
+guard CommandLine.arguments.count > 2 else { exit(0) }
+for _ in 0..<100 where workload.store.status.runCount > 0 {
+    _ = try workload.store.maintain()
     try workload.tree.renewReader()
 }
 let status = workload.store.status
-exit(CommandLine.arguments.count == 2 || status.mergeStepCount > 0 && status.compactionCount == 1 ? 0 : 1)
+exit(combinedCount > 0 && status.mergeStepCount > 0 && status.runCount == 0 && status.compactionCount == 1 ? 0 : 1)

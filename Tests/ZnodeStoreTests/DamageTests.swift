@@ -22,19 +22,24 @@ struct StoreDamageTests {
         }
     }
 
-    @Test("is detected for any flipped byte, unless the flip is harmless")
-    func flips() throws {
+    private func allRows(_ store: ZnodeStore) throws -> [[StoredRow]] {
+        try [store.nodeRows(), store.chunkRows(), store.systemRows()] + store.runRows()
+    }
+
+    @Test("is detected for any flipped byte, unless the flip is harmless", arguments: [false, true])
+    func flips(hasRuns: Bool) throws {
         let source = try ScratchDirectory("damage-source")
         let rows: [[StoredRow]]
         let used: Int
         do {
-            let driver = try makeSampleStore(source.path)
-            try driver.delete("/dir/z9")
-            try driver.checkpoint()
+            let driver = try hasRuns ? makeStoreWithRuns(source.path) : makeSampleStore(source.path)
+            if !hasRuns {
+                try driver.delete("/dir/z9")
+                try driver.checkpoint()
+            }
+            #expect((driver.store.status.runCount > 0) == hasRuns)
             used = driver.store.file.environment.information.usedByteCount / 4_096
-            rows = [
-                try driver.store.nodeRows(), try driver.store.chunkRows(), try driver.store.systemRows(),
-            ]
+            rows = try allRows(driver.store)
         }
         let bytes = Array(try source.read(Self.name).prefix(used * 4_096))
         var random = SplitMix64(seed: 0xDA_3A6E)
@@ -52,8 +57,7 @@ struct StoreDamageTests {
                     continue
                 }
                 outcomes.harmless += 1
-                let store = try ZnodeStore.open(directory.path)
-                let found = [try store.nodeRows(), try store.chunkRows(), try store.systemRows()]
+                let found = try allRows(ZnodeStore.open(directory.path))
                 #expect(found == rows, "page \(page) offset \(offset) mask \(mask) changed rows unnoticed")
             }
         }

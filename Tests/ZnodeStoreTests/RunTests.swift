@@ -397,6 +397,22 @@ struct RunTests {
         #expect((4 << 20..<20 << 20).contains(store.usedByteCount - before))
     }
 
+    @Test("a snapshot limits the bytes that may be written while it runs")
+    func growthDuringSnapshot() throws {
+        let directory = try ScratchDirectory("runs-snapshot")
+        let store = try makeStoreWithRuns(directory.path).store
+        let wasExceeded = Mutex(false)
+        var pace = SnapshotPace()
+        pace.afterBlock = { _ in
+            store.longReads.noteWritten(byteCount: 20 << 20)
+            wasExceeded.withLock { $0 = store.longReads.isExceeded }
+            return true
+        }
+        _ = try store.writeSnapshot(
+            to: directory.file("snapshot"), origin: sampleOrigin, fileSystem: directory.fileSystem, pace: pace)
+        #expect(wasExceeded.withLock { $0 } && !store.longReads.isExceeded)
+    }
+
     @Test("a long read hurries when half of its allowance is written, and pauses the writer when all of it is")
     func allowance() {
         let (reads, mebibyte) = (LongReads(), 1_048_576)
@@ -416,7 +432,7 @@ extension ZnodeStore {
     fileprivate var isCompacting: Bool { state.withLock { $0.plan.isCompacting } }
     fileprivate var isReleasing: Bool { state.withLock { $0.plan.releaseTime != nil } }
 
-    fileprivate func runRows() throws -> [[StoredRow]] { try file.runDatabases.map { try rows($0) } }
+    func runRows() throws -> [[StoredRow]] { try file.runDatabases.map { try rows($0) } }
 }
 
 extension ScratchDirectory {

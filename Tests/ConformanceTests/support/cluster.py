@@ -15,8 +15,6 @@ class Replica(Aviary):
         self.name = f"replica {number}"
         self.output_path = self.folder / "aviaryd.out"
         self.cluster, self.number, self.peer_port, self.observes = cluster, number, peer_port, observes
-        #: Started in place of the program under test.
-        self.program: pathlib.Path | None = None
         #: Further options of the command line.
         self.options: list[str] = []
         #: By the number of another replica: the port under which this one looks for it, if that is not its own.

@@ -244,6 +244,9 @@ class Aviary(Server):
         if self.client_loops is not None:
             self.settings["aviary.clientLoops"] = self.client_loops
 
+    #: Started in place of the program under test.
+    program: pathlib.Path | None = None
+
     @classmethod
     def find(cls) -> pathlib.Path:
         """The program under test: the one that was named, or the one that was built."""
@@ -272,7 +275,7 @@ class Aviary(Server):
             configuration = self.folder / "aviary.cfg"
             configuration.write_text("".join(f"{key}={value}\n" for key, value in self.settings.items()))
             options += ["--config", str(configuration)]
-        return [str(self.find()), *options]
+        return [str(self.program or self.find()), *options]
 
 
 class ZooKeeper(Server):
