@@ -95,6 +95,7 @@ def test_large_trees_of_three_servers_alternate(bench):
 def test_a_cold_store_has_a_hot_client_in_three_phases(bench):
     document = bench(f"scale cold-store --sizes 1500 {BRIEF}")
     assert len([subject for subject, _ in figures(document, "p99") if "hot client" in subject]) == 3
+    assert len(figures(document, "timer p99")) == 3
     assert figures(document, "rate")["1500 znodes, direct reads of the store", "aviaryd"] > 0
     assert bounds(document) == [1, 1, 0.5]
 

@@ -9,6 +9,8 @@ package struct LoadResult: Sendable {
     package var writes = LatencyHistogram()
     /// In an open loop, the waiting times of scheduled requests that were never sent because the server was behind.
     package var unsent = LatencyHistogram()
+    /// In an open loop, how late the generator itself was for its schedule. The latencies include this delay.
+    var timerDelays = LatencyHistogram()
     /// The first and the last reply within the window, in nanoseconds since its start.
     private(set) var replySpan: (first: UInt64, last: UInt64)?
     /// The longest time between two replies.
@@ -72,6 +74,7 @@ package struct LoadResult: Sendable {
         if let span = other.replySpan { extendSpan(span.first, span.last) }
         pauseNanosecondsMax = max(pauseNanosecondsMax, other.pauseNanosecondsMax)
         unsent.merge(other.unsent)
+        timerDelays.merge(other.timerDelays)
         completedCount += other.completedCount
         elapsedNanoseconds = max(elapsedNanoseconds, other.elapsedNanoseconds)
         reads.merge(other.reads)

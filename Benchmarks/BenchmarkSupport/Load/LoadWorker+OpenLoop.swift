@@ -19,9 +19,13 @@ extension LoadWorker {
         let timer = try PreciseTimer()
         _ = benchmark_poll_watch(poll, timer.descriptor, Self.timerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
         var tickAt: UInt64 = 0
+        let interval = max(1_000_000_000 / ratePerSecond, Int(Self.tickNanosecondsMin))
         while !result.wasDisconnected {
             let now = monotonicNanoseconds()
             if now >= tickAt {
+                if tickAt > 0 {
+                    for due in stride(from: tickAt, through: now, by: interval) { result.timerDelays.record(now - due) }
+                }
                 if stop?.isRaised == true { deadline = min(deadline, now) }
                 var next = deadline
                 for index in 0..<connectionCount {

@@ -54,9 +54,10 @@ extension Findings {
     /// Adds one round of a client's rate and latencies, and reports it as progress.
     mutating func add(_ subject: String, _ server: String, client result: LoadResult) {
         let latencies = result.latencies
-        let times = [
+        var times = [
             ("p50", latencies.percentile(0.5)), ("p99", latencies.percentile(0.99)), ("max", latencies.maximum),
         ]
+        if result.timerDelays.count > 0 { times.append(("timer p99", result.timerDelays.percentile(0.99))) }
         add(subject, server, "rate", .perSecond, [result.rate])
         for (name, time) in times { add(subject, server, name, .nanoseconds, [Double(time)]) }
         let texts = [Format.rate(result.rate)] + times.map { "\($0.0) \(Format.time(Double($0.1)))" }
