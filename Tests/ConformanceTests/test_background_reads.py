@@ -240,6 +240,21 @@ def test_a_read_of_many_large_values_leaves_the_event_loop(server):
     assert server.figure("large_reads") == 2
 
 
+def test_a_list_of_few_long_names_leaves_the_event_loop(server):
+    names = [f"{number:03}".ljust(60_000, "x") for number in range(150)]
+    with connect(server.start()) as wire:
+        wire.create("/d")
+        for name in names:
+            assert wire.create(f"/d/{name}", flags=EPHEMERAL).error == 0
+        assert wire.children("/d").body[0] == names
+        assert sorted(wire.multi(multi_get("/d", op=Op.GET_CHILDREN), op=Op.MULTI_READ).body[0][2]) == names
+        assert wire.call(Op.FILTERED_LIST, Writer().string("/d").boolean(False).raw(b"\0").bytes).body[0] == names
+        assert wire.call(Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/d").bytes).body == len(names)
+        assert len(wire.call(Op.LIST_RECURSIVE, Writer().string("/d").int32(-1).bytes).body) == len(names)
+        assert len(wire.call(Op.GET_EPHEMERALS, Writer().string("/").bytes).body) == len(names)
+    assert server.figure("large_reads") == 6
+
+
 @pytest.mark.parametrize("ending", ["reply", "close"])
 def test_large_replies_arrive_whole_and_in_order(server, ending):
     values = [random.Random(size).randbytes(size) for size in (131_000, 140_000, 400_000)]

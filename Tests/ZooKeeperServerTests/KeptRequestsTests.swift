@@ -1,10 +1,20 @@
 import CoreTypes
 import Testing
+import ZooKeeperWire
 
 @testable import ZooKeeperServer
 
 @Suite("the queue of waiting requests")
 struct KeptRequestsTests {
+    @Test("is full sooner with multiReads than with single reads", arguments: [(OpCode.getData, 64), (.multiRead, 8)])
+    func capacity(operation: OpCode, count: Int) {
+        var kept = KeptRequests()
+        while !kept.isFull { kept.append(RawSpan(), of: operation) }
+        #expect(kept.count == count)
+        _ = kept.popFirst(of: operation)
+        #expect(!kept.isFull)
+    }
+
     @Test("bodies come out in order, and a removed body stays intact", arguments: 1...8 as ClosedRange<UInt64>)
     func likeAQueue(seed: UInt64) {
         var generator = SplitMix64(seed: seed)
@@ -21,10 +31,10 @@ struct KeptRequestsTests {
             } else if choice < 100 || waiting.count < popsFrom {
                 let byteCount = [0, 1, 30, 900, 150_000][Int.random(in: 0..<5, using: &generator)]
                 let bytes = [UInt8](repeating: UInt8(truncatingIfNeeded: step), count: byteCount)
-                kept.append(bytes.span.bytes)
+                kept.append(bytes.span.bytes, of: .getData)
                 waiting.append(bytes)
             } else {
-                let (body, bytes) = (kept.popFirst(), waiting.removeFirst())
+                let (body, bytes) = (kept.popFirst(of: .getData), waiting.removeFirst())
                 #expect(Array(body) == bytes)
                 out = choice > 195 ? (body, bytes) : nil
             }

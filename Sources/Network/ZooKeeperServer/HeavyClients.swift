@@ -1,4 +1,5 @@
 import CoreTypes
+import NIOCore
 import ReplicaEngine
 import ZooKeeperWire
 
@@ -16,9 +17,13 @@ final class HeavyClients {
     private var awaitingDelivery: [ClientConnection] = []
     /// The connections whose next request waits for the clean-up after a large session. They try again at each tick.
     private var awaitingCleanup: [ClientConnection] = []
+    /// The connections that wait for the end of a pause of `backoff`.
+    private var paused: [ClientConnection] = []
     private var isEngineDue = false
     private var isScheduled = false
     @exclusivity(unchecked) var share = FairShare()
+    @exclusivity(unchecked) private(set) var backoff = Backoff()
+    @exclusivity(unchecked) private var sample: WriteSample?
 
     let priority = TransactionPriority()
     private var signal: PollSignal?
@@ -37,6 +42,28 @@ final class HeavyClients {
         schedule(server)
     }
 
+    /// Like `add`, for a connection that has used its share of an iteration.
+    func yield(_ connection: ClientConnection, _ server: ZooKeeperServer) {
+        server.statistics.yieldCount += 1
+        sample?.isContended = true
+        guard let end = backoff.pauseEnd(at: server.now) else { return add(connection, server) }
+        guard !exchange(&connection.isQueued, with: true) else { return }
+        server.statistics.backoffPauseCount += 1
+        paused.append(connection)
+        guard paused.count == 1 else { return }
+        server.eventLoop.assumeIsolated().scheduleTask(deadline: .uptimeNanoseconds(UInt64(end))) { [self] in
+            ready += exchange(&paused, with: [])
+            schedule(server)
+        }
+    }
+
+    /// Called when a connection has sent one write, and has no other in flight.
+    func noteSingleWrite(of connection: ClientConnection) {
+        if sample == nil { sample = WriteSample(of: connection, isContended: !ready.isEmpty) }
+    }
+
+    func connectionClosed(_ connection: ClientConnection) { if sample?.connection === connection { sample = nil } }
+
     func wakeEngine(_ server: ZooKeeperServer) {
         isEngineDue = true
         schedule(server)
@@ -48,6 +75,7 @@ final class HeavyClients {
 
     func tick(_ server: ZooKeeperServer) {
         ready += exchange(&awaitingCleanup, with: [])
+        if sample?.isValid == false { sample = nil }
         priority.update(server)
         schedule(server)
     }
@@ -56,6 +84,10 @@ final class HeavyClients {
     func batchEnded(_ server: ZooKeeperServer) {
         server.engine.preferShortSteps(share.hasLightClient(at: server.now))
         priority.update(server)
+        if sample?.connection.submittedCount == 0, let sample = sample.take(), sample.isValid {
+            server.noteTime()
+            backoff.noteWrite(latency: server.now - sample.receivedAt, wasContended: sample.isContended, at: server.now)
+        }
         guard !awaitingDelivery.isEmpty, !server.engine.isDeliveryPaused else { return }
         for connection in exchange(&awaitingDelivery, with: []) {
             connection.isQueued = false
@@ -121,4 +153,22 @@ final class HeavyClients {
         (admitted, isScheduled) = (nil, false)
         schedule(server)
     }
+}
+
+/// A small write whose latency is being measured for `Backoff`.
+private struct WriteSample {
+    let connection: ClientConnection
+    let receivedAt: Int64
+    /// Whether a connection has used up its share meanwhile.
+    var isContended: Bool
+    private let requestCount: UInt64
+
+    init?(of connection: ClientConnection, isContended: Bool) {
+        guard connection.submittedByteCount < 16 << 10 else { return nil }
+        (self.connection, self.isContended) = (connection, isContended)
+        (receivedAt, requestCount) = (connection.server.now, connection.statistics.received)
+    }
+
+    /// False once the connection has sent more.
+    var isValid: Bool { connection.statistics.received == requestCount }
 }

@@ -11,6 +11,8 @@ struct ServerStatistics {
     /// Socket reads that bypassed the channel pipeline (`DirectReads`).
     var directReadCount: UInt64 = 0
     var yieldCount: UInt64 = 0
+    /// How many of those yields were followed by a pause of `Backoff`.
+    var backoffPauseCount: UInt64 = 0
     var sentByteCount: UInt64 = 0
     var latency = LatencySummary()
     var readLatency = LatencySummary()

@@ -17,19 +17,6 @@ package final class SubtreeView: @unchecked Sendable {
     private let entries: [DeltaEntry]
     private let bytes: ByteArena.Blocks
 
-    /// A request is large if it visits more znodes than this, which takes about a millisecond.
-    package static let znodeCountMin = 4_096
-
-    /// Estimates the number of znodes that a list of children or descendants visits. Above `znodeCountMin`, the result
-    /// is only a lower bound.
-    package static func cost(ofListing path: RawSpan, isRecursive: Bool, _ tree: inout ZnodeTree) -> Int {
-        guard let node = try? tree.locate(path)?.node else { return 0 }
-        // A list also skips the rows of deleted children, until a checkpoint has removed them.
-        let cost = max(Int(node.childCount), tree.changedRowCount(below: node) / 16)
-        guard isRecursive, cost <= znodeCountMin else { return cost }
-        return tree.hasCleanupRows ? znodeCountMin + 1 : (try? tree.countBelow(node, limit: znodeCountMin)) ?? 0
-    }
-
     /// - Parameter directory: if not empty, the view is valid only for the znode at this path and its children.
     /// - Parameter request: the encoded request that the view will answer.
     /// - Complexity: O(entries of the active delta), which the checkpoints bound.

@@ -6,16 +6,24 @@ extension ZnodeTree {
     // MARK: In any order
 
     /// Calls `body` with all children of a znode in unspecified order, which avoids a sort.
+    func forEachChild(of parent: NodeID, _ body: (borrowing ChildView) -> Void) throws(TreeFailure) {
+        try scanChildren(of: parent) { child in
+            body(child)
+            return true
+        }
+    }
+
+    /// Like `forEachChild`, but stops when `body` returns false.
     ///
     /// - Parameter count: the number of children, if known. The store is not read if the active delta has them all.
-    func forEachChild(of parent: NodeID, count: UInt32? = nil, _ body: (borrowing ChildView) -> Void)
+    func scanChildren(of parent: NodeID, count: UInt32? = nil, _ body: (borrowing ChildView) -> Bool)
         throws(TreeFailure)
     {
         var (index, foundCount) = (active.children(of: parent).first, UInt32(0))
         while !index.isNone {
             let entry = active[index]
             if !isDeleted(entry) {
-                body(ZnodeTree.found(entry).view)
+                guard body(ZnodeTree.found(entry).view) else { return }
                 foundCount += 1
             }
             index = entry.next
@@ -28,7 +36,7 @@ extension ZnodeTree {
                 let isOverridden = unsafe !active.find(
                     parent: parent, keyName: RawSpan(entry.keyName), nameHash: entry.nameHash
                 ).isNone
-                if !isDeleted(entry) && !isOverridden { body(ZnodeTree.found(entry).view) }
+                if !isDeleted(entry) && !isOverridden && !body(ZnodeTree.found(entry).view) { return }
                 index = entry.next
             }
         }
@@ -37,7 +45,6 @@ extension ZnodeTree {
                 isKnown(parent, keyName) ? .passed : .wanted
             } body: { child in
                 body(child)
-                return true
             }
         } catch {
             throw .fault(error)

@@ -179,11 +179,11 @@ extension ZnodeTree {
     /// - Returns: the number of znodes visited.
     package mutating func list(
         _ request: borrowing ListRequest, hasData: Bool, identities: RawSpan, byteCountMax: Int,
-        into bytes: ByteBuilder
+        nameByteCountMax: Int = .max, into bytes: ByteBuilder
     ) throws(TreeFailure) -> Int {
         let node = try stat(request.path, identities: identities)
         guard let top = try find(request.path)?.node else { throw .refused(.noNode) }
-        var names = try childNames(of: top)
+        var names = try childNames(of: top, byteCountMax: nameByteCountMax)
         let (stats, data) = (ByteBuilder(), ByteBuilder())
         if request.filter != .all || request.wantsStats || request.wantsData {
             let prefix = [UInt8](copying: request.path) + (request.path.isRootPath ? [] : [UInt8(ascii: "/")])

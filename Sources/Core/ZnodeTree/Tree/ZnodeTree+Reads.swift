@@ -113,14 +113,11 @@ extension ZnodeTree {
 
     /// Appends `{children}`, or `{children, stat}`.
     package mutating func getChildren(
-        _ path: RawSpan, identities: RawSpan, withStat: Bool, into bytes: ByteBuilder
+        _ path: RawSpan, identities: RawSpan, withStat: Bool, nameByteCountMax: Int = .max, into bytes: ByteBuilder
     ) throws(TreeFailure) {
-        try appendChildren(of: try readable(path, identities, wantsData: false).node, withStat: withStat, to: bytes)
-    }
-
-    func appendChildren(of node: Znode, withStat: Bool, to bytes: ByteBuilder) throws(TreeFailure) {
+        let node = try readable(path, identities, wantsData: false).node
         bytes.append(juteVectorCount: Int(node.childCount))
-        try forEveryChild(of: node) { bytes.append(juteString: $0.name) }
+        try forEveryChild(of: node, nameByteCountMax: nameByteCountMax) { bytes.append(juteString: $0.name) }
         if withStat { node.stat.encode(into: bytes) }
     }
 
@@ -188,26 +185,34 @@ extension ZnodeTree {
 
     /// Calls `body` with all children of a znode in unspecified order. Afterwards, throws a storage fault if the
     /// children found do not match the parent's child count and digest of child names.
-    func forEveryChild(of node: Znode, _ body: (borrowing ChildView) -> Void) throws(TreeFailure) {
+    ///
+    /// Fails with `badArguments` as soon as the names exceed `nameByteCountMax` in total.
+    func forEveryChild(
+        of node: Znode, nameByteCountMax: Int = .max, _ body: (borrowing ChildView) -> Void
+    ) throws(TreeFailure) {
         guard node.childCount > 0 || large.cleanup.isEmpty else { return }
         var count: UInt32 = 0
         var digest: UInt64 = 0
-        try forEachChild(of: node.id, count: node.childCount) { child in
+        var byteCount = 0
+        try scanChildren(of: node.id, count: node.childCount) { child in
             body(child)
             count += 1
             digest &+= hash64(child.name)
+            byteCount += child.name.byteCount
+            return byteCount <= nameByteCountMax
         }
+        guard byteCount <= nameByteCountMax else { throw .refused(.badArguments) }
         guard count == node.childCount, digest == node.childNamesDigest else {
             throw .fault(ZnodeTree.missingChildren(of: node, count: count))
         }
     }
 
     /// The names of all children, in the same order on every replica.
-    func childNames(of node: Znode) throws(TreeFailure) -> [[UInt8]] {
+    func childNames(of node: Znode, byteCountMax: Int = .max) throws(TreeFailure) -> [[UInt8]] {
         guard node.childCount > 0 else { return [] }
         var names: [[UInt8]] = []
         names.reserveCapacity(Int(node.childCount))
-        try forEveryChild(of: node) { names.append([UInt8](copying: $0.name)) }
+        try forEveryChild(of: node, nameByteCountMax: byteCountMax) { names.append([UInt8](copying: $0.name)) }
         return names.sorted { unsafe $0.span.bytes.precedes($1.span.bytes) }
     }
 

@@ -109,7 +109,7 @@ extension ZooKeeperServer {
                 try tree.requireReadPermission(encodedPath.span.bytes, identities: anyone.bytes)
                 _ = try tree.getData(encodedPath.span.bytes, identities: anyone.bytes, into: bytes)
                 let stat = try tree.stat(encodedPath.span.bytes, identities: anyone.bytes)
-                let cost = SubtreeView.cost(ofListing: encodedPath.span.bytes, isRecursive: false, &tree)
+                let cost = ScanCost.ofListing(encodedPath.span.bytes, isRecursive: false, &tree)
                 if cost <= 10 * Self.shownChildCountMax {
                     try tree.getChildren(encodedPath.span.bytes, identities: anyone.bytes, withStat: false, into: names)
                 }

@@ -24,8 +24,12 @@ extension ClientConnection {
     }
 
     private var hasFilledWriteShare: Bool {
-        submittedByteCount >= FairShare.queuedByteCountMin && submittedCount > 0 && lifecycle.state != .closed
-            && submittedByteCount >= server.heavyClients.share.queuedByteCount(for: attachment, at: server.now)
+        guard submittedCount >= Backoff.writeCountMin || submittedByteCount >= FairShare.queuedByteCountMin,
+            submittedCount > 0, lifecycle.state != .closed
+        else { return false }
+        let (clients, now) = (server.heavyClients, server.now)
+        return submittedByteCount >= clients.share.queuedByteCount(for: attachment, at: now)
+            || submittedCount >= clients.backoff.writeCountMax(at: now)
     }
 
     /// Whether the connection's input waits for the server's own work.
@@ -42,11 +46,6 @@ extension ClientConnection {
     static let outputByteCountPause = 2 << 20
     /// A client is a slow reader from when its unread bytes exceed the high mark until they fall below the low mark.
     static let unreadMarks = ChannelOptions.Types.WriteBufferWaterMark(low: 256 << 10, high: 1 << 20)
-    /// The connection stops taking requests when this many reads, or the following number of bytes of reads, wait for
-    /// its earlier writes. The limits are needed because all waiting reads must be answered at once when those writes
-    /// complete: the engine does not delay later commands for them.
-    private static let keptCountPause = 64
-    private static let keptByteCountPause = 4 << 20
 
     /// Resumes reading if it was paused and may continue.
     func resumeReading() {
@@ -92,7 +91,7 @@ extension ClientConnection {
     private func takeFrames(_ bytes: RawSpan) -> Int {
         var offset = 0
         var takenCount = 0
-        let outputStart = output.count
+        let (outputStart, hadWrites) = (output.count, submittedCount > 0)
         visitedCount = 0
         if lifecycle.state == .identifying {
             guard bytes.byteCount >= FrameLength.byteCount else { return 0 }
@@ -111,17 +110,17 @@ extension ClientConnection {
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
         let mayBeSlow = engine.reads.looksAhead || engine.hasDeferredWork || server.heavyClients.priority.isHeld
-        while bytes.byteCount - offset >= FrameLength.byteCount {
+        frames: while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
             case .awaitingConnect: break
             case .served:
                 let hasMuchToSend = isBehind || output.count >= Self.outputByteCountPause
-                let hasManyWaiting = kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
+                let hasManyWaiting = kept.isFull && lifecycle.state != .closed
                 guard hasMuchToSend || hasManyWaiting || hasFilledWriteShare || login.isBeingChecked || isDelayed else {
                     break
                 }
                 lifecycle.handle(.inputPaused)
-                return offset
+                break frames
             case .ahead, .connecting: return offset
             case .closing, .closed: return bytes.byteCount
             }
@@ -153,19 +152,20 @@ extension ClientConnection {
             offset = next
         }
         if takenCount > 0, waitedByteCount == 0 || offset > waitedByteCount {
-            noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount)
+            noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount, hadWrites: hadWrites)
         }
         return offset
     }
 
     /// - Parameter isSingle: the input was one request, or one run of `getData` requests.
-    private func noteContact(isSingle: Bool) {
+    private func noteContact(isSingle: Bool, hadWrites: Bool) {
         lastContactAt = server.now
         // Writers keep their fast paths while the only other requests are polls.
         if isSingle, largeReads.last?.isPoll == true, machine.session != .none { return engine.touch(machine.session) }
         server.heard(from: machine.session, attachment)
         if isSingle, submittedCount <= 1 {
             server.heavyClients.share.noteSingleRequest(from: attachment, at: server.now)
+            if submittedCount == 1, !hadWrites { server.heavyClients.noteSingleWrite(of: self) }
         }
     }
 
@@ -176,8 +176,7 @@ extension ClientConnection {
         guard cost >= FairShare.costMin, cost >= server.heavyClients.share.cost(for: attachment, at: server.now),
             machine.phase == .served, lifecycle.state != .closed
         else { return false }
-        server.heavyClients.add(self, server)
-        server.statistics.yieldCount += 1
+        server.heavyClients.yield(self, server)
         return true
     }
 
@@ -338,9 +337,9 @@ extension ClientConnection {
         case .execute:
             execute(header.operation, xid: header.xid, body: body, receivedAt: server.now)
         case .keep:
-            kept.append(body)
+            kept.append(body, of: header.operation)
         case .barrier(let token, let followsCommands):
-            kept.append(body)
+            kept.append(body, of: header.operation)
             if header.operation == .sync { pendingSyncCount += 1 }
             server.noteInput()
             lastBatchNumber = engine.batchNumber
@@ -384,8 +383,7 @@ extension ClientConnection {
             server.outstandingCount += 1
             server.takenByteCount += body.byteCount
             submittedCount += 1
-            submittedByteCount += body.byteCount
-            if header.operation == .removeRecursive { submittedByteCount += queueShare(ofRemoval: body) }
+            submittedByteCount += body.byteCount + queueShare(ofRemovals: header.operation, body)
         case .diskFull:
             if case .fail(let error) = machine.submitRefused(with: .systemError) {
                 fail(header.operation, xid: header.xid, error: error, receivedAt: server.now)
@@ -397,10 +395,9 @@ extension ClientConnection {
     }
 
     /// A recursive delete fills the write queue like a request that lists all of its znodes.
-    private func queueShare(ofRemoval body: RawSpan) -> Int {
-        var reader = JuteReader(body)
-        guard let path = try? reader.string(), !path.isQuotaPath else { return 0 }
-        return 256 * tree.withLock { SubtreeView.cost(ofListing: path, isRecursive: true, &$0) }
+    private func queueShare(ofRemovals operation: OpCode, _ body: RawSpan) -> Int {
+        guard operation == .removeRecursive || operation == .multi else { return 0 }
+        return 256 * tree.withLock { ScanCost.ofRemovals(operation, body: body, &$0) }
     }
 
     // MARK: The first frame

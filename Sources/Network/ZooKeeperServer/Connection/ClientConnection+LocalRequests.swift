@@ -15,7 +15,7 @@ extension ClientConnection {
         let scratch = server.scratch
         scratch.removeAll()
         let byteCountMax = server.configuration.unreadReplyByteCountMax
-        let isTrial = operation == .multiRead || operation == .filteredListWithData
+        let isTrial = LargeRead.mayHaveLargeReply(operation)
         let firstMax = isTrial ? min(byteCountMax, LargeRead.immediateByteCountMax) : byteCountMax
         let wasOfKeeperClient = isOfKeeperClient
         var result = answer(operation, body: body, byteCountMax: firstMax, into: scratch)
@@ -64,6 +64,8 @@ extension ClientConnection {
             let answer = try read(
                 operation, &reader, setsWatch: true, byteCountMax: byteCountMax, seenCount: &seenCount, into: bytes)
             if let answer { return answer }
+            // A page may also skip many deleted children, which its size does not show.
+            if operation == .childPage || operation == .viewChildren { visitedCount += ChildPageRequest.countMax }
             switch operation {
             case .ping: return .body
             case .sasl:
@@ -131,11 +133,11 @@ extension ClientConnection {
         case .getChildren, .getChildren2, .filteredList, .filteredListWithData, .listRecursive:
             var copy = reader
             let request = try ZnodeRead(operation, from: &copy)
-            let identities = encodedIdentities
+            let (identities, isTrial) = (encodedIdentities, byteCountMax < server.configuration.unreadReplyByteCountMax)
             seenCount += try tree.withLock {
                 try ZnodeRead.answer(
-                    operation, &reader, from: &$0, identities: identities.bytes, byteCountMax: byteCountMax, into: bytes
-                )
+                    operation, &reader, from: &$0, identities: identities.bytes, byteCountMax: byteCountMax,
+                    nameByteCountMax: isTrial ? byteCountMax : .max, into: bytes)
             }
             if operation == .getChildren2 { presentConfig(at: request.path, in: bytes) }
             return request.wantsWatch && setsWatch ? watch(request.path, .child) : .body

@@ -94,7 +94,7 @@ extension ClientConnection {
             if machine.phase != .closed { cutOff("a sync was answered out of order") }
             return
         }
-        let body = kept.popFirst()
+        let body = kept.popFirst(of: request.operation)
         if request.operation == .sync {
             pendingSyncCount -= 1
             answer(sync: request, body: body.span.bytes)
@@ -143,7 +143,7 @@ extension ClientConnection {
             case .turnToFail(let error):
                 fail(request.operation, xid: request.xid, error: error, receivedAt: request.receivedAt)
             case .turn:
-                let body = kept.popFirst()
+                let body = kept.popFirst(of: request.operation)
                 guard hasRoomForAnswer() else { return }
                 execute(
                     request.operation, xid: request.xid, body: body.span.bytes,

@@ -286,6 +286,7 @@ final class ClientConnection: ChannelDuplexHandler {
         // was still unauthenticated. A four-letter word, or a connection that got no session on this server, does not
         // count.
         server.admissionControl.release(self, hasFailed: login.isInHandshake || machine.session != .none)
+        server.heavyClients.connectionClosed(self)
         server.connectionClosed(self)
     }
 }

@@ -24,20 +24,26 @@ final class LargeRead {
         output.removeAll()
     }
 
-    /// A read of many values leaves the event loop once its reply exceeds this size, which shows only as it runs.
+    /// A read of many values or long names leaves the event loop once its reply exceeds this size, which shows only as it runs.
     static let immediateByteCountMax = 8 << 20
 
-    static func mayBeLarge(_ operation: OpCode) -> Bool {
+    /// Whether a read of few znodes can still have a large reply.
+    static func mayHaveLargeReply(_ operation: OpCode) -> Bool {
         switch operation {
-        case .getChildren, .getChildren2, .getAllChildrenNumber, .filteredList, .filteredListWithData, .listRecursive,
-            .multiRead, .changePage, .getEphemerals, .viewChildren:
-            true
+        case .getChildren, .getChildren2, .filteredList, .filteredListWithData, .listRecursive, .multiRead: true
         default: false
         }
     }
 
+    static func mayBeLarge(_ operation: OpCode) -> Bool {
+        switch operation {
+        case .getAllChildrenNumber, .changePage, .getEphemerals, .viewChildren: true
+        default: mayHaveLargeReply(operation)
+        }
+    }
+
     static func isLarge(_ operation: OpCode, body: RawSpan, on connection: ClientConnection) -> Bool {
-        operation == .changePage || cost(of: operation, body: body, on: connection) > SubtreeView.znodeCountMin
+        operation == .changePage || cost(of: operation, body: body, on: connection) > ScanCost.smallMax
     }
 
     /// Whether a read must wait for the clean-up after a session with very many ephemerals.
@@ -58,13 +64,15 @@ final class LargeRead {
     /// Estimates the number of znodes that a request visits.
     private static func cost(of operation: OpCode, body: RawSpan, on connection: ClientConnection) -> Int {
         let tree = connection.tree
-        if operation == .getEphemerals { return tree.withLock { $0.ephemeralCount(of: connection.machine.session) } }
+        if operation == .getEphemerals {
+            return tree.withLock { ScanCost.ofEphemerals(of: connection.machine.session, $0) }
+        }
         var cost = 0
         ZnodeRead.forEach(in: operation, body) { read, _ in
             cost += 1
-            guard read.isList, !read.isSpecial, cost <= SubtreeView.znodeCountMin else { return }
+            guard read.isList, !read.isSpecial, cost <= ScanCost.smallMax else { return }
             let (path, isRecursive) = (read.path, read.isRecursive)
-            cost += tree.withLock { SubtreeView.cost(ofListing: path, isRecursive: isRecursive, &$0) }
+            cost += tree.withLock { ScanCost.ofListing(path, isRecursive: isRecursive, &$0) }
         }
         return cost
     }
@@ -80,7 +88,7 @@ final class LargeRead {
         connection.server.heavyClients.largeReadStarted(on: connection)
         let cost = cost(of: operation, body: body, on: connection)
         connection.visitedCount += cost
-        return cost > SubtreeView.znodeCountMin
+        return cost > ScanCost.smallMax
             && startJob(operation, xid: xid, body: body, receivedAt: receivedAt, on: connection)
     }
 

@@ -50,7 +50,7 @@ struct MultiRead {
             case .failed(let code)?:
                 // A list operation that failed has still used CPU time. So one that exceeded the size limit ends the
                 // whole request, and one that an ACL denied counts against the limit on visited znodes.
-                if isKeeper, code == .badArguments { return .failed(.badArguments) }
+                if code == .badArguments, isKeeper || bytes.count > byteCountMax { return .failed(.badArguments) }
                 let isList = header.operation == .filteredList || header.operation == .filteredListWithData
                 if code == .noAuth, isList { seenCount += Self.seenZnodeCountMax / 100 }
                 bytes.truncate(to: start)

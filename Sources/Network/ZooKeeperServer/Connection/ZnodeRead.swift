@@ -75,13 +75,14 @@ struct ZnodeRead: ~Escapable {
     @_lifetime(reader: copy reader)
     static func answer(
         _ operation: OpCode, _ reader: inout JuteReader, from tree: inout ZnodeTree, identities: RawSpan,
-        byteCountMax: Int, into bytes: ByteBuilder
+        byteCountMax: Int, nameByteCountMax: Int = .max, into bytes: ByteBuilder
     ) throws -> Int {
         if operation == .filteredList || operation == .filteredListWithData {
             let hasData = operation == .filteredListWithData
             let request = try ListRequest(from: &reader, hasData: hasData)
             let count = try tree.list(
-                request, hasData: hasData, identities: identities, byteCountMax: byteCountMax, into: bytes)
+                request, hasData: hasData, identities: identities, byteCountMax: byteCountMax,
+                nameByteCountMax: nameByteCountMax, into: bytes)
             // Listing all names needs no lookups, and the size of the reply bounds its cost, as with `getChildren`.
             return request.filter != .all || request.wantsStats || request.wantsData ? count : 0
         }
@@ -97,7 +98,10 @@ struct ZnodeRead: ~Escapable {
         case .exists: try tree.stat(path, identities: identities).encode(into: bytes)
         case .getAllChildrenNumber:
             bytes.append(bigEndian: Int32(clamping: try tree.countBelow(path, identities: identities)))
-        default: try tree.getChildren(path, identities: identities, withStat: operation == .getChildren2, into: bytes)
+        default:
+            try tree.getChildren(
+                path, identities: identities, withStat: operation == .getChildren2, nameByteCountMax: nameByteCountMax,
+                into: bytes)
         }
         return 0
     }

@@ -56,6 +56,7 @@ extension ZooKeeperServer {
             ("outstanding_requests", "\(outstandingCount)"),
             ("client_loops", "\(clientLoops?.lines.count ?? 0)"),
             ("connection_yields", "\(statistics.yieldCount)"),
+            ("connection_backoff_pauses", "\(statistics.backoffPauseCount)"),
             ("direct_read_count", "\(statistics.directReadCount)"),
             ("client_loop_crossings", "\(clientLoops?.crossingCount ?? 0)"),
             ("znode_count", "\(replica.znodeCount)"),

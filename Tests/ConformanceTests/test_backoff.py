@@ -1,0 +1,50 @@
+"""A client that saturates the server is slowed down once another client's write has waited for it."""
+
+import concurrent.futures
+import signal
+import threading
+import time
+
+import pytest
+
+from support.server import wait_until
+from support.wire import multi_set
+from test_background_reads import connect
+
+
+@pytest.mark.parametrize("has_quiet_writer", [False, True])
+def test_a_pipelining_writer_pauses_only_for_another_client(server, has_quiet_writer):
+    stop = threading.Event()
+
+    def write(path, counts):
+        version = 0
+        with connect(server) as wire:
+            wire.create(path)
+            while not stop.is_set():
+                for count in counts:
+                    wire.submit_together(*[multi_set(path, b"x")] * count)
+                    for _ in range(count):
+                        version += 1
+                        assert wire.receive().body.version == version
+
+    def pauses_after_a_stall():
+        server.process.send_signal(signal.SIGSTOP)
+        time.sleep(0.05)
+        server.process.send_signal(signal.SIGCONT)
+        return server.figure("connection_backoff_pauses")
+
+    server.start()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, "/heavy", [1, 5_000])]
+        try:
+            if has_quiet_writer:
+                writers.append(pool.submit(write, "/quiet", [1]))
+                wait_until(lambda: pauses_after_a_stall() > 5, 120, "pauses", pause=0.01)
+            else:
+                for _ in range(20):
+                    time.sleep(0.02)
+                    assert pauses_after_a_stall() == 0
+        finally:
+            stop.set()
+        for writer in writers:
+            writer.result()
