@@ -8,7 +8,7 @@ import time
 import pytest
 
 from support.server import wait_until
-from support.wire import multi_set
+from support.wire import Op, multi_get, multi_set
 from test_background_reads import connect
 
 
@@ -48,3 +48,16 @@ def test_a_pipelining_writer_pauses_only_for_another_client(server, has_quiet_wr
             stop.set()
         for writer in writers:
             writer.result()
+
+
+def test_pings_and_new_sessions_do_not_shrink_the_share_of_others(server):
+    with connect(server.start()) as heavy, connect(server) as idle:
+
+        def yields_after(request):
+            request()
+            heavy.submit_together(*[multi_get("/", op=Op.EXISTS)] * 100)
+            assert all(heavy.receive().error == 0 for _ in range(100))
+            return server.figure("connection_yields")
+
+        assert yields_after(idle.ping) == 0
+        wait_until(lambda: yields_after(lambda: idle.exists("/")) > 0, 20, "a small share")

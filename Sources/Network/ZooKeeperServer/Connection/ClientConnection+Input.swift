@@ -152,9 +152,15 @@ extension ClientConnection {
             offset = next
         }
         if takenCount > 0, waitedByteCount == 0 || offset > waitedByteCount {
-            noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount, hadWrites: hadWrites)
+            let isSingle = takenCount == 1 && offset == bytes.byteCount && isUrgent(bytes)
+            noteContact(isSingle: isSingle, hadWrites: hadWrites)
         }
         return offset
+    }
+
+    /// False for a ping, and for the start or end of a session. Those do not justify slowing down other clients.
+    private func isUrgent(_ frame: RawSpan) -> Bool {
+        machine.phase == .served && frame.byteCount > FrameLength.byteCount + RequestHeader.byteCount
     }
 
     /// - Parameter isSingle: the input was one request, or one run of `getData` requests.
