@@ -12,8 +12,8 @@ from support.wire import Op, multi_get, multi_set
 from test_background_reads import connect
 
 
-@pytest.mark.parametrize("has_quiet_writer", [False, True])
-def test_a_pipelining_writer_pauses_only_for_another_client(server, has_quiet_writer):
+@pytest.mark.parametrize(("has_quiet_writer", "is_enabled"), [(False, True), (True, True), (True, False)])
+def test_a_pipelining_writer_pauses_only_for_another_client(server, has_quiet_writer, is_enabled):
     stop = threading.Event()
 
     def write(path, counts):
@@ -33,12 +33,15 @@ def test_a_pipelining_writer_pauses_only_for_another_client(server, has_quiet_wr
         server.process.send_signal(signal.SIGCONT)
         return server.figure("connection_backoff_pauses")
 
+    if not is_enabled:
+        server.settings["aviary.backoff"] = "false"
     server.start()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writers = [pool.submit(write, "/heavy", [1, 5_000])]
         try:
             if has_quiet_writer:
                 writers.append(pool.submit(write, "/quiet", [1]))
+            if has_quiet_writer and is_enabled:
                 wait_until(lambda: pauses_after_a_stall() > 5, 120, "pauses", pause=0.01)
             else:
                 for _ in range(20):

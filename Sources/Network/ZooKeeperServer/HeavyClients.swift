@@ -59,7 +59,8 @@ final class HeavyClients {
 
     /// Called when a connection has sent one write, and has no other in flight.
     func noteSingleWrite(of connection: ClientConnection) {
-        if sample == nil { sample = WriteSample(of: connection, isContended: !ready.isEmpty) }
+        guard sample == nil, connection.server.configuration.usesBackoff else { return }
+        sample = WriteSample(of: connection, isContended: !ready.isEmpty)
     }
 
     func connectionClosed(_ connection: ClientConnection) { if sample?.connection === connection { sample = nil } }

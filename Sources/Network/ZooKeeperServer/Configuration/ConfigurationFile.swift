@@ -399,6 +399,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         server.allowsReadOnlyMode = values.flag("readonlymode.enabled")
         server.isSnapshotCommandEnabled = values.flag("admin.snapshot.enabled", default: true)
         server.rateLimits = RateLimitSettings(values)
+        server.usesBackoff = values.flag("aviary.backoff", default: true)
         values.number("aviary.slowRequestMilliseconds", 0...86_400_000).map { server.slowRequestMilliseconds = $0 }
         for key in ["request_throttle_max_requests", "requestThrottleLimit"] {
             // As in ZooKeeper, only a positive number sets a limit.

@@ -76,6 +76,7 @@ enum ConfigurationKey: Sendable {
         "aviary.rateLimit.address.requests": .deferred,
         "aviary.rateLimit.address.bytes": .deferred,
         "aviary.slowRequestMilliseconds": .deferred,
+        "aviary.backoff": .deferred,
         "aviary.auditFile": .deferred,
         "ssl.crl.location": .deferred,
         "ssl.quorum.crl.location": .deferred,

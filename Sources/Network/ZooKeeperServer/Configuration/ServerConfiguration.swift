@@ -32,6 +32,8 @@ package struct ServerConfiguration: Sendable, Equatable {
     var rateLimits = RateLimitSettings()
     /// The response time from which a request is logged; 0 logs none.
     var slowRequestMilliseconds = 500
+    /// Whether heavy clients are slowed down after they have delayed a write; see `Backoff`.
+    var usesBackoff = true
     /// The maximum number of bytes that a client may leave unread before the server drops its connection.
     package var unreadReplyByteCountMax = Limits.unreadReplyByteCountMax
     /// The number of event loops for client sockets, in addition to the engine's.
