@@ -2,6 +2,7 @@
 
 import copy
 import random
+import re
 import shutil
 import time
 
@@ -178,8 +179,10 @@ def test_a_server_moves_and_the_file_is_written_back(cluster):
     for replica in first:
         wait_until(lambda: entry(one) in replica.dynamic.read_text(), 10, "the file has the new port")
     assert one.stop() == 0
+    mark = len(two.output)
     cluster.start(one)
-    two.wait_for_output(f"peer connected.*127.0.0.1:{one.peer_port}")
+    # Either server may dial first.
+    wait_until(lambda: re.search("peer connected.*replica=1", two.output[mark:]), 10, "the moved server connects")
     three.kill()
     assert write(one, "/moved") and "differs" not in one.output
     wait_for_health(one, "current", one, two)
