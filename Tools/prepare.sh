@@ -70,3 +70,22 @@ need_python() {
     say "could not install the packages of $requirements into $folder: they come from PyPI; check the network connection"
     return 1
 }
+
+# need_newer_peers: unpacks Debian 13's ZooKeeper 3.9 and etcd 3.5 into .build/peers. It uses the configured Debian
+# mirror with private package lists, so the system's packages and sources stay unchanged.
+need_newer_peers() {
+    local folder=$PWD/.build/peers mirror options
+    [ -e "$folder/complete" ] && return 0
+    mkdir -p "$folder/lists/partial"
+    # shellcheck disable=SC2016 # apt-get expands the field.
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Component: main' | grep -v security | head -1)
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$folder/sources.list"
+    options=(-q -o "Dir::Etc::SourceList=$folder/sources.list" -o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$folder/lists"
+        -o "Dir::Cache=$folder")
+    (
+        cd "$folder" && apt-get "${options[@]}" update && apt-get "${options[@]}" download etcd-server libzookeeper-java &&
+            dpkg-deb -x etcd-server_*.deb . && dpkg-deb -x libzookeeper-java_*.deb . && touch complete
+    ) </dev/null >&2 && return 0
+    say "could not download ZooKeeper and etcd from Debian 13; run apt-get update, and check the network connection"
+    return 1
+}
