@@ -10,7 +10,8 @@ struct ResultsCommand: ParsableCommand {
         discussion: """
             Runs every part of 'speed', the clickhouse and service-discovery workloads, and a standalone server with \
             a large tree and with hot keys. To keep the run short, it defaults to --rounds 3 --seconds 2 \
-            --warm-up-seconds 6 --repeats 0. Each server's first warm-up may take eight times as long.
+            --warm-up-seconds 6 --repeats 0. Each server's first warm-up may take eight times as long. \
+            The rounds of set/16x8 on the large tree last five times as long, so that they include a snapshot.
 
             Example:
               aviary-bench results --page results.md --label 0.3 --report report
@@ -39,6 +40,7 @@ struct ResultsCommand: ParsableCommand {
         settings.warmUpSecondsMax = options.rounds.givenWarmUpSeconds ?? 6
         settings.firstWarmUpFactor = 8
         settings.repeatCountMax = options.rounds.givenRepeats ?? 0
+        let startedAt = monotonicNanoseconds()
         var baselines = BaselineResults()
         try baselines.measure(directory: directory, nanoseconds: settings.roundNanoseconds / 4)
         let sections = try ResultsSection.allCases.enumerated().map { index, section in
@@ -47,13 +49,15 @@ struct ResultsCommand: ParsableCommand {
         }
         let findings = sections.reduce(into: Findings()) { $0.add($1.1) }
         let machine = MachineDescription(directory: directory).lines + baselines.lines
+        let minutes = Double(monotonicNanoseconds() - startedAt) / 60e9
         try target.write(
             RunRecord(title: "results", label: common.label, machine: machine, findings: findings),
             method: """
-                These results come from one run of `aviary-bench results`. Each is the median of \(settings.roundCount) \
-                rounds of \(seconds) s that alternate between the servers. All servers and the load generator share one \
-                machine, and every write is synced. Values have \(settings.valueByteCount) bytes, except in the application \
-                workloads.
+                These results come from one run of `aviary-bench results`, which took \(Format.decimal(minutes, 1)) minutes. \
+                Each is the median of \(settings.roundCount) rounds of \(seconds) s that alternate between the servers. \
+                The rounds of set/16x8 on the large tree last \(ResultsSection.setRoundFactor) times as long. All servers \
+                and the load generator share one machine, and every write is synced. Values have \
+                \(settings.valueByteCount) bytes, except in the application workloads.
                 """, sections: sections)
         ProgressReporter.step("wrote \(page)")
         try common.show("results", findings)

@@ -76,7 +76,8 @@ def test_a_soak_run_charts_its_samples_and_events(tmp_path, samples, seconds):
     line = f"soak --keys 500 --workload churn/4x4@1000 --samples {samples} --seconds {seconds} --event-samples 2"
     document = run_bench(tmp_path, line)
     charts = document["findings"]["charts"]
-    assert [chart["y"]["title"] for chart in charts] == ["rate", "p99", "anonymous memory", "disk", "descriptors"]
+    titles = ["rate", "p99", "anonymous memory", "disk", "descriptors", "generator CPU each"]
+    assert [chart["y"]["title"] for chart in charts] == titles
     assert all(len(chart["lines"][0]["y"]) == samples and max(chart["lines"][0]["y"]) > 0 for chart in charts)
     assert [mark["name"] for mark in charts[0]["marks"]][:2] == ["snapshot", "leader killed"]
     for name in ["failovers", "checkpoints", "snapshots"] + ["scrubs"] * (seconds > 1):
@@ -100,6 +101,27 @@ def test_the_latency_target_has_a_baseline_with_the_same_delays(tmp_path):
     assert (goal["bound"], goal["measured"]["median"]) == (1.15, pytest.approx(ours / baseline))
 
 
+def test_speed_targets_name_the_best_peer(tmp_path):
+    servers = "aviaryd,zookeeper,zookeeper-tuned"
+    document = run_bench(tmp_path, f"speed operations --servers {servers} --keys 200 {BRIEF}")
+    goals = document["findings"]["goals"]
+    assert [goal["bound"] for goal in goals] == [6, 7, 8, 0.25]
+    for goal, workload in zip(goals, ["mixed", "create", "get", "set"], strict=True):
+        case = f"three servers, {workload}/16x8"
+        figure, choose = ("p99", min) if workload == "set" else ("rate", max)
+        values = figures(document, figure)
+        best = choose(values[case, peer] for peer in servers.split(",")[1:])
+        named = goal["name"].removeprefix(f"{case}: {figure} / ")
+        assert values[case, named] == best
+        assert goal["measured"]["median"] == pytest.approx(values[case, "aviaryd"] / best)
+
+
+def test_the_ycsb_targets_compare_with_etcd(tmp_path):
+    findings = run_bench(tmp_path, f"speed ycsb --servers aviaryd,etcd-tuned --keys 200 {BRIEF}")["findings"]
+    expected = [(f"three servers, ycsb-{letter}/16x8: rate / etcd-tuned", 5) for letter in "abcd"]
+    assert [(goal["name"], goal["bound"]) for goal in findings["goals"]] == expected
+
+
 @pytest.mark.parametrize("servers, bounds", [
     ("aviaryd", [1.15]),
     pytest.param("aviaryd,zookeeper-tuned,etcd-tuned", [6, 7, 8, 0.25, *[5] * 8, 1.15], marks=pytest.mark.campaign),
@@ -109,6 +131,8 @@ def test_the_results_page_has_every_case_with_its_tree(tmp_path, servers, bounds
     assert [goal["bound"] for goal in findings["goals"]] == bounds
     page = (tmp_path / "results.md").read_text()
     assert page.count("\n## ") == 6 and r"Version: a\|\<b>" in page
+    assert re.search(r"which took \d+\.\d minutes", page)
+    assert {figure["subject"] for figure in findings["figures"]} == set(findings["trees"])
     cases = {figure["subject"] for figure in findings["figures"] if figure["name"] == "rate"}
     assert len(cases) == 18
     for case in cases:

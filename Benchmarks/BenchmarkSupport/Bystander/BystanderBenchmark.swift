@@ -29,6 +29,7 @@ package struct BystanderBenchmark {
                 try server.labelingErrors { try measure(server, into: &findings) }
             }
         }
+        findings.labelRemaining(tree: "\(Format.count(size)) children, one hot key")
         for place in places {
             for row in rows { BystanderGoals(recipes)?.evaluate(row, at: place, &findings) }
         }

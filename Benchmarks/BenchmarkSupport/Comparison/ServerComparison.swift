@@ -5,8 +5,8 @@ import ToolOutput
 /// equally.
 ///
 /// For each workload, every server is first warmed up until its throughput is steady. Before each round, the comparison
-/// syncs the file systems and waits for the server to become idle, so that no round pays for work left over from an
-/// earlier one.
+/// syncs the file systems and waits for this server and the previous one to become idle, so that no round pays for
+/// work left over from an earlier one.
 package final class ServerComparison {
     package struct Options: Sendable {
         package static let representativeKeyCount = 1_000_000
@@ -14,6 +14,8 @@ package final class ServerComparison {
         package var workloads = Workload.canonical
         package var roundCount = 5
         package var roundNanoseconds: UInt64 = 5_000_000_000
+        /// A workload whose rounds last longer than the others', so that they include a snapshot.
+        package var lengthened: (workload: Workload, factor: UInt64)?
         package var keyCount = 16
         /// Whether `keyCount` may be reduced for large values, because the user did not choose it.
         package var isKeyCountDefault = false
@@ -72,6 +74,8 @@ package final class ServerComparison {
     package private(set) var floors = BaselineResults()
     let directory: String
     private var warmedUp: Set<String> = []
+    /// The server that received load last. It may still be doing background work.
+    private weak var lastLoaded: MeasuredServer?
 
     /// - Parameter directory: an absolute path on a real disk, for the servers' data and the baseline files.
     package init(_ options: Options, directory: String) {
@@ -215,7 +219,8 @@ package final class ServerComparison {
         var seconds = 0.0
         var seed = options.seed &+ 1_000_000
         let factor = warmedUp.insert(server.name).inserted ? options.firstWarmUpFactor : 1
-        while seconds < options.warmUpSecondsMax * factor && !steadiness.isSteady {
+        // Only the one-second windows count, because the clean-up between them can take longer than they do.
+        while Double(steadiness.rates.count) < options.warmUpSecondsMax * factor && !steadiness.isSteady {
             let result = try again(server) {
                 try load(server, workload, at: place, nanoseconds: 1_000_000_000, seed: seed)
             }
@@ -232,10 +237,14 @@ package final class ServerComparison {
     }
 
     private func measure(_ server: MeasuredServer, _ workload: Workload, seed: UInt64) throws -> RoundResult {
+        if let lastLoaded, lastLoaded !== server, !lastLoaded.waitUntilIdle() {
+            ProgressReporter.step("\(lastLoaded.name) was still busy when the round of \(server.name) began")
+        }
         server.purgeSnapshots()
         sync()
         if !server.waitUntilIdle() { ProgressReporter.step("\(server.name) was still busy when its round began") }
-        return try measureAtOnce(server, workload, nanoseconds: options.roundNanoseconds, seed: seed)
+        let factor = options.lengthened.flatMap { $0.workload == workload ? $0.factor : nil } ?? 1
+        return try measureAtOnce(server, workload, nanoseconds: options.roundNanoseconds * factor, seed: seed)
     }
 
     /// Measures without waiting for earlier work to end.
@@ -276,6 +285,7 @@ package final class ServerComparison {
         var plan = try plan(server, workload, at: place)
         plan.durationNanoseconds = nanoseconds
         plan.seed = seed
+        lastLoaded = server
         do {
             if workload.kind.grows {
                 try TreePreparation.makeDirectories(plan.keySpace, count: workload.connectionCount, on: server)

@@ -21,6 +21,7 @@ extension Experiment {
                     }
                 }
             }
+            findings.labelRemaining(tree: "1 znode, hot key")
             for name in ["storm", "fan-out", "re-attach"] where counts.count > 1 {
                 findings.plot(
                     name, title: "\(name): until the last is served",

@@ -24,10 +24,7 @@ package struct Experiment {
         findings.notes = comparison.notes
         try body(comparison, &findings)
         let trees = try workloads.map(comparison.label).distinct.joined(separator: "; ")
-        for subject in findings.figures.map(\.subject)
-        where !trees.isEmpty && findings.trees?[subject] == nil && subject != Findings.freshnessSubject {
-            findings.label(subject, tree: trees)
-        }
+        if !trees.isEmpty { findings.labelRemaining(tree: trees) }
         return findings
     }
 

@@ -2,6 +2,9 @@
 package enum ResultsSection: Sendable, CaseIterable {
     case operations, ycsb, applications, latency, standalone, hotKeys
 
+    /// How much longer the rounds of `set/16x8` on a large tree are than the others, so that they include a snapshot.
+    package static let setRoundFactor: UInt64 = 5
+
     package var heading: String {
         switch self {
         case .operations: "Three servers"
@@ -15,6 +18,8 @@ package enum ResultsSection: Sendable, CaseIterable {
 
     /// The experiment's first recipe must be an aviaryd.
     package func measure(_ experiment: Experiment) throws -> Findings {
+        var experiment = experiment
+        if self != .hotKeys { experiment.options.lengthened = (Workload(.set, 16, 8), Self.setRoundFactor) }
         // Sections without targets use only the last ZooKeeper variant, to save time.
         let reference = experiment.recipes.last(where: \.isZooKeeper)?.name
         var pair = experiment.keeping { $0.isAviary || $0.name == reference }

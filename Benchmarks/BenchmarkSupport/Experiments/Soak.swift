@@ -8,7 +8,7 @@ package struct Soak {
     private struct Series {
         var name: String
         var unit: Figure.Unit
-        var limit: Goal.Limit
+        var limit: Goal.Limit?
         var values: [Double] = []
     }
 
@@ -42,6 +42,8 @@ package struct Soak {
             Series(name: "anonymous memory", unit: .bytes, limit: .atMost(1.2)),
             Series(name: "disk", unit: .bytes, limit: .atMost(1.25)),
             Series(name: "descriptors", unit: .count, limit: .atMost(1.25)),
+            // The generator's work per request is constant, so this series shows changes in the machine's speed.
+            Series(name: "generator CPU each", unit: .nanoseconds),
         ]
         var (times, marks, noise, pause) = ([Double](), [Chart.Mark](), [Double](), 0 as UInt64)
         var counters = try settledCounters(server)
@@ -65,6 +67,7 @@ package struct Soak {
                 round.value(.rate), round.value(.p99), Double(ProcessUsage(processes: [processes[0]]).anonymousBytes),
                 Double(ScratchDirectory.byteCount(server.dataDirectory())),
                 Double(ScratchDirectory.names(in: "/proc/\(processes[0])/fd").count),
+                Double(round.generator.processorNanoseconds) / Double(max(1, round.result.latencies.count)),
             ]
             for index in series.indices { series[index].values.append(values[index]) }
             times.append(elapsed)
@@ -84,7 +87,7 @@ package struct Soak {
             if count == 0 { findings.warn("the soak run had no \(name); increase --samples or --seconds") }
         }
         findings.add("whole run", server.name, "longest pause", .nanoseconds, [Double(pause)])
-        findings.checkNoise(noise)
+        for quarter in Self.comparedQuarters(of: noise) where !quarter.isEmpty { findings.checkNoise(quarter) }
     }
 
     /// Runs the load of one sample with new sessions. An event starts a tenth of the way in.
@@ -150,10 +153,18 @@ package struct Soak {
                 title: "\(workload): \(series.name) over time", x: Chart.Axis("time", .nanoseconds),
                 y: Chart.Axis(series.name, series.unit, isLogarithmic: series.unit == .nanoseconds),
                 lines: [Chart.Line(name: server, x: times, y: series.values)], marks: marks))
-        // The first quarter is warm-up: the log and the retained snapshots grow to their steady size.
-        let quarter = series.values.count / 4
-        findings.evaluate(
-            "drift: \(series.name), last quarter / second quarter", of: [Spread(series.values.suffix(quarter)).median],
-            to: [Spread(Array(series.values[quarter..<2 * quarter])).median], series.limit)
+        let medians = Self.comparedQuarters(of: series.values).map { Spread($0).median }
+        let title = "drift: \(series.name), last quarter / second quarter"
+        if let limit = series.limit {
+            findings.evaluate(title, of: [medians[1]], to: [medians[0]], limit)
+        } else {
+            findings.notes.append("\(title): \(Format.ratio(medians[1] / max(1, medians[0])))")
+        }
+    }
+
+    /// The second and the last quarter. The first is warm-up: the log and the snapshots grow to their steady size.
+    private static func comparedQuarters(of values: [Double]) -> [[Double]] {
+        let count = values.count / 4
+        return [Array(values[count..<2 * count]), values.suffix(count)]
     }
 }

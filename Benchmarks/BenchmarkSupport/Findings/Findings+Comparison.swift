@@ -43,6 +43,7 @@ extension Findings {
     package mutating func add(_ freshness: [Freshness], of recipes: [ServerRecipe]) {
         for (recipe, found) in zip(recipes, freshness) where found.readCount > 0 {
             add(Self.freshnessSubject, recipe.name, "old values", .share, [found.staleShare])
+            label(Self.freshnessSubject, tree: "one hot key")
         }
     }
 

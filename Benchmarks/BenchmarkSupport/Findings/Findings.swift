@@ -42,6 +42,11 @@ package struct Findings: Codable, Sendable {
 
     mutating func label(_ subject: String, tree: String) { trees = (trees ?? [:]).merging([subject: tree]) { $1 } }
 
+    /// Labels every case that has no label yet.
+    package mutating func labelRemaining(tree: String) {
+        for subject in figures.map(\.subject) where trees?[subject] == nil { label(subject, tree: tree) }
+    }
+
     /// Warns if other load used too many cores in the median round.
     mutating func checkNoise(_ otherCores: [Double]) {
         let limit = ServerComparison.Options().othersMax

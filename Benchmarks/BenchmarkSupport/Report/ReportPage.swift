@@ -5,7 +5,7 @@ package struct ReportPage {
         "The workload set/16x8 keeps 8 sets in flight on each of 16 connections. “Mixed” is nine gets for each set.",
         "“Rate” is throughput, and “old values” is the share of stale reads. “Hot keys” marks a tree that fits in every cache.",
         "Columns that end in “each” are costs per write, or per read for a read-only workload, summed over the "
-            + "server’s processes.",
+            + "server’s processes. “Written each” is capped at the bytes that reached the device.",
         "The baseline “floor” is a minimal program without a tree. It receives a request, syncs a write to a log, and "
             + "replies. For a cluster, it also waits for one other server’s sync. It is a reference, not a limit.",
     ]
