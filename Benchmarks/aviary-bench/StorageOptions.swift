@@ -57,8 +57,7 @@ struct StorageOptions: ParsableArguments {
             case .rejoin: try everywhere { try experiment.rejoin($0, znodeCount: $1) }
             }
         var findings = found.reduce(into: Findings()) { $0.add($1) }
-        // These cases have the tree's size in their names.
-        findings.labelRemaining(tree: part == .hugeTree ? "ordered load, then uniform" : "uniform")
+        part.labelKeys(in: &findings, workload: workload)
         return findings
     }
 }

@@ -98,6 +98,9 @@ def test_a_cold_store_has_a_hot_client_in_three_phases(bench):
     assert len(figures(document, "timer p99")) == 3
     assert figures(document, "rate")["1500 znodes, direct reads of the store", "aviaryd"] > 0
     assert bounds(document) == [1, 1, 0.5]
+    trees = document["findings"]["trees"]
+    assert trees["1500 znodes, hot client alone"] == "1,000 hot keys"
+    assert trees["1500 znodes, cold readers"] == "uniform"
 
 
 def test_a_huge_tree_is_compared_with_a_smaller_one(bench):

@@ -42,7 +42,7 @@ package struct Soak {
             Series(name: "anonymous memory", unit: .bytes, limit: .atMost(1.2)),
             Series(name: "disk", unit: .bytes, limit: .atMost(1.25)),
             Series(name: "descriptors", unit: .count, limit: .atMost(1.25)),
-            // The generator's work per request is constant, so this series shows changes in the machine's speed.
+            // The generator does not age, so this series indicates changes in the machine's speed.
             Series(name: "generator CPU each", unit: .nanoseconds),
         ]
         var (times, marks, noise, pause) = ([Double](), [Chart.Mark](), [Double](), 0 as UInt64)

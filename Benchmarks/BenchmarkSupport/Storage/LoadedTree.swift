@@ -2,7 +2,7 @@ import ToolOutput
 
 /// An aviaryd with a large tree, and with a thousand other znodes for a steady client.
 struct LoadedTree {
-    private static let hotKeyCount = 1000
+    static let hotKeyCount = 1000
 
     let server: MeasuredServer
     let keys: KeySpace

@@ -34,4 +34,15 @@ package enum StoragePart: String, Sendable, CaseIterable {
     }
 
     package var usualRoundCount: Int { self == .hugeTree ? 3 : 1 }
+
+    /// States the key distribution of each case that has no label. The names of those cases have the tree's size.
+    ///
+    /// - Parameter workload: the steady load of `space`.
+    package func labelKeys(in findings: inout Findings, workload: Workload) {
+        for subject in findings.figures.map(\.subject) where subject.split(separator: " ").contains("client") {
+            findings.label(subject, tree: "\(Format.count(LoadedTree.hotKeyCount)) hot keys")
+        }
+        let distribution = self == .space && workload.kind.isZipf ? "zipf" : "uniform"
+        findings.labelRemaining(tree: self == .hugeTree ? "ordered load, then uniform" : distribution)
+    }
 }
