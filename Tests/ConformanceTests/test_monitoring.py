@@ -225,6 +225,14 @@ def test_pages_show_text_as_text(server):
 
 
 
+def test_a_page_stops_listing_at_very_long_names(server):
+    with kazoo(server) as client:
+        for number in range(100):
+            client.create(f"/long/{number:03}{'n' * 4_000}", makepath=True)
+    status, text = get(server.admin_port, "/tree?path=/long")
+    assert status == 200 and "Showing the first 33 of 100 children." in text
+
+
 def test_pages_of_others_read_nothing(server):
     """A name of somebody else's that leads to this machine is no name of it."""
     assert get(server.admin_port, "/", {"Host": f"evil.example:{server.admin_port}"})[0] == 403

@@ -89,7 +89,7 @@ extension ZooKeeperServer {
 
     // MARK: Znodes
 
-    /// A znode's page lists at most this many children.
+    /// A znode's page lists at most this many children, and stops early if their names are very long.
     private static let shownChildCountMax = 1_000
     private static let shownByteCountMax = 65_536
 
@@ -97,7 +97,8 @@ extension ZooKeeperServer {
     func znodePage(_ path: String) -> HTTPPage {
         var page = Page()
         page.paragraph(html: Self.ancestors(of: path))
-        let (anyone, bytes, names) = (ClientIdentities(address: []).encoded, ByteBuilder(), ByteBuilder())
+        let (anyone, bytes) = (ClientIdentities(address: []).encoded, ByteBuilder())
+        var (names, nameByteCount) = ([String](), 0)
         let encodedPath = Array(path.utf8)
         if engine.shouldPostpone(encodedPath.span.bytes), path.hasPrefix("/zookeeper/quota/") {
             page.paragraph(html: "A new quota is being counted. Try again in a few seconds.", kind: "trouble")
@@ -110,17 +111,19 @@ extension ZooKeeperServer {
                 _ = try tree.getData(encodedPath.span.bytes, identities: anyone.bytes, into: bytes)
                 let stat = try tree.stat(encodedPath.span.bytes, identities: anyone.bytes)
                 let cost = ScanCost.ofListing(encodedPath.span.bytes, isRecursive: false, &tree)
-                if cost <= 10 * Self.shownChildCountMax {
-                    try tree.getChildren(encodedPath.span.bytes, identities: anyone.bytes, withStat: false, into: names)
+                guard cost <= 10 * Self.shownChildCountMax else { return stat }
+                return try tree.forEachChild(of: encodedPath.span.bytes, identities: anyone.bytes, after: []) { child in
+                    names.append(String(decoding: [UInt8](copying: child.name), as: UTF8.self))
+                    nameByteCount += child.name.byteCount
+                    return names.count < Self.shownChildCountMax && nameByteCount < 2 * Self.shownByteCountMax
                 }
-                return stat
             }
             var reader = JuteReader(bytes.bytes)
             var data: [UInt8] = []
             if let found = try reader.buffer() { data = [UInt8](copying: found) }
             addData(data, to: &page)
             add(stat, to: &page)
-            try addChildren(of: path, stat, names, to: &page)
+            addChildren(of: path, stat, names, to: &page)
         } catch {
             let (status, reason) =
                 switch (error as? TreeFailure).map({ code(of: $0) }) {
@@ -161,21 +164,14 @@ extension ZooKeeperServer {
         ])
     }
 
-    private func addChildren(
-        of path: String, _ stat: Stat, _ bytes: ByteBuilder, to page: inout Page
-    ) throws(JuteError) {
+    private func addChildren(of path: String, _ stat: Stat, _ names: [String], to page: inout Page) {
         guard stat.numChildren > 0 else { return }
         page.heading("Children")
-        guard bytes.count > 0 else { return page.paragraph(html: "Too many children to show; use aviaryctl ls.") }
-        var (reader, names): (JuteReader, [String]) = (JuteReader(bytes.bytes), [])
-        for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
-            names.append(String(decoding: [UInt8](copying: try reader.requiredString()), as: UTF8.self))
-        }
-        names.sort()
+        guard !names.isEmpty else { return page.paragraph(html: "Too many children to show; use aviaryctl ls.") }
         let parent = path == "/" ? "" : path
-        page.list(names.prefix(Self.shownChildCountMax).map { Page.link(toZnode: "\(parent)/\($0)", $0) })
-        if names.count > Self.shownChildCountMax {
-            page.paragraph(html: "Showing the first \(Self.shownChildCountMax) of \(names.count) children.")
+        page.list(names.map { Page.link(toZnode: "\(parent)/\($0)", $0) })
+        if stat.numChildren > names.count {
+            page.paragraph(html: "Showing the first \(names.count) of \(stat.numChildren) children.")
         }
     }
 
