@@ -351,6 +351,47 @@ struct RunTests {
         #expect(driver.store.usedByteCount < before / 2)
     }
 
+    @Test("return the space behind tombstones without waiting for the merge")
+    func spaceBehindTombstones() throws {
+        let directory = try ScratchDirectory("runs-tombstones")
+        var options = ZnodeStoreOptions()
+        (options.tuning.toleratedByteCount, options.tuning.pageCreditByteCount) = (100_000, 0)
+        let driver = try StoreDriver(directory.path, options: options)
+        try driver.open()
+        let paths = (10_000..<13_000).map { "/\($0)" }
+        for path in paths { try driver.create(path, data: [UInt8](repeating: 7, count: 400)) }
+        try driver.checkpoint()
+        for (index, path) in paths.enumerated() where !index.isMultiple(of: 10) { try driver.delete(path) }
+        try driver.checkpoint(allowsRuns: true)
+        #expect(driver.store.status.runCount == 1)
+        let plan = driver.store.state.withLock { $0.plan }
+        #expect(plan.isCompactionDue(now: MonotonicClock.nanoseconds + plan.tuning.idleNanoseconds))
+    }
+
+    @Test("take only scattered deletions, whose tombstones count towards a list and a compaction step")
+    func tombstoneCost() throws {
+        let directory = try ScratchDirectory("runs-tombstone-cost")
+        var options = ZnodeStoreOptions()
+        (options.tuning.pageCreditByteCount, options.tuning.bytesPerCompactionStep) = (8_192, 1_000)
+        options.tuning.combinedRunByteCounts = 0...0
+        let (driver, root) = (try StoreDriver(directory.path, options: options), Array("/".utf8))
+        try driver.open()
+        for number in 1_000..<3_000 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: 100)) }
+        try driver.checkpoint()
+        for number in 2_000..<3_000 { try driver.delete("/\(number)") }
+        try driver.checkpoint(allowsRuns: true)
+        #expect(driver.store.status.runCount == 0)
+        for round in 0..<25 {
+            for number in stride(from: 1_000 + round, to: 2_000, by: 25) { try driver.delete("/\(number)") }
+            try driver.checkpoint(allowsRuns: true)
+        }
+        let cost = ScanCost.ofListing(root.span.bytes, isRecursive: false, &driver.tree)
+        #expect(cost > 800, "the root has one child, and its other rows are tombstones")
+        let compaction = try Compaction(of: driver.store.file, in: directory.path, options)
+        try compaction.step(driver.store.file)
+        #expect(compaction.position.section == .nodes)
+    }
+
     @Test("postpone a compaction during a mass deletion, but not during churn", arguments: [10, 1_000])
     func massDeletion(rowCount: Int) {
         var (plan, counts) = (MaintenancePlan(), CheckpointCounts())

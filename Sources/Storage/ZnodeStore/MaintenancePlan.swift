@@ -11,7 +11,8 @@ struct MaintenancePlan: Sendable {
     var lastRunTime: UInt64 = 0
     var lastCheckpoint: (time: UInt64, byteCount: Int) = (0, 0)
     var liveByteCount = 0
-    /// The part of `liveByteCount` that a compaction would save by packing the rows more tightly.
+    /// The part of `liveByteCount` that a compaction would save by packing the rows more tightly, and by dropping
+    /// those that tombstones hide.
     var sparseByteCount = 0
     var usedByteCount = 0
     var isCompacting = false

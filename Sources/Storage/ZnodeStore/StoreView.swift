@@ -100,6 +100,24 @@ struct StoreView: ~Copyable {
         }
     }
 
+    /// Nil if the store has no checkpoint yet.
+    func meta() throws(StoreError) -> MetaRow? {
+        let key = SystemKey.meta
+        do throws(StorageFault) {
+            guard let value = unsafe try systemValue(key.span.bytes) else { return nil }
+            guard let payload = unsafe SystemRow.payload(key: key.span.bytes, value: value) else {
+                throw unsafe StorageFault("the checksum does not match", path, "system", key: key.span.bytes)
+            }
+            do throws(RowError) {
+                return try MetaRow(payload: payload)
+            } catch {
+                throw unsafe StorageFault(error.description, path, "system", key: key.span.bytes)
+            }
+        } catch {
+            throw StoreError(error, path: path)
+        }
+    }
+
     /// Reads znode data that is too large for its row from the chunks database, and verifies its hash. Appends it to
     /// `buffer`, which must hold the decoded row.
     func readLargeData(_ row: RawSpan, into buffer: ZnodeBuffer) throws(StorageFault) {
@@ -156,6 +174,22 @@ struct StoreView: ~Copyable {
         }
     }
 
+    /// Ignores read faults, which the list itself reports.
+    func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int {
+        guard let runs else { return 0 }
+        let start = ByteBuilder(capacity: 16)
+        ZnodeKey.append(parent: parent, keyName: RawSpan(), to: start)
+        var count = 0
+        for run in runs.databases(withChildrenOf: start.bytes) where count < countMax {
+            try? forEachRow(run, "run", from: start.bytes) { key, _ in
+                guard key.begins(with: start.bytes) else { return false }
+                count += 1
+                return count < countMax
+            }
+        }
+        return count
+    }
+
     /// The last `count` keys before `keyName` in each database that has children of `parent`.
     func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]] {
         let (start, end, name) = (ByteBuilder(), ByteBuilder(), keyName ?? [])
@@ -181,14 +215,16 @@ struct StoreView: ~Copyable {
 
     /// Calls `body` with the newest row of each znode from a key on, until it returns false.
     func forEachNode(
-        from start: RawSpan, _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+        from start: RawSpan, includingTombstones: Bool = false,
+        _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        try forEachNode(from: start, in: runs?.databases ?? [], within: RawSpan(), body)
+        try forEachNode(
+            from: start, in: runs?.databases ?? [], within: RawSpan(), includingTombstones: includingTombstones, body)
     }
 
     /// - Parameter prefix: the scan may end at the first key without it.
     private func forEachNode(
-        from start: RawSpan, in runs: [Database], within prefix: RawSpan,
+        from start: RawSpan, in runs: [Database], within prefix: RawSpan, includingTombstones: Bool = false,
         _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
         guard !runs.isEmpty else { return try forEachRow(databases.nodes, "nodes", from: start, body) }
@@ -197,7 +233,7 @@ struct StoreView: ~Copyable {
             throw StorageFault(error, "nodes", key: start)
         }
         while rows.isAtRow, rows.key.begins(with: prefix) {
-            if !rows.isDuplicate, !Tombstone.matches(key: rows.key, value: rows.value) {
+            if !rows.isDuplicate, includingTombstones || !Tombstone.matches(key: rows.key, value: rows.value) {
                 guard try body(rows.key, rows.value) else { return }
             }
             do throws(LMDBError) { try rows.moveToNext() } catch { throw StorageFault(error, "nodes", key: start) }

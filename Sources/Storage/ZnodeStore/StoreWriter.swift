@@ -67,7 +67,8 @@ final class StoreWriter: @unchecked Sendable {
         defer { try? measure() }
         releaseRetired(now: now)
         if compaction == nil, compacts || plan.isCompactionDue(now: now) { try beginCompaction(now: now) }
-        didMerge = plan.isMergeDue(now: now) && (compaction == nil || !didMerge || plan.isOverdue)
+        // A compaction copies the runs' rows too, so the merge then runs only when it is late.
+        didMerge = compaction == nil ? plan.isMergeDue(now: now) : plan.lateness > 0 && !didMerge || plan.isOverdue
         if didMerge, !plan.isTargetLater {
             defer {
                 file.didCommit(at: location)
@@ -113,7 +114,7 @@ final class StoreWriter: @unchecked Sendable {
 
     private func beginCompaction(now: UInt64) throws(StoreError) {
         do throws(StoreError) {
-            let needed = plan.liveByteCount + plan.liveByteCount / 4 + Self.spareByteCount
+            let needed = (plan.liveByteCount - plan.sparseByteCount) / 4 * 5 + Self.spareByteCount
             let free = try StoreError.ofFiles { () throws(FileError) in try options.fileSystem.freeByteCount(directory)
             }
             guard free >= needed else {
@@ -159,7 +160,7 @@ final class StoreWriter: @unchecked Sendable {
         let target = compaction.flatMap { try? StoreShape($0.target) }
         plan.runCount = own.runCount
         plan.liveByteCount = own.liveByteCount
-        plan.sparseByteCount = Int(Double(own.leafByteCount) * max(1 - fill.current / fill.packed, 0))
+        plan.sparseByteCount = Int(Double(own.leafByteCount) * (1 - min(fill.current / fill.packed, 1) * own.liveShare))
         plan.usedByteCount = file.usedByteCount
         plan.isCompacting = compaction != nil
         plan.isTargetLater = target.map { $0.lateness > max(own.lateness, 0) } ?? false
@@ -174,6 +175,8 @@ private struct StoreShape {
     var liveByteCount = 0
     /// The size of the leaf pages of `nodes`.
     var leafByteCount = 0
+    /// The share of the rows in `nodes` that remain. Tombstones in runs hide the others.
+    var liveShare = 1.0
     var lateness = -Double.infinity
 
     init(_ file: StoreFile) throws(StoreError) {
@@ -195,5 +198,9 @@ private struct StoreShape {
         runCount = table.runs.count
         liveByteCount = table.runs.reduce(liveByteCount) { $0 + $1.byteCount }
         lateness = table.lateness(mainByteCount: mainByteCount)
+        guard let nodeCount = try? view.meta()?.nodeCount,
+            let rowCount = try? view.transaction.statistics(file.databases.nodes).entryCount
+        else { return }
+        liveShare = min(Double(nodeCount) / Double(max(rowCount, 1)), 1)
     }
 }

@@ -56,6 +56,10 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         unsafe try view.lastKeyNames(of: parent, before: keyName, count: count)
     }
 
+    package func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int {
+        unsafe view.unmergedRowCount(below: parent, countMax: countMax)
+    }
+
     package func forEachSystemRow(
         prefix: [UInt8], _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Void
     ) throws(StorageFault) {

@@ -42,6 +42,9 @@ package protocol ZnodeBaseReader: AnyObject {
     /// deleted children may be among them. No child is missing from the span of the highest `count` distinct keys.
     func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]]
 
+    /// Counts the rows in runs that `forEachChild` must merge or skip, and stops at `countMax`.
+    func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int
+
     /// Calls `body` with all system rows (rows that hold metadata rather than znodes) whose key begins with `prefix`,
     /// in key order. The spans are valid during the call only.
     func forEachSystemRow(
@@ -58,8 +61,9 @@ package protocol ZnodeBaseReader: AnyObject {
     func loadPages(of list: inout LookupList)
 }
 
-/// A store in memory never waits for the disk.
+/// A store in memory has no runs, and never waits for the disk.
 extension ZnodeBaseReader {
+    package func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int { 0 }
     package func probe(_ list: inout LookupList) {}
     package func loadPages(of list: inout LookupList) {}
 }

@@ -53,8 +53,10 @@ package enum ScanCost {
         return ofListing(path, isRecursive: true, &tree)
     }
 
-    /// A list also skips the rows of deleted children, until a checkpoint has removed them.
+    /// A list also skips the rows of deleted children, until a checkpoint and the merge have removed them.
     private static func ofChildren(of node: Znode, _ tree: borrowing ZnodeTree) -> Int {
-        max(Int(node.childCount), tree.changedRowCount(below: node) / 16)
+        let cost = max(Int(node.childCount), tree.changedRowCount(below: node) / 16)
+        guard cost <= smallMax else { return cost }
+        return max(cost, tree.reader.unmergedRowCount(below: node.id, countMax: smallMax + 1))
     }
 }

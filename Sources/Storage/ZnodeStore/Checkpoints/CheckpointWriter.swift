@@ -123,7 +123,9 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     @_lifetime(self: copy self)
     private mutating func put(_ row: borrowing DeltaRow, _ view: borrowing StoreView) throws(StoreError) {
         let isStored = try seekIfDirect(row.key, view)
-        let byteCount = row.key.byteCount + row.value.byteCount
+        // A deletion counts with the size of the row that it frees.
+        let byteCount =
+            row.key.byteCount + (row.isRemoved && isStored == true ? nodes.value.byteCount : row.value.byteCount)
         wasDirect = isStored != nil
         credit = min(
             credit + (wasDirect ? byteCount * Self.amplificationMax : byteCount / Self.probeShare + 1), creditMax)

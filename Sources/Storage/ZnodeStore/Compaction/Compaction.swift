@@ -101,9 +101,10 @@ final class Compaction {
     private func read(_ view: borrowing StoreView, into rows: RowList) throws(StorageFault) -> CopyPosition {
         let (section, start, path) = (position.section, position.key, view.path)
         var next = CopyPosition(section: section == .nodes ? .chunks : section == .chunks ? .system : .end)
+        var skippedByteCount = 0
         let take: (RawSpan, RawSpan) throws(StorageFault) -> Bool = { [target] key, value throws(StorageFault) in
             // A checkpoint writes all chunks of a znode or none, so a step must not end between them.
-            if rows.byteCount >= target.tuning.bytesPerCompactionStep,
+            if rows.byteCount + skippedByteCount >= target.tuning.bytesPerCompactionStep,
                 section != .chunks || ChunkKey.parse(key)?.index == 0
             {
                 next = CopyPosition(section: section, key: [UInt8](copying: key))
@@ -113,11 +114,15 @@ final class Compaction {
                 throw StorageFault(
                     "the checksum of the row does not match its key and value", path, "\(section)", key: key)
             }
-            if section != .system || StoreMarker.isReplicated(key) { rows.append(key, value) }
+            if section == .nodes, Tombstone.matches(key: key, value: value) {
+                skippedByteCount += key.byteCount + value.byteCount
+            } else if section != .system || StoreMarker.isReplicated(key) {
+                rows.append(key, value)
+            }
             return true
         }
         switch section {
-        case .nodes: unsafe try view.forEachNode(from: start.span.bytes, take)
+        case .nodes: unsafe try view.forEachNode(from: start.span.bytes, includingTombstones: true, take)
         case .chunks: unsafe try view.forEachRow(view.databases.chunks, "chunks", from: start.span.bytes, take)
         case .system, .end: unsafe try view.forEachRow(view.databases.system, "system", from: start.span.bytes, take)
         }

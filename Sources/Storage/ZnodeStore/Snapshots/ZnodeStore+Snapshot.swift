@@ -22,7 +22,7 @@ extension ZnodeStore {
             readers.leave(number)
         }
         let view = try StoreView(file)
-        guard let meta = try meta(view) else {
+        guard let meta = try view.meta() else {
             throw StoreError(.notAStore, self.path, "snapshot: the store has no checkpoint yet")
         }
         let header = SnapshotHeader(
@@ -63,25 +63,7 @@ extension ZnodeStore {
 
     /// Returns the slot and last zxid of the last checkpoint, or nil if the store has no checkpoint yet.
     package func meta() throws(StoreError) -> (slot: Slot, zxid: Zxid)? {
-        let view = try StoreView(file)
-        return try meta(view).map { ($0.appliedSlot, $0.lastZxid) }
-    }
-
-    func meta(_ view: borrowing StoreView) throws(StoreError) -> MetaRow? {
-        let key = SystemKey.meta
-        do throws(StorageFault) {
-            guard let value = unsafe try view.systemValue(key.span.bytes) else { return nil }
-            guard let payload = unsafe SystemRow.payload(key: key.span.bytes, value: value) else {
-                throw unsafe StorageFault("the checksum does not match", path, "system", key: key.span.bytes)
-            }
-            do throws(RowError) {
-                return try MetaRow(payload: payload)
-            } catch {
-                throw unsafe StorageFault(error.description, path, "system", key: key.span.bytes)
-            }
-        } catch {
-            throw StoreError(error, path: path)
-        }
+        try StoreView(file).meta().map { ($0.appliedSlot, $0.lastZxid) }
     }
 
     /// Returns `pace` with a callback that also enforces the limit on the store's resident memory after each block,
