@@ -1,5 +1,8 @@
 """Writes whose preparation and clean-up run in steps: the end of a large session, and the initial count of a quota."""
 
+import socket
+import struct
+
 import pytest
 
 from support.jute import Writer
@@ -71,7 +74,8 @@ def test_a_watcher_is_served_between_deliveries_that_all_pause(server):
         assert len(versions) >= 10
 
 
-def test_a_close_request_behind_a_full_share_of_writes_survives_a_disconnect(server):
+@pytest.mark.parametrize("is_reset", [False, True])
+def test_a_close_request_behind_a_full_share_of_writes_survives_a_disconnect(server, is_reset):
     with connect(server.start()) as quiet:
         with connect(server) as wire:
             wire.create("/lock", flags=EPHEMERAL)
@@ -79,7 +83,31 @@ def test_a_close_request_behind_a_full_share_of_writes_survives_a_disconnect(ser
             quiet.exists("/lock")
             removal = Op.REMOVE_RECURSIVE, Writer().string("/d").int32(1).bytes
             wire.submit_together(*[removal] * 4, (Op.CLOSE_SESSION, b""))
+            if is_reset:
+                wire.receive()  # The server has read all requests by now.
+                wire.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         wait_until(lambda: quiet.exists("/lock").error == -101, 10, "the session ends before its timeout")
+
+
+def test_a_pipeline_of_large_reads_keeps_its_session_alive(server):
+    server.settings["minSessionTimeout"] = 1_000
+    with connect(server.start()) as owner, Wire(server.port, seconds=60) as reader:
+        fill(owner)
+        reader.connect(timeout=1_000)
+        reader.submit_together(*[(Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/d").bytes)] * 600)
+        assert [reader.receive().error for _ in range(600)] == [0] * 600
+        assert reader.exists("/d").error == 0
+
+
+def test_a_large_multi_is_prepared_in_steps_and_commits_at_one_zxid(server):
+    creates = [multi_create(f"/d/{number}") for number in range(5_000)]
+    with connect(server.start()) as wire:
+        wire.create("/d")
+        wire.multi(*creates, multi_set("/missing", b""))
+        assert wire.children("/d").body[0] == []
+        zxid = wire.multi(*creates).zxid
+        assert [wire.exists(f"/d/{number}").body.czxid for number in (0, 4_999)] == [zxid, zxid]
+    assert server.figure("large_write_steps") >= 2 * 5_000 // 256
 
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])

@@ -259,7 +259,9 @@ struct LargeWriteTests {
 
     /// Applies a slot of commands of the driver's session, and returns the cost of each step.
     @discardableResult
-    private func advance(_ driver: TreeDriver, _ commands: [(CommandHeader, ByteBuilder)]) throws -> [Int] {
+    private func advance(
+        _ driver: TreeDriver, _ commands: [(CommandHeader, ByteBuilder)], afterStep: () -> Void = {}
+    ) throws -> [Int] {
         let (proposal, output, slot) = (ByteBuilder(), ApplyOutput(), driver.tree.appliedSlot.next)
         ProposalHeader(commandCount: UInt32(commands.count), time: .zero, version: 2).append(to: proposal)
         for (header, body) in commands {
@@ -271,6 +273,7 @@ struct LargeWriteTests {
                 try driver.tree.advance(
                     slot: slot, proposal: proposal.bytes, watches: &watches, keepsAllEvents: false, into: output
                 ).cost)
+            afterStep()
         }
         #expect(output.results.allSatisfy { $0.error == .ok })
         return costs
@@ -363,7 +366,7 @@ struct LargeWriteTests {
     @Test("a recursive delete loads its znodes in steps")
     func removalSteps() throws {
         let (driver, body) = (try makeDriver(), ByteBuilder())
-        #expect(try create(driver, [["/b"] + (0..<50).map { "/b/\($0)" } + quota("/b")]).count == 1)
+        _ = try create(driver, [["/b"] + (0..<50).map { "/b/\($0)" } + quota("/b")])
         body.append(deleteRequest: "/a", version: -1)
         let header = CommandHeader(
             kind: OpCode.removeRecursive.rawValue, session: driver.session, attachment: driver.attachment,
@@ -371,6 +374,42 @@ struct LargeWriteTests {
         #expect(try advance(driver, [(header, body)]).count > 100)
         #expect(throws: TreeFailure.refused(.noNode)) { try driver.stat("/a") }
         #expect(driver.tree.isCountingQuota == true, "the delete does not wait for an unrelated count")
+    }
+
+    @Test("a large multi does its lookups in steps, and then commits without reading the store")
+    func multiSteps() throws {
+        let (driver, body) = (try makeDriver(), ByteBuilder())
+        for number in 0..<100 {
+            MultiHeader(operation: .create, error: .ok).encode(into: body)
+            body.append(createRequest: "/a/new\(number)", data: nil)
+            MultiHeader(operation: .setData, error: .ok).encode(into: body)
+            body.append(setDataRequest: "/a/\(number)", data: nil, version: -1)
+        }
+        MultiHeader.end.encode(into: body)
+        _ = try driver.create("/warm")
+        let header = CommandHeader(
+            kind: OpCode.multi.rawValue, session: driver.session, attachment: driver.attachment,
+            sequence: driver.tree.session(driver.session)?.nextSequence ?? 0)
+        var readCounts: [Int] = []
+        driver.base.readsBeforeFault = 100
+        try advance(driver, [(header, body)]) {
+            readCounts.append(100 - (exchange(&driver.base.readsBeforeFault, with: 100) ?? 0))
+        }
+        #expect(readCounts.count > 100 && readCounts.allSatisfy { $0 <= 4 } && readCounts.last == 0, "\(readCounts)")
+        #expect(try driver.stat("/a").numChildren == 1_100)
+    }
+
+    @Test("a quota elsewhere costs a write no lookups in the store")
+    func unrelatedQuota() throws {
+        let driver = try makeDriver()
+        for path in ["/b"] + quota("/b") { _ = try driver.create(path) }
+        try driver.tree.finishDeferredWork()
+        driver.base.writeCheckpoint(driver.tree.freeze())
+        try driver.tree.dropFrozen()
+        _ = try create(driver, [["/c", "/c/first"]])
+        driver.base.readsBeforeFault = 0
+        _ = try create(driver, [["/c/second"]])
+        #expect(try driver.stat("/c").numChildren == 2)
     }
 
     @Test("a multi that needs the usage of its own quota waits for a count in steps")

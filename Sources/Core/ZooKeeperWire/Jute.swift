@@ -110,6 +110,7 @@ package struct JuteReader: ~Escapable {
     ///   bytes is rejected, so the caller can safely reserve capacity for the result.
     @inlinable
     @_lifetime(self: copy self)
+    @inline(__always)
     package mutating func vectorCount(elementByteCountMin: Int) throws(JuteError) -> Int? {
         let start = offset
         let count = try int32()

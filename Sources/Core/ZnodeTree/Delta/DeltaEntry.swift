@@ -61,6 +61,9 @@ struct DeltaEntry {
 
     var isRemoved: Bool { flags.contains(.removed) }
 
+    /// Whether the entry only records that no layer has a znode with this key. A checkpoint skips it.
+    var isPlaceholder: Bool { isRemoved && !flags.contains(.changed) }
+
     var keyName: ByteRun { name.prefix(Int(keyNameByteCount)) }
 
     /// The full name if it is too long for a key, otherwise empty.

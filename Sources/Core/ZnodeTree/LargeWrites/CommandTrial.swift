@@ -1,6 +1,7 @@
 internal import CoreTypes
 
-/// Prepares a command whose size shows only when it runs: a recursive delete, or a multi that needs a quota's count.
+/// Prepares a command whose size shows only when it runs: a recursive delete, a multi of many operations, or a multi that
+/// needs a quota's count.
 ///
 /// The command first runs as a trial. If it needs long work, it requests that work, and fails without any effect. It runs
 /// again after the work was done in steps, and no other command runs in between.
@@ -20,13 +21,18 @@ struct CommandTrial {
     private var positions = HashTable<[UInt8], Int>()
 
     private var preload = RemovalPreload()
+    private(set) var multi: MultiPreload?
 
-    var isEmpty: Bool { counted.isEmpty && !preload.hasStarted }
+    var isEmpty: Bool { counted.isEmpty && !preload.hasStarted && multi == nil }
     var mayPreload: Bool { isRunning && !preload.hasStarted }
 
     mutating func requestPreload(below node: Znode) {
         needsSteps = true
         preload.add(node)
+    }
+
+    mutating func requestPreload(of operations: [MultiOperation]) {
+        (needsSteps, multi) = (true, MultiPreload(operations))
     }
 
     /// Lets the command wait for the count that an earlier command has started.
@@ -56,9 +62,15 @@ struct CommandTrial {
     }
 
     /// Does one step. Clears `needsSteps` when nothing is left to do.
-    static func advance(in tree: inout ZnodeTree) throws(StorageFault) {
+    ///
+    /// - Parameter body: the request of the waiting command.
+    static func advance(_ body: RawSpan, in tree: inout ZnodeTree) throws(StorageFault) {
         var trial = exchange(&tree.large.trial, with: CommandTrial())
         defer { tree.large.trial = trial }
+        if trial.multi?.isComplete == false {
+            trial.multi?.advance(body, in: &tree)
+            return
+        }
         do throws(TreeFailure) {
             try trial.advance(in: &tree)
         } catch {

@@ -63,7 +63,7 @@ extension ZnodeTree {
         keepsAllEvents: Bool, _ output: ApplyOutput
     ) throws(StorageFault) -> Bool {
         if large.trial.needsSteps {
-            try CommandTrial.advance(in: &self)
+            try CommandTrial.advance(body, in: &self)
             return false
         }
         if header.kind == InternalCommand.reap.rawValue { return !mayNeedQuotaCount(body, enforcesQuotas: false) }

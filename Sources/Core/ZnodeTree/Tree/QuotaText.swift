@@ -4,6 +4,8 @@ internal import CoreTypes
 struct QuotaName {
     static let limits = QuotaName("zookeeper_limits")
     static let stats = QuotaName("zookeeper_stats")
+    /// The name of `/zookeeper/quota`.
+    static let directory = QuotaName("quota")
     /// The prefix of all quota paths.
     static let root = QuotaName("/zookeeper/quota/")
 

@@ -6,6 +6,8 @@ struct UndoLog {
     var changed: [(index: DeltaIndex, entry: DeltaEntry)] = []
     /// The entries that the multi has added.
     var inserted: [DeltaIndex] = []
+    /// The placeholders that the multi has turned into znodes.
+    var placeholders: [DeltaIndex] = []
     var meta: MetaRow
     var eventCount: Int
     var byteCount: Int

@@ -53,7 +53,7 @@ extension ZnodeTree {
         let former = active.find(parent: parent, keyName: name.keyName, nameHash: name.hash)
         guard former.isNone else {
             // Reuse the tombstone's entry for the new znode.
-            keep(former)
+            if active[former].isPlaceholder { undo?.placeholders.append(former) } else { keep(former) }
             if name.isHashed { active.setName(former, keyName: name.keyName, longName: name.longName) }
             active[former].node = node
             active[former].flags.remove(.removed)
@@ -137,6 +137,7 @@ extension ZnodeTree {
             active[index].previous = previous
             if entry.flags.contains(.stale) { staleEntries.append(index) }
         }
+        for index in log.placeholders { (active[index].flags, active[index].checksum) = (.removed, 0) }
         for index in log.inserted.reversed() { active.remove(index) }
         meta = log.meta
         (large.cleanup.rowCount, large.count) = (log.hiddenRowCount, log.quotaCount)

@@ -255,6 +255,19 @@ extension ZnodeTree {
         return index.isNone || !isNamed(index, key) ? .none : index
     }
 
+    /// Like `child`. If there is none, this leaves a placeholder, so that the next lookup does not reach the store.
+    mutating func childRememberingAbsence(_ name: RawSpan, of parent: NodeID) throws(TreeFailure) -> DeltaIndex {
+        let key = nameKey(name)
+        let index = try load(parent, key)
+        guard index.isNone else { return isNamed(index, key) ? index : .none }
+        if active.find(parent: parent, keyName: key.keyName, nameHash: key.hash).isNone {
+            _ = active.insert(
+                Znode(id: .none, zxid: .zero, time: .zero, dataByteCount: 0), parent: parent, keyName: key.keyName,
+                nameHash: key.hash, longName: key.longName, flags: .removed)
+        }
+        return .none
+    }
+
     /// Returns the entry of the znode at a path, or `none`. The path is resolved component by component without
     /// validation, so a malformed path is simply not found.
     mutating func node(at path: RawSpan) throws(TreeFailure) -> DeltaIndex {

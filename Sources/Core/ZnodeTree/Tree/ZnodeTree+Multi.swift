@@ -6,13 +6,19 @@ extension ZnodeTree {
     /// Executes a multi. If an operation fails, the multi itself still succeeds: the reply header says OK, and the body
     /// has an error code for every operation.
     mutating func multi(_ body: RawSpan, context: borrowing CommandContext, output: ApplyOutput) throws(TreeFailure) {
-        let count = try countOperations(body)
+        let operations = if let multi = large.trial.multi { multi.operations } else { try operations(of: body) }
+        let count = operations.count
+        if count > large.stepSize, large.trial.isRunning, large.trial.multi == nil {
+            large.trial.requestPreload(of: operations)
+            throw .refused(.systemError)
+        }
         let exceededQuota = output.exceededQuota
         beginUndo(output)
         let results = ByteBuilder()
         var failed: (index: Int, error: ErrorCode)?
         var reader = JuteReader(body)
         for index in 0..<count {
+            if index.isMultiple(of: EntryPrefetch.capacity) { prefetchEntries(of: operations[index...], in: body) }
             do throws(TreeFailure) {
                 try executeOperation(&reader, results: results, context: context, output: output)
             } catch {
@@ -42,21 +48,34 @@ extension ZnodeTree {
         MultiHeader.end.encode(into: output.bytes)
     }
 
-    /// Decodes and counts all operations first, so that a malformed one is detected before anything changes.
-    private func countOperations(_ body: RawSpan) throws(TreeFailure) -> Int {
+    /// Decodes all operations first, so that a malformed one is detected before anything changes.
+    private func operations(of body: RawSpan) throws(TreeFailure) -> [MultiOperation] {
         var reader = JuteReader(body)
-        var count = 0
+        var operations: [MultiOperation] = []
+        operations.reserveCapacity(min(body.byteCount / 32, 1_024))
         do throws(JuteError) {
             while true {
                 let header = try MultiHeader(from: &reader)
-                if header.isDone { return count }
-                count += 1
-                guard count <= Limits.multiOperationCountMax else { throw JuteError(.unreasonableCount(0), offset: 0) }
+                if header.isDone { return operations }
+                guard operations.count < Limits.multiOperationCountMax else {
+                    throw JuteError(.unreasonableCount(0), offset: 0)
+                }
+                operations.append(MultiOperation(kind: header.operation, offset: Int32(reader.offset)))
                 try skip(header.operation, &reader)
             }
         } catch {
             throw .refused(.marshallingError)
         }
+    }
+
+    /// Brings the active delta's entries for the next operations into the CPU cache.
+    private func prefetchEntries(of operations: ArraySlice<MultiOperation>, in body: RawSpan) {
+        guard operations.count > 1, var entries = EntryPrefetch(self) else { return }
+        for operation in operations.prefix(EntryPrefetch.capacity) {
+            var request = JuteReader(operation.request(in: body))
+            if let path = try? request.string() { entries.add(path: path, self) }
+        }
+        entries.finish(self)
     }
 
     /// Skips the request of one operation of a multi.
@@ -118,4 +137,14 @@ extension ZnodeTree {
             bytes.append(bigEndian: code.rawValue)
         }
     }
+}
+
+/// One well-formed operation of a multi.
+struct MultiOperation {
+    var kind: OpCode
+    var offset: Int32
+
+    /// The bytes from the start of this operation's request to the end of the multi. Every request begins with a path.
+    @_lifetime(copy body)
+    func request(in body: RawSpan) -> RawSpan { body.extracting(droppingFirst: Int(offset)) }
 }

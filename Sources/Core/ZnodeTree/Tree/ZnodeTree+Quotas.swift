@@ -12,6 +12,8 @@ internal import ZooKeeperWire
 extension ZnodeTree {
     /// The ID of `/zookeeper/quota`, which exists in every tree and is never deleted.
     static let quotasNode = NodeID(rawValue: 3)
+    /// The ID of `/zookeeper`.
+    private static let systemNode = NodeID(rawValue: 2)
 
     /// A quota that covers the path of a change: the active delta's entries for its `zookeeper_limits` and
     /// `zookeeper_stats` znodes. Both indexes stay valid until the tree is next changed.
@@ -42,16 +44,18 @@ extension ZnodeTree {
     /// The quotas that cover a change at `path`, outermost first.
     mutating func quotas(over path: RawSpan) throws(TreeFailure) -> [Quota] {
         guard mayHaveQuotas, meta.commandVersion >= CommandVersion.second, !path.isSystemPath else { return [] }
-        guard try hasQuotas() else {
+        let root = try child(QuotaName.directory.bytes, of: Self.systemNode)
+        guard root.isNone || active[root].node.childCount > 0 else {
             mayHaveQuotas = false
             return []
         }
         var found: [Quota] = []
         var (parent, start) = (Self.quotasNode, 1)
         while start < path.byteCount {
-            var end = start
-            while end < path.byteCount, path.byte(at: end) != UInt8(ascii: "/") { end += 1 }
-            let index = try child(path.extracting(start..<end), of: parent)
+            let end = path.endOfComponent(at: start)
+            let name = path.extracting(start..<end)
+            // Many writes share a directory, but few share a whole path.
+            let index = try end < path.byteCount ? childRememberingAbsence(name, of: parent) : child(name, of: parent)
             if index.isNone { break }
             parent = active[index].node.id
             if var quota = try quota(in: parent, pathByteCount: end) {
@@ -86,7 +90,7 @@ extension ZnodeTree {
     }
 
     private mutating func quota(in parent: NodeID, pathByteCount: Int) throws(TreeFailure) -> Quota? {
-        let limits = try child(QuotaName.limits.bytes, of: parent)
+        let limits = try childRememberingAbsence(QuotaName.limits.bytes, of: parent)
         if limits.isNone { return nil }
         let stats = try child(QuotaName.stats.bytes, of: parent)
         return stats.isNone ? nil : Quota(limits: limits, stats: stats, pathByteCount: pathByteCount)
@@ -268,7 +272,7 @@ extension ZnodeTree {
     mutating func enter(version: UInt16) throws(StorageFault) -> Bool {
         guard version > meta.commandVersion else { return true }
         if meta.commandVersion < CommandVersion.second, version >= CommandVersion.second {
-            if large.trial.needsSteps { try CommandTrial.advance(in: &self) }
+            if large.trial.needsSteps { try CommandTrial.advance(RawSpan(), in: &self) }
             do throws(TreeFailure) {
                 if !large.trial.needsSteps { try countAll() }
             } catch {

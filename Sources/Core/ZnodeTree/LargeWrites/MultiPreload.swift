@@ -1,0 +1,34 @@
+internal import CoreTypes
+internal import ZooKeeperWire
+
+/// Does the lookups of a large multi in steps. Afterwards the active delta has an entry for each path of the multi outside
+/// `/zookeeper` whose parent exists, even if the znode does not.
+struct MultiPreload {
+    let operations: [MultiOperation]
+    private var loadedCount = 0
+
+    init(_ operations: [MultiOperation]) { self.operations = operations }
+
+    var isComplete: Bool { loadedCount == operations.count }
+
+    /// A step is short, because it waits while the disk reads all of its missing pages in parallel.
+    mutating func advance(_ body: RawSpan, in tree: inout ZnodeTree) {
+        let step = operations[loadedCount...].prefix(max(tree.large.stepSize / 4, 1))
+        loadedCount += step.count
+        var lookahead = Lookahead()
+        for operation in step { lookahead.add(operation.kind, body: operation.request(in: body), &tree) }
+        lookahead.finish(&tree)?.load(with: tree.reader)
+        // The multi itself reports a read fault, unless it fails earlier.
+        for operation in step { try? Self.load(operation.request(in: body), &tree) }
+    }
+
+    private static func load(_ request: RawSpan, _ tree: inout ZnodeTree) throws(TreeFailure) {
+        var reader = JuteReader(request)
+        // A lookup of a system path could complete a quota count in one piece.
+        guard let path = try? reader.requiredString(), !path.isSystemPath, let parts = PathParts(path),
+            parts.isReachable, !path.isRootPath
+        else { return }
+        guard let parent = try tree.existing(parts.parent) else { return }
+        _ = try tree.childRememberingAbsence(parts.name, of: tree.active[parent].node.id)
+    }
+}
