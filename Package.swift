@@ -259,7 +259,7 @@ let verification: [Target] = [
         swiftSettings: [.swiftLanguageMode(.v6)] + warnings),
     tests(
         "ZnodeStore", "store-workload", "lmdb-workload", "LMDB", "SnapshotFile", "PosixIO", "ZnodeTree",
-        "ZooKeeperWire", "CoreTypes", system, data: "Golden"),
+        "ZooKeeperWire", "CoreTypes", "ReplicaEngine", "Simulation", system, data: "Golden"),
     tests("SnapshotFile", "PosixIO", "CoreTypes", system, data: "Golden"),
     tests(
         "ReplicaEngine", "Consensus", "PeerWire", "CoreTypes", "ZooKeeperWire", "ZnodeTree", "PosixIO",

@@ -123,7 +123,7 @@ final class ProcessStart {
             "/data", options: engineOptions(cluster), fileSystem: replica.disk,
             openStore: { _ throws(EngineError) in
                 if findsCorruption, replica.base.isCorrupt { throw EngineError(.damagedStore, "the store is corrupt") }
-                return SimulatedStore(replica.base, replica.disk, mutant: mutant)
+                return replica.world.wrapStore(SimulatedStore(replica.base, replica.disk, mutant: mutant))
             }, closedStore: closedStore, observer: replayed, wallClock: { face.wall }, wake: {})
         guard let image = moment.image else { return engine }
         engine.abandon()

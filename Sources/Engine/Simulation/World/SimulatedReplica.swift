@@ -72,6 +72,7 @@ final class SimulatedReplica {
     var isRunning: Bool { engine != nil || transport != nil }
     var removals = RemovalWatch()
     let compactions = CompactionWatch()
+    let scans = ScanWatch()
     /// The number of starts. Events that were scheduled for an earlier run are ignored.
     var runCount = 0
     var isPaused = false

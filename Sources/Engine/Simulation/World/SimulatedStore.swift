@@ -10,7 +10,7 @@ package import ZnodeTree
 /// An in-memory model of the LMDB store's contract: a checkpoint is atomic.
 package final class SimulatedStore: EngineStore {
     package let conversionNotice: String? = nil
-    private let base: ModelZnodeBase
+    package let base: ModelZnodeBase
     private let fileSystem: any FileSystem
     private let mutant: Mutant?
     /// The store that `prepare` has built from a snapshot, and that `switchToPrepared` makes current. Empty at other

@@ -245,6 +245,7 @@ extension World {
         expectCheckpoints(of: replica, engine)
         feed?.visit(replica, in: self)
         replica.compactions.visit(replica, engine, in: self)
+        replica.scans.visit(replica, engine, in: self)
         while engine.stepLogPreparer() {}
         if now >= replica.workEnd, engine.stepMaintenance() {
             scheduleCompletions(replica)

@@ -1,7 +1,7 @@
 import Consensus
 import CoreTypes
 import PosixIO
-import ReplicaEngine
+package import ReplicaEngine
 
 /// A whole cluster with its clients, on one thread. The real engines run over a simulated network, clocks and disks,
 /// and one seed determines all faults. A run has five phases:
@@ -74,6 +74,8 @@ package final class World {
     private(set) var failure: WorldFailure?
     /// Receives one line for each traced event.
     package var listener: ((String) -> Void)?
+    /// Lets a test put a real store behind the model, which each process opens at its start.
+    package var wrapStore: (SimulatedStore) -> any EngineStore = { $0 }
     /// The first step that is reported to the listener.
     package var firstListenedStep: UInt64 = 0
     /// The time of the last write acknowledged by a replica other than the faulty one.

@@ -108,6 +108,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var pipelinedCommits = 0
     package var failedCommits = 0
     package var oldViewReads = 0
+    package var scans = 0
 
     // MARK: Reconfiguration
 
@@ -137,7 +138,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.oldImagesRefused, "old disk images refused"), (\.aclRefusals, "ACL refusals"),
             (\.quotaRefusals, "quota refusals"), (\.ttlZnodes, "TTL znodes"),
             (\.pipelinedCommits, "pipelined commits"), (\.failedCommits, "failed commits"),
-            (\.oldViewReads, "reads of old views"),
+            (\.oldViewReads, "reads of old views"), (\.scans, "large reads"),
             (\.quorumTrials, "bare quorums that served"),
             (\.flips, "flipped bits in logs"), (\.misdirectedWrites, "misdirected writes"),
             (\.unreadableBlocks, "unreadable blocks"), (\.snapshotsDamaged, "damaged snapshots"),

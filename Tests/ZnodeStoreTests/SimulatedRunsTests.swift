@@ -1,0 +1,162 @@
+import CoreTypes
+import LMDB
+import PosixIO
+import ReplicaEngine
+import Simulation
+import SnapshotFile
+import SystemPackage
+import TestDoubles
+import TestSupport
+import Testing
+import ZnodeTree
+
+@testable import ZnodeStore
+
+/// The real data files of one simulated cluster. Each store gets a directory of its own, because a reader may outlive its
+/// process.
+private final class ClusterFiles {
+    private let scratch: ScratchDirectory
+    /// The newest store of each model.
+    private var latest: [(base: ModelZnodeBase, store: ZnodeStore)] = []
+    private var directoryCount = 0
+    var counts = (runsMax: 0, startsWithRuns: 0, compactions: 0)
+
+    init() throws { scratch = try ScratchDirectory("simulated-runs") }
+
+    /// Opens the data file as the model's last process left it. Builds a new one if a fault has replaced the model's rows.
+    func open(_ base: ModelZnodeBase) throws -> ZnodeStore {
+        directoryCount += 1
+        let (directory, fileSystem) = (scratch.file("\(directoryCount)"), RealFileSystem())
+        try fileSystem.createDirectory(directory)
+        let former = latest.firstIndex { $0.base === base }.map { latest.remove(at: $0).store }
+        let survivor = try former.flatMap { try $0.holdsRows(of: base) ? $0 : nil }
+        if let survivor {
+            let bytes = try fileSystem.readFile(FilePath(survivor.path), byteCountMax: 1 << 30)
+            try fileSystem.replaceFile(directory.appending("znodes.mdb"), with: bytes.span.bytes)
+        } else {
+            try fill(directory, from: base)
+        }
+        var options = ZnodeStoreOptions.miniature(combiningUpTo: directoryCount.isMultiple(of: 2) ? 3_000 : 0)
+        (options.tuning.pageCreditByteCount, options.tuning.rowsPerMergeStep) = (0, 3)
+        options.tuning.bytesPerCompactionStep = 2_000
+        let store = try ZnodeStore.open(directory, options: options)
+        if store.status.runCount > 0 { counts.startsWithRuns += 1 }
+        latest.append((base, store))
+        return store
+    }
+
+    private func fill(_ directory: FilePath, from base: ModelZnodeBase) throws {
+        let (environment, databases) = try StoreBuilder.create(directory.appending("znodes.mdb"))
+        var transaction = try environment.beginWriting()
+        for (database, rows) in [(databases.nodes, base.rows), (databases.system, base.systemRows)] {
+            for (key, value) in rows.map({ ($0.key, $0.value) }) {
+                try transaction.put(database, key.span.bytes, value.span.bytes)
+            }
+        }
+        let key = ByteBuilder()
+        for (node, bytes) in base.largeData {
+            for index in 0..<ChunkKey.count(dataByteCount: bytes.count) {
+                ChunkKey.replace(key, node: node, index: index)
+                let chunk = Array(bytes.dropFirst(index * ChunkKey.dataByteCount).prefix(ChunkKey.dataByteCount))
+                try transaction.put(databases.chunks, key.bytes, chunk.span.bytes)
+            }
+        }
+        try transaction.commit()
+    }
+}
+
+extension ZnodeStore {
+    fileprivate func holdsRows(of base: ModelZnodeBase) throws -> Bool {
+        try nodeRows() == base.rows.map { StoredRow($0) }
+            && systemRows().filter { $0.key[0] >= 97 } == base.systemRows.map { StoredRow($0) }
+    }
+}
+
+/// Serves all reads from LMDB, with real runs, merges and compactions. The model still decides the schedule and the faults.
+// Safe to share: the simulator has one thread.
+private final class MirroredStore: EngineStore, @unchecked Sendable {
+    let conversionNotice: String? = nil
+    private let model: SimulatedStore
+    private let files: ClusterFiles
+    private var real: ZnodeStore?
+    private var stepCount = 0
+
+    init(_ model: SimulatedStore, _ files: ClusterFiles) {
+        (self.model, self.files) = (model, files)
+        reopen()
+    }
+
+    private func reopen() { #expect(throws: Never.self) { real = try files.open(model.base) } }
+
+    private func change(_ body: (ZnodeStore) throws -> Void) {
+        #expect(throws: Never.self) {
+            let real = try #require(real)
+            try body(real)
+            #expect(try real.holdsRows(of: model.base))
+            files.counts.runsMax = max(files.counts.runsMax, real.status.runCount)
+        }
+    }
+
+    func makeReader() throws(StorageFault) -> any ZnodeBaseReader {
+        guard let real else { throw StorageFault("the store did not open", at: "the test", remedy: "see the issue") }
+        return try real.makeReader()
+    }
+
+    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
+        try model.writeCheckpoint(delta, allowsRuns: allowsRuns)
+        change { try $0.writeCheckpoint(delta, allowsRuns: allowsRuns) }
+    }
+
+    func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
+        let report = try model.maintain(compacts: compacts)
+        stepCount += 1
+        change {
+            if try $0.maintain(compacts: compacts || stepCount % 16 == 4) != nil { files.counts.compactions += 1 }
+        }
+        return report
+    }
+
+    func switchToPrepared() throws(MaintenanceFailure) {
+        try model.switchToPrepared()
+        reopen()
+    }
+
+    func writeSnapshot(
+        to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
+    ) throws(MaintenanceFailure) -> SnapshotReport {
+        try model.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
+    }
+
+    func prepare(
+        from reader: SnapshotReader, afterStep: @escaping (_ byteCount: Int) -> Bool
+    ) throws(MaintenanceFailure) -> PreparedStore {
+        try model.prepare(from: reader, afterStep: afterStep)
+    }
+
+    var hasRuns: Bool { model.hasRuns }
+    var maintenanceNeed: MaintenanceNeed { model.maintenanceNeed }
+    var byteCount: Int { model.byteCount }
+    var figures: [(key: String, value: String)] { [] }
+    func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) -> [String] { [] }
+    func requireRebuild() {}
+    func close() {}
+}
+
+@Suite("Simulated clusters on LMDB")
+struct SimulatedRunsTests {
+    @Test("have the same history as on the model, through runs, merges, compactions and crashes")
+    func history() throws {
+        let files = try ClusterFiles()
+        for seed: UInt64 in [1, 3, 5, 9] {
+            var options = WorldOptions(seed: seed)
+            options.stepCount = 4_000
+            let world = World(options)
+            world.wrapStore = { MirroredStore($0, files) }
+            let report = world.run()
+            #expect(report.failure == nil, "\(report)")
+            #expect(report.traceHash == World(options).run().traceHash, "seed \(seed)")
+        }
+        let counts = files.counts
+        #expect(counts.runsMax >= 3 && counts.startsWithRuns > 0 && counts.compactions > 0, "\(counts)")
+    }
+}
