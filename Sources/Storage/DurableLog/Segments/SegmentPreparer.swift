@@ -9,7 +9,7 @@ internal import SystemPackage
 /// Each change to a file is durable before the file gets its next name, so a `log-` file is always complete:
 ///
 /// 1. Retire: wait for `SegmentArchiver` if archiving is on, rename `log-n` to `spare-n`, sync the directory.
-/// 2. Create: create `spare-n.new`, reserve its blocks, write zeros, sync.
+/// 2. Create: create `spare-n.new`, reserve its blocks, write zeros if `ZeroFillPolicy` asks for them, sync.
 /// 3. Prepare: write both headers with a new random generation, which invalidates any old groups in the file, sync,
 ///    rename to `log-n`, sync the directory.
 ///
@@ -45,6 +45,7 @@ final class SegmentPreparer: @unchecked Sendable {
     private var named: (segment: PreparedSegment, isRecycled: Bool)?
     /// Whether a prepared segment was removed to free space, and none has been prepared since.
     private var hasFreedSegment = false
+    private var zeroFill = ZeroFillPolicy()
 
     init(_ shared: LogShared, random: LogRandom) {
         self.shared = shared
@@ -190,6 +191,8 @@ final class SegmentPreparer: @unchecked Sendable {
 
     private func prepare() throws(FileError) {
         if hasFreedSegment { try requireFreeSpace() }
+        let (groupCount, byteCount) = shared.locked { (shared.counters.groupCount, shared.counters.writtenByteCount) }
+        zeroFill.update(groupCount: groupCount, writtenByteCount: byteCount)
         if named == nil { named = try makeNext() }
         try syncDirectory()
         guard let (segment, isRecycled) = named else { return }
@@ -243,7 +246,7 @@ final class SegmentPreparer: @unchecked Sendable {
         return false
     }
 
-    /// Creates a zero-filled file whose blocks are on disk.
+    /// Creates a file that reads as zeros, and whose blocks are reserved.
     private func make(_ ordinal: UInt64, _ byteCount: Int) throws(FileError) -> FilePath {
         let path = shared.directory.appending(SegmentName.new(ordinal).string)
         if try shared.fileSystem.exists(path) { try shared.fileSystem.remove(path) }
@@ -258,7 +261,12 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 
     private func fill(_ path: FilePath, _ byteCount: Int) throws(FileError) {
-        try shared.fileSystem.open(path, [.write, .create]).allocate(byteCount: UInt64(byteCount))
+        // A file system that cannot reserve blocks always needs the zeros. `writeHeaders` syncs the reservation.
+        do {
+            let file = try shared.fileSystem.open(path, [.write, .create])
+            try file.allocate(byteCount: UInt64(byteCount))
+            if !zeroFill.fillsSegments, try file.byteCount() == UInt64(byteCount) { return }
+        }
         try write(path) { (file, isDirect) throws(FileError) in
             var zeros = AlignedBuffer(byteCount: min(Self.pieceByteCounts.min, byteCount))
             var (offset, written) = (0, shared.locked { shared.counters.writtenByteCount })
@@ -311,8 +319,7 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 }
 
-/// An empty segment whose blocks, headers and name are durable. The writer can use it without changing any file system
-/// metadata.
+/// An empty segment whose blocks, headers and name are durable. The writer can use it without allocating space.
 struct PreparedSegment: Sendable {
     var header: SegmentHeader
     var path: FilePath
