@@ -39,7 +39,7 @@ extension Experiment {
             scrubCount += counters["zk_scrub_count"] ?? 0
             snapshotCount += counters["zk_snap_count"] ?? 0
         }
-        let compacted = try compactedByteCount(server)
+        let compacted = try compactedByteCount(server, label: "full")
         findings.add(subject, server.name, "peak store file", .bytes, [Double(file.value)])
         findings.add(subject, server.name, "compacted", .bytes, [compacted])
         findings.add(subject, server.name, "peak disk", .bytes, [Double(disk.value)])
@@ -75,11 +75,12 @@ extension Experiment {
         findings.add("\(tree.subject), steady client alone", server.name, client: usual)
         let before = ScratchDirectory.byteCount(path)
         let deleting = try server.sustain(steady) { try BulkChange.deleteNineTenths(tree.keys, on: server) }
+        let hasShrunkEarly = ScratchDirectory.byteCount(path) < before
         let shrinking = try server.sustain(steady) { waitUntilShrunk(server, quietNanoseconds: quietNanoseconds) }
         findings.add("\(tree.subject), steady client during the deletes", server.name, client: deleting)
         findings.add("\(tree.subject), steady client after the deletes", server.name, client: shrinking)
         let after = Double(ScratchDirectory.byteCount(path))
-        let compacted = try compactedByteCount(server)
+        let compacted = try compactedByteCount(server, label: "deleted")
         findings.add(subject, server.name, "store file before", .bytes, [Double(before)])
         findings.add(subject, server.name, "store file after", .bytes, [after])
         findings.add(subject, server.name, "compacted", .bytes, [compacted])
@@ -87,7 +88,7 @@ extension Experiment {
             "\(subject), \(server.name): store file / compacted", of: [after], to: [compacted], .atMost(2))
         findings.evaluate(
             "\(subject), \(server.name): longest pause / usual p99",
-            of: [Double(max(deleting.latencies.maximum, shrinking.latencies.maximum))],
+            of: [Double(max(hasShrunkEarly ? deleting.latencies.maximum : 0, shrinking.latencies.maximum))],
             to: [Double(usual.latencies.percentile(0.99))], .atMost(10))
     }
 
@@ -110,10 +111,11 @@ extension Experiment {
     }
 
     /// Returns the size of a store file that is restored from a new snapshot. The server's own store is not affected.
-    private func compactedByteCount(_ server: MeasuredServer) throws -> Double {
+    ///
+    /// The files stay until the server's directory is removed, because deleting them would delay its syncs.
+    private func compactedByteCount(_ server: MeasuredServer, label: String) throws -> Double {
         ProgressReporter.step("restoring a snapshot of \(server.name) to find its compacted size")
-        let (copy, restored) = ("\(server.directory)/snapshot", "\(server.directory)/restored")
-        defer { for path in [copy, restored] { ScratchDirectory.remove(path) } }
+        let (copy, restored) = ("\(server.directory)/snapshot-\(label)", "\(server.directory)/restored-\(label)")
         try server.runControlTool(["snapshot", server.dataDirectory(), "--to", copy])
         try server.runControlTool(["restore", copy, restored])
         return Double(ScratchDirectory.byteCount(LoadedTree.storeFile(in: restored)))

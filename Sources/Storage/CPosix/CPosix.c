@@ -167,7 +167,8 @@ int aviary_remove_gradually(const char *path, const char *directory) {
 int aviary_shrink_unreachable(int descriptor, const char *directory) {
     struct stat status;
     if (!is_unseen(descriptor, directory, &status)) return 0;
-    return status.st_size > 4 << 20 && ftruncate(descriptor, status.st_size - (4 << 20)) == 0;
+    // A disk that discards freed blocks serves no sync meanwhile, for about 1 ms per MiB.
+    return status.st_size > 1 << 20 && ftruncate(descriptor, status.st_size - (1 << 20)) == 0;
 }
 
 int aviary_remove(const char *path) { return remove(path) == 0 ? 0 : -errno; }

@@ -8,21 +8,31 @@ internal import PosixIO
 struct RetiredFile {
     private var mapped: StoreFile?
     private let handle: RealFile?
+    private var unmappedByteCount = 0
+
+    /// Unmapping holds the lock of the address space, which the event loop's allocations may need. This much takes
+    /// about 0.7 ms.
+    private static let unmappedByteCountPerStep = 32 * 1_048_576
 
     init(_ file: StoreFile, handle: RealFile?) {
         mapped = file
         self.handle = handle
     }
 
-    var isInUse: Bool { mapped != nil }
+    /// Whether the last `release` had to wait for a reader.
+    private(set) var isInUse = true
 
     /// Frees a part of the file, unless a reader still uses it.
     ///
     /// - Returns: whether this value can now be dropped.
     mutating func release() -> Bool {
         if mapped != nil {
-            guard isKnownUniquelyReferenced(&mapped) else { return false }
-            try? mapped?.environment.releaseResidentPages()
+            isInUse = !isKnownUniquelyReferenced(&mapped)
+            guard !isInUse else { return false }
+            let part = unmappedByteCount..<unmappedByteCount + Self.unmappedByteCountPerStep
+            try? mapped?.environment.releaseResidentPages(part)
+            unmappedByteCount = part.upperBound
+            guard unmappedByteCount >= mapped?.usedByteCount ?? 0 else { return false }
             mapped = nil
         }
         return handle?.shrinkIfUnreachable() != true
