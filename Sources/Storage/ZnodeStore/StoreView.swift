@@ -190,6 +190,20 @@ struct StoreView: ~Copyable {
         return count
     }
 
+    /// Ignores read faults, which the list itself reports.
+    func tombstoneCount(below parent: NodeID, after keyName: RawSpan, childCount: Int, countMax: Int) -> Int {
+        let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
+        ZnodeKey.append(parent: parent, keyName: keyName, to: start)
+        let prefix = start.bytes.extracting(0..<8)
+        guard let runs = runs?.databases(withChildrenOf: prefix), !runs.isEmpty else { return 0 }
+        var (count, liveCount) = (0, 0)
+        try? forEachNode(from: start.bytes, in: runs, within: prefix, includingTombstones: true) { key, value in
+            if Tombstone.matches(key: key, value: value) { count += 1 } else { liveCount += 1 }
+            return count < countMax && liveCount <= childCount
+        }
+        return count
+    }
+
     /// The last `count` keys before `keyName` in each database that has children of `parent`.
     func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]] {
         let (start, end, name) = (ByteBuilder(), ByteBuilder(), keyName ?? [])

@@ -60,6 +60,10 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         unsafe view.unmergedRowCount(below: parent, countMax: countMax)
     }
 
+    package func tombstoneCount(below parent: NodeID, after keyName: RawSpan, childCount: Int, countMax: Int) -> Int {
+        unsafe view.tombstoneCount(below: parent, after: keyName, childCount: childCount, countMax: countMax)
+    }
+
     package func forEachSystemRow(
         prefix: [UInt8], _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Void
     ) throws(StorageFault) {

@@ -3,17 +3,20 @@ package import ZooKeeperWire
 
 extension ChildPage {
     private static let byteCountMax = 256 << 10
-    /// A page may have to sort or skip all of a parent's entries in the deltas. This many take a few milliseconds.
-    private static let changedCountMax = 16_384
+    /// A page may have to sort or skip all of a parent's entries in the deltas, and to skip tombstones in the store's
+    /// runs. This many take a few milliseconds.
+    private static let skippedCountMax = 16_384
 
     /// Reads one page, with a bounded amount of work.
     package init(_ request: ChildPageRequest, identities: RawSpan, _ tree: inout ZnodeTree) throws(TreeFailure) {
         guard request.limit > 0 else { throw .refused(.badArguments) }
         let path = request.path
         let parent = try unsafe tree.readable(path.span.bytes, identities, wantsData: false).node
-        guard tree.changedRowCount(below: parent) <= Self.changedCountMax else { throw .refused(.throttledOperation) }
-        var (page, byteCount) = (ChildPage(names: [], isLast: true), 0)
         let limit = min(Int(request.limit), ChildPageRequest.countMax)
+        guard Self.isCheap(below: parent, after: request.after, limit: limit, tree) else {
+            throw .refused(.throttledOperation)
+        }
+        var (page, byteCount) = (ChildPage(names: [], isLast: true), 0)
         try tree.forEachChild(of: parent, after: request.after) { child in
             page.isLast = page.names.count < limit && byteCount < Self.byteCountMax
             guard page.isLast else { return false }
@@ -25,5 +28,19 @@ extension ChildPage {
             throw .fault(ZnodeTree.missingChildren(of: parent, count: UInt32(page.names.count)))
         }
         self = page
+    }
+
+    private static func isCheap(below parent: Znode, after name: [UInt8], limit: Int, _ tree: borrowing ZnodeTree)
+        -> Bool
+    {
+        let changedCount = tree.changedRowCount(below: parent)
+        guard changedCount <= skippedCountMax else { return false }
+        guard parent.childCount > 0 else { return true }
+        let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
+        unsafe ZnodeKey.appendKeyName(of: name.span.bytes, to: start)
+        // Each entry of a delta may hide one stored child, and the page looks one child beyond its limit.
+        let count = tree.reader.tombstoneCount(
+            below: parent.id, after: start.bytes, childCount: limit + changedCount + 1, countMax: skippedCountMax)
+        return count < skippedCountMax
     }
 }
