@@ -124,7 +124,7 @@ def test_an_invalid_limit_is_refused(server):
 
 
 @pytest.mark.parametrize("setting", ["globalOutstandingLimit", "request_throttle_max_requests"])
-def test_a_limit_on_outstanding_requests_drops_none(server, setting):
+def test_a_limit_on_outstanding_requests_holds_and_drops_none(server, setting):
     server.settings[setting] = 1
     with connect(server.start()) as first, connect(server) as second:
         first.create("/n")
@@ -132,3 +132,5 @@ def test_a_limit_on_outstanding_requests_drops_none(server, setting):
             wire.submit_together(*[multi_set("/n", b"x" * 100)] * 2_000)
         versions = [wire.receive().body.version for wire in (first, second) for _ in range(2_000)]
     assert sorted(versions) == list(range(1, 4_001))
+    # Each connection may have one write in flight, so a proposal has at most two.
+    assert server.figure("proposal_count") >= 2_000

@@ -41,6 +41,7 @@ package final class ZooKeeperServer {
     @exclusivity(unchecked) private(set) var now: Int64
     /// The number of submitted commands that have not been answered, over all connections.
     @exclusivity(unchecked) var outstandingCount = 0
+    let outstandingCountMax: Int
     /// The total size of the large requests that have partly arrived.
     @exclusivity(unchecked) var expectedByteCount = 0
     /// The total size of the requests that `endOfInput` has not yet passed to the transaction log.
@@ -109,6 +110,7 @@ package final class ZooKeeperServer {
         self.eventLoop = eventLoop
         self.logger = logger
         authenticator = Authenticator(configuration.security.digest)
+        outstandingCountMax = configuration.outstandingRequestCountMax ?? .max
         timeoutBounds = configuration.sessionTimeoutMilliseconds
         now = Int64(NIODeadline.now().uptimeNanoseconds)
         startedAt = now
@@ -350,11 +352,7 @@ package final class ZooKeeperServer {
     // MARK: Congestion
 
     /// While this is true, the server does not read from connections that have outstanding requests.
-    var isCongested: Bool {
-        if isEngineCongested { return true }
-        guard let most = configuration.outstandingRequestCountMax else { return false }
-        return outstandingCount >= most
-    }
+    var isCongested: Bool { isEngineCongested || outstandingCount >= outstandingCountMax }
 
     func noteCongestion() {
         let isCongested = isCongested

@@ -24,9 +24,11 @@ extension ClientConnection {
     }
 
     private var hasFilledWriteShare: Bool {
-        guard submittedCount >= Backoff.writeCountMin || submittedByteCount >= FairShare.queuedByteCountMin,
-            submittedCount > 0, lifecycle.state != .closed
-        else { return false }
+        guard submittedCount > 0, lifecycle.state != .closed else { return false }
+        if server.outstandingCount >= server.outstandingCountMax { return true }
+        guard submittedCount >= Backoff.writeCountMin || submittedByteCount >= FairShare.queuedByteCountMin else {
+            return false
+        }
         let (clients, now) = (server.heavyClients, server.now)
         return submittedByteCount >= clients.share.queuedByteCount(for: attachment, at: now)
             || submittedCount >= clients.backoff.writeCountMax(at: now)
