@@ -24,6 +24,8 @@ final class SimulatedConnection {
     var lastBatchNumber: UInt64 = 0
     /// The messages that have arrived but wait for a later event-loop iteration.
     var postponed: [ClientMessage] = []
+    /// The replica takes none of those messages before this time.
+    var heldUntil = SimulatedTime.zero
     /// The arrival times of the last message to the replica and of the last message to the client.
     var lastArrivalAtReplica = SimulatedTime.zero
     var lastArrivalAtClient = SimulatedTime.zero

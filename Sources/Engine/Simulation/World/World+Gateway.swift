@@ -31,17 +31,27 @@ extension World {
         scheduleIterationEnd(replica)
     }
 
-    /// Takes a connection's messages until it has used its share of the iteration, or must wait for watch events.
+    /// Takes a connection's messages until it has used its share of the iteration, must wait for watch events, or is
+    /// held back.
     func takeInput(of connection: SimulatedConnection, at replica: SimulatedReplica, _ engine: ReplicaEngine) {
         while let message = connection.postponed.first, connection.phase != .closed {
+            guard now >= connection.heldUntil else { return scheduleIterationEnd(replica) }
             let awaitsDelivery = engine.awaitsDelivery(connection.attachment, maySetWatch: maySetWatch(message))
             if awaitsDelivery { return counters.awaitedDeliveries += 1 }
             // As in the server, only a connection with a session yields.
             if options.hasSmallSteps, connection.phase == .served, generator.oneIn(8) {
+                if generator.oneIn(8) { hold(connection) }
                 return scheduleIterationEnd(replica)
             }
             take(connection.postponed.removeFirst(), on: connection, at: replica, engine)
         }
+    }
+
+    /// Leaves a connection's input unread while its earlier requests and other connections proceed. The server does that
+    /// for a backoff, a rate limit, a cold page and a queued large read.
+    private func hold(_ connection: SimulatedConnection) {
+        connection.heldUntil = now.adding(microseconds: generator.next() % 8_000)
+        counters.heldConnections += 1
     }
 
     private func maySetWatch(_ message: ClientMessage) -> Bool {

@@ -39,6 +39,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var longSteps = 0
     package var deferredSlots = 0
     package var awaitedDeliveries = 0
+    package var heldConnections = 0
     package var directoriesReturned = 0
     package var damageDenied = 0
     package var tearsDenied = 0
@@ -148,6 +149,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.stops, "engines stopped"), (\.ailingReplicas, "replicas bad for a whole run"),
             (\.longSteps, "slots that took long"), (\.deferredSlots, "slots applied during a large write"),
             (\.awaitedDeliveries, "requests that waited for watch events"),
+            (\.heldConnections, "connections held back for several iterations"),
             (\.directoriesReturned, "lost directories that came back"),
             (\.segmentHeadersDamaged, "damaged segment headers"),
             (\.damageDenied, "damage denied"), (\.tearsDenied, "tears denied"),
