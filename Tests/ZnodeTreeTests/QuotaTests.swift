@@ -57,6 +57,35 @@ struct QuotaTests {
         #expect(try text(driver, "/a/b") == "count=1,bytes=5")
     }
 
+    @Test("a create in a multi sees the parent and the quotas that earlier operations have left")
+    func siblingsInMulti() throws {
+        let driver = try makeDriver()
+        for path in ["/a", "/b", "/c"] { _ = try driver.create(path, data: []) }
+        try setQuota(driver, "/b/2", "count=-1,bytes=-1")
+        /// A path that begins with a minus sign is deleted.
+        func multi(_ paths: String...) throws {
+            try driver.run(.multi) { body in
+                for path in paths {
+                    let isDelete = path.hasPrefix("-")
+                    MultiHeader(operation: isDelete ? .delete : .create, error: .ok).encode(into: body)
+                    if isDelete {
+                        body.append(deleteRequest: String(path.dropFirst()), version: -1)
+                    } else {
+                        body.append(createRequest: path, data: [])
+                    }
+                }
+                MultiHeader.end.encode(into: body)
+            }
+        }
+        try multi("/b/1", "/b/2", "/b/3")
+        #expect(try text(driver, "/b/2") == "count=1,bytes=0")
+        let quota = "/zookeeper/quota/a"
+        try multi("/a/1", "/a/2", quota, "\(quota)/zookeeper_limits", "\(quota)/zookeeper_stats", "/a/3", "/a/4")
+        #expect(try text(driver, "/a") == "count=5,bytes=0")
+        try multi("/c/1", "-/c/1", "-/c", "/c/2")
+        #expect(try driver.create("/c", data: [])?.error == .nodeExists, "the multi has failed")
+    }
+
     @Test("a hard limit applies if the leader enforces quotas, and a soft limit is only reported")
     func limits() throws {
         let driver = try makeDriver()

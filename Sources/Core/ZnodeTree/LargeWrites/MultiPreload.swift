@@ -19,16 +19,22 @@ struct MultiPreload {
         for operation in step { lookahead.add(operation.kind, body: operation.request(in: body), &tree) }
         lookahead.finish(&tree)?.load(with: tree.reader)
         // The multi itself reports a read fault, unless it fails earlier.
-        for operation in step { try? Self.load(operation.request(in: body), &tree) }
+        var recent: RecentParent?
+        for operation in step { try? Self.load(operation.request(in: body), &recent, &tree) }
     }
 
-    private static func load(_ request: RawSpan, _ tree: inout ZnodeTree) throws(TreeFailure) {
+    private static func load(_ request: RawSpan, _ recent: inout RecentParent?, _ tree: inout ZnodeTree)
+        throws(TreeFailure)
+    {
         var reader = JuteReader(request)
         // A lookup of a system path could complete a quota count in one piece.
         guard let path = try? reader.requiredString(), !path.isSystemPath, let parts = PathParts(path),
             parts.isReachable, !path.isRootPath
         else { return }
-        guard let parent = try tree.existing(parts.parent) else { return }
+        if recent.map({ parts.parent.equals($0.path) }) != true {
+            recent = try tree.existing(parts.parent).map { unsafe RecentParent(path: ByteRun(parts.parent), index: $0) }
+        }
+        guard let parent = recent?.index else { return }
         _ = try tree.childRememberingAbsence(parts.name, of: tree.active[parent].node.id)
     }
 }

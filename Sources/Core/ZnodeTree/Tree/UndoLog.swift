@@ -16,6 +16,17 @@ struct UndoLog {
     /// The entries of deleted znodes that need no tombstone, because there is nothing to hide in the frozen delta or
     /// the store. They are kept for a possible rollback, and removed from the delta when the multi succeeds.
     var removed: [DeltaIndex] = []
+    /// The parent of the multi's last create, until a znode is deleted or a system path is created.
+    var recentParent: RecentParent?
+}
+
+/// Saves lookups for consecutive creates of siblings.
+struct RecentParent {
+    /// Refers to the multi's request.
+    var path: ByteRun
+    var index: DeltaIndex
+    /// Whether it is known that no quota covers any child.
+    var isQuotaFree = false
 }
 
 /// The creation or deletion of an ephemeral, container or TTL znode. It is applied to the indexes of those znodes after

@@ -54,7 +54,7 @@ extension ZnodeTree {
         invariant(slot == meta.appliedSlot.next, "slot \(slot.rawValue) after \(meta.appliedSlot.rawValue)")
         var position = large.position ?? CommandPosition()
         let firstIndex = position.index
-        var isLast = true
+        var (isLast, hasRunLargeMulti) = (true, false)
         (large.cost, large.isStepwise, isApplying) = (0, isStepwise, true)
         defer { isApplying = false }
         // A no-op that filled a gap in the log is an empty proposal.
@@ -78,13 +78,17 @@ extension ZnodeTree {
                 large.cost += 1 + command.body.count / 1_024
                 isLast = !large.trial.needsSteps
                 guard isLast else { break }
-                if !large.trial.isEmpty { large.trial = CommandTrial() }
+                if !large.trial.isEmpty {
+                    hasRunLargeMulti = large.trial.multi != nil
+                    large.trial = CommandTrial()
+                }
                 position = CommandPosition(offset: reader.offset, index: position.index + 1)
             }
         }
         large.position = isLast ? nil : position
         if isLast { meta.appliedSlot = slot }
-        if staleEntries.count >= Self.staleEntryCountMax {
+        // The commit of a large multi is long enough, so it leaves its checksums to the next step.
+        if staleEntries.count >= Self.staleEntryCountMax, !hasRunLargeMulti {
             refreshEntries(countMax: large.cleanup.isEmpty ? .max : 4 * Self.staleEntryCountMax)
         }
         if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }

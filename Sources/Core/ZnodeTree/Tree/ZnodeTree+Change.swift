@@ -98,6 +98,7 @@ extension ZnodeTree {
     }
 
     private mutating func removeRow(_ index: DeltaIndex) {
+        undo?.recentParent = nil
         willChange(index)
         active[index].checksum = 0
         active[index].flags.remove(.stale)

@@ -14,7 +14,7 @@ extension ZnodeTree {
         guard let parts = PathParts(request.path), !request.path.containsZero else { throw .refused(.badArguments) }
         let acl = try ACLFixup.fixed(
             request.acl, identities: context.identities, version: meta.commandVersion)
-        guard let parent = try existing(parts.parent) else { throw .refused(.noNode) }
+        guard let parent = try self.parent(at: parts.parent) else { throw .refused(.noNode) }
         try check(.create, parent, context)
         let data: RawSpan
         if let given = request.data { data = given } else { data = RawSpan() }
@@ -45,7 +45,7 @@ extension ZnodeTree {
         try checkAbsence(of: path.extracting(nameOffset..<path.byteCount), in: parent)
         if active[parent].node.owner.isEphemeral { throw .refused(.noChildrenForEphemerals) }
         let change = QuotaUsage(nodeCount: 1, byteCount: Int64(data.byteCount))
-        let quotas = try quotas(over: path)
+        let quotas = try quotas(overNew: path)
         try check(quotas, path, adding: change, context: context, output)
         let newQuota = try quota(completedBy: path, in: parent)
         // Build the key only now. The key of a name that is too long to be stored as is lives in a shared buffer, which
@@ -59,6 +59,22 @@ extension ZnodeTree {
         addEvent(
             .nodeChildrenChanged, at: parent, path.extracting(0..<max(nameOffset - 1, 1)), context.zxid,
             context.commandIndex, output)
+    }
+
+    private mutating func parent(at path: RawSpan) throws(TreeFailure) -> DeltaIndex? {
+        if let recent = undo?.recentParent, path.equals(recent.path) { return recent.index }
+        undo?.recentParent = nil
+        guard let index = try existing(path) else { return nil }
+        if !path.isSystemPath { undo?.recentParent = unsafe RecentParent(path: ByteRun(path), index: index) }
+        return index
+    }
+
+    /// The quotas that cover a new child of the znode that `parent(at:)` has just returned.
+    private mutating func quotas(overNew path: RawSpan) throws(TreeFailure) -> [Quota] {
+        guard mayHaveQuotas, undo?.recentParent?.isQuotaFree != true else { return [] }
+        let (found, coversSiblings) = try searchQuotas(over: path)
+        undo?.recentParent?.isQuotaFree = found.isEmpty && coversSiblings
+        return found
     }
 
     private mutating func checkAbsence(of name: RawSpan, in parent: DeltaIndex) throws(TreeFailure) {

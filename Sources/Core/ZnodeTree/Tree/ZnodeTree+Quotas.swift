@@ -43,11 +43,16 @@ extension ZnodeTree {
 
     /// The quotas that cover a change at `path`, outermost first.
     mutating func quotas(over path: RawSpan) throws(TreeFailure) -> [Quota] {
-        guard mayHaveQuotas, meta.commandVersion >= CommandVersion.second, !path.isSystemPath else { return [] }
+        mayHaveQuotas ? try searchQuotas(over: path).found : []
+    }
+
+    /// - Returns: the result of `quotas(over:)`, and whether that is known to hold for the path's siblings too.
+    mutating func searchQuotas(over path: RawSpan) throws(TreeFailure) -> (found: [Quota], coversSiblings: Bool) {
+        guard meta.commandVersion >= CommandVersion.second, !path.isSystemPath else { return ([], false) }
         let root = try child(QuotaName.directory.bytes, of: Self.systemNode)
         guard root.isNone || active[root].node.childCount > 0 else {
             mayHaveQuotas = false
-            return []
+            return ([], false)
         }
         var found: [Quota] = []
         var (parent, start) = (Self.quotasNode, 1)
@@ -56,7 +61,7 @@ extension ZnodeTree {
             let name = path.extracting(start..<end)
             // Many writes share a directory, but few share a whole path.
             let index = try end < path.byteCount ? childRememberingAbsence(name, of: parent) : child(name, of: parent)
-            if index.isNone { break }
+            if index.isNone { return (found, end < path.byteCount) }
             parent = active[index].node.id
             if var quota = try quota(in: parent, pathByteCount: end) {
                 if let count = large.count, count.stats == quota.stats { quota.isPassed = count.walk.hasPassed(path) }
@@ -64,7 +69,7 @@ extension ZnodeTree {
             }
             start = end + 1
         }
-        return found
+        return (found, false)
     }
 
     /// Whether a quota may cover a child of `path`.
