@@ -204,11 +204,13 @@ package final class MeasuredServer {
     /// The data directory of the replica at an index of `addresses`.
     func dataDirectory(_ index: Int = 0) -> String { "\(directory)/\(index + 1)/data" }
 
-    /// Kills the replica at an index of `addresses`, and deletes all of its data except `myid`.
-    func wipe(_ index: Int) {
+    /// Kills the replica at an index of `addresses`, and moves all of its data except `myid` aside. Deleting it would
+    /// stall the disk, which the other replicas share.
+    func wipe(_ index: Int) throws {
         children[index].kill()
         for entry in ScratchDirectory.names(in: dataDirectory(index)) where entry != "myid" {
-            ScratchDirectory.remove("\(dataDirectory(index))/\(entry)")
+            let (path, aside) = ("\(dataDirectory(index))/\(entry)", "\(directory)/wiped-\(monotonicNanoseconds())")
+            guard rename(path, aside) == 0 else { throw BenchmarkError.system("rename", path) }
         }
     }
 

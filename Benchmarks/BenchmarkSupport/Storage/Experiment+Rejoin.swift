@@ -38,7 +38,7 @@ extension Experiment {
         findings.add("\(tree.subject), steady client alone", server.name, client: try server.run(steady))
         let storeBytes = Double(ScratchDirectory.byteCount(LoadedTree.storeFile(in: server.dataDirectory(leader))))
         ProgressReporter.step("wiping a follower of \(server.name), whose store has \(Format.bytes(storeBytes))")
-        server.wipe(wiped)
+        try server.wipe(wiped)
         var nanoseconds = 0.0
         let meanwhile = try server.sustain(steady) {
             let startedAt = monotonicNanoseconds()
