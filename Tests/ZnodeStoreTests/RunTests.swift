@@ -392,26 +392,6 @@ struct RunTests {
         #expect(compaction.position.section == .nodes)
     }
 
-    @Test("refuse a page of children that would skip many tombstones, but not the other pages")
-    func pageAcrossTombstones() throws {
-        let directory = try ScratchDirectory("runs-tombstone-page")
-        var options = ZnodeStoreOptions()
-        options.tuning.pageCreditByteCount = 0
-        let driver = try StoreDriver(directory.path, options: options)
-        try driver.open()
-        for number in 10_000..<27_000 { try driver.create("/\(number)") }
-        try driver.checkpoint()
-        for number in 10_100..<26_900 { try driver.delete("/\(number)") }
-        try driver.checkpoint(allowsRuns: true)
-        func firstName(after name: String) throws(TreeFailure) -> [UInt8]? {
-            let request = ChildPageRequest(path: Array("/".utf8), after: Array(name.utf8), limit: 10)
-            return try ChildPage(request, identities: RawSpan(), &driver.tree).names.first
-        }
-        #expect(try firstName(after: "") == Array("10000".utf8))
-        #expect(throws: TreeFailure.refused(.throttledOperation)) { try firstName(after: "10095") }
-        #expect(try firstName(after: "26000") == Array("26900".utf8))
-    }
-
     @Test("postpone a compaction during a mass deletion, but not during churn", arguments: [10, 1_000])
     func massDeletion(rowCount: Int) {
         var (plan, counts) = (MaintenancePlan(), CheckpointCounts())

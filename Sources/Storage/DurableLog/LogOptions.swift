@@ -20,7 +20,7 @@ package struct LogOptions: Sendable {
     package var spareCountMax = 2
     /// The number of retired segments to keep for reuse when the disk has ample free space: sixteen times the size of
     /// that many segments. A higher limit than `spareCountMax` helps because a snapshot retires many segments at once.
-    /// Each segment that is removed must later be recreated and zero-filled, which doubles the bytes written.
+    /// Each segment that is removed must later be recreated, and usually zero-filled, which doubles the bytes written.
     package var spareCountMaxWithRoom = 2
     /// Whether closing the log removes its obsolete and spare segments.
     package var trimsOnClose = false

@@ -191,15 +191,18 @@ struct StoreView: ~Copyable {
     }
 
     /// Ignores read faults, which the list itself reports.
-    func tombstoneCount(below parent: NodeID, after keyName: RawSpan, childCount: Int, countMax: Int) -> Int {
+    func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool) -> Int {
         let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
-        ZnodeKey.append(parent: parent, keyName: keyName, to: start)
+        ZnodeKey.append(parent: parent, keyName: after, to: start)
         let prefix = start.bytes.extracting(0..<8)
         guard let runs = runs?.databases(withChildrenOf: prefix), !runs.isEmpty else { return 0 }
-        var (count, liveCount) = (0, 0)
+        var count = 0
         try? forEachNode(from: start.bytes, in: runs, within: prefix, includingTombstones: true) { key, value in
-            if Tombstone.matches(key: key, value: value) { count += 1 } else { liveCount += 1 }
-            return count < countMax && liveCount <= childCount
+            guard Tombstone.matches(key: key, value: value) else {
+                return key.equals(start.bytes) || continues(key.extracting(droppingFirst: 8))
+            }
+            count += 1
+            return count < countMax
         }
         return count
     }

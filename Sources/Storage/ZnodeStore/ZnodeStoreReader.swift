@@ -60,8 +60,10 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         unsafe view.unmergedRowCount(below: parent, countMax: countMax)
     }
 
-    package func tombstoneCount(below parent: NodeID, after keyName: RawSpan, childCount: Int, countMax: Int) -> Int {
-        unsafe view.tombstoneCount(below: parent, after: keyName, childCount: childCount, countMax: countMax)
+    package func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool)
+        -> Int
+    {
+        unsafe view.tombstoneCount(below: parent, after: after, countMax: countMax, continues: continues)
     }
 
     package func forEachSystemRow(

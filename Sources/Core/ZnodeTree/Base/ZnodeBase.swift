@@ -45,9 +45,9 @@ package protocol ZnodeBaseReader: AnyObject {
     /// Counts the rows in runs that `forEachChild` must merge or skip, and stops at `countMax`.
     func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int
 
-    /// Counts the tombstones that `forEachChild` would skip before it has found `childCount` children, and stops at
-    /// `countMax`.
-    func tombstoneCount(below parent: NodeID, after keyName: RawSpan, childCount: Int, countMax: Int) -> Int
+    /// Counts the tombstones that `forEachChild` would skip, until `continues` returns false for a child's key or the
+    /// count reaches `countMax`.
+    func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool) -> Int
 
     /// Calls `body` with all system rows (rows that hold metadata rather than znodes) whose key begins with `prefix`,
     /// in key order. The spans are valid during the call only.
@@ -68,7 +68,9 @@ package protocol ZnodeBaseReader: AnyObject {
 /// A store in memory has no runs, and never waits for the disk.
 extension ZnodeBaseReader {
     package func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int { 0 }
-    package func tombstoneCount(below parent: NodeID, after: RawSpan, childCount: Int, countMax: Int) -> Int { 0 }
+    package func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool)
+        -> Int
+    { 0 }
     package func probe(_ list: inout LookupList) {}
     package func loadPages(of list: inout LookupList) {}
 }

@@ -33,14 +33,20 @@ extension ChildPage {
     private static func isCheap(below parent: Znode, after name: [UInt8], limit: Int, _ tree: borrowing ZnodeTree)
         -> Bool
     {
-        let changedCount = tree.changedRowCount(below: parent)
-        guard changedCount <= skippedCountMax else { return false }
+        guard tree.changedRowCount(below: parent) <= skippedCountMax else { return false }
         guard parent.childCount > 0 else { return true }
         let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
-        unsafe ZnodeKey.appendKeyName(of: name.span.bytes, to: start)
-        // Each entry of a delta may hide one stored child, and the page looks one child beyond its limit.
-        let count = tree.reader.tombstoneCount(
-            below: parent.id, after: start.bytes, childCount: limit + changedCount + 1, countMax: skippedCountMax)
+        if name.isEmpty, let head = tree.heads.head(of: parent.id) {
+            unsafe start.append(head.span.bytes)
+        } else {
+            unsafe ZnodeKey.appendKeyName(of: name.span.bytes, to: start)
+        }
+        // The page looks one child beyond its limit.
+        var wantedCount = limit + 1
+        let count = tree.reader.tombstoneCount(below: parent.id, after: start.bytes, countMax: skippedCountMax) {
+            if !tree.isDeletedInDelta(parent.id, $0) { wantedCount -= 1 }
+            return wantedCount > 0
+        }
         return count < skippedCountMax
     }
 }

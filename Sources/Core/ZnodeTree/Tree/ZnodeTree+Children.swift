@@ -59,6 +59,15 @@ extension ZnodeTree {
         return !frozen.table.find(parent: parent, keyName: keyName, nameHash: hash).isNone
     }
 
+    /// Whether a delta hides the store's row with this key, and has no znode in its place.
+    func isDeletedInDelta(_ parent: NodeID, _ keyName: RawSpan) -> Bool {
+        let hash = hash64(keyName)
+        let index = active.find(parent: parent, keyName: keyName, nameHash: hash)
+        guard index.isNone, let frozen else { return !index.isNone && isDeleted(active[index]) }
+        let older = frozen.table.find(parent: parent, keyName: keyName, nameHash: hash)
+        return !older.isNone && isDeleted(frozen.table[older])
+    }
+
     // MARK: In the order of keys
 
     /// Calls `body` with the children of a znode in key order until it returns false. Key order equals name order,

@@ -24,7 +24,7 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var connectionCountMax = Limits.connectionCountMax
     /// The maximum size of a request.
     package var frameByteCountMax = Limits.frameByteCountDefault
-    /// With this many outstanding requests in total, the server stops reading from connections that have any. If nil,
+    /// With this many writes in flight, a connection that has one waits for its reply before its next request. If nil,
     /// only the per-connection limit and the engine's backpressure apply.
     package var outstandingRequestCountMax: Int?
     /// With this many outstanding requests on a connection, the server stops reading from it.

@@ -9,7 +9,7 @@ internal import SystemPackage
 /// Each change to a file is durable before the file gets its next name, so a `log-` file is always complete:
 ///
 /// 1. Retire: wait for `SegmentArchiver` if archiving is on, rename `log-n` to `spare-n`, sync the directory.
-/// 2. Create: create `spare-n.new`, reserve its blocks, write zeros if `ZeroFillPolicy` asks for them, sync.
+/// 2. Create: create `spare-n.new`, reserve its blocks, and write and sync zeros if `ZeroFillPolicy` asks for them.
 /// 3. Prepare: write both headers with a new random generation, which invalidates any old groups in the file, sync,
 ///    rename to `log-n`, sync the directory.
 ///
