@@ -88,7 +88,9 @@ extension MetadataStore {
         while true {
             let count = min(limit - (page?.children.count ?? 0), partCountMax)
             var found = FoundChildren(limit: count, includesData: includesData)
-            let parent = try reading(path, start.isEmpty ? .children : .row) { tree, bytes throws(TreeFailure) in
+            let range = ChildRange(
+                after: start.isEmpty ? nil : start, limit: count, detail: includesData ? .data : .stats)
+            let parent = try reading(path, page: range) { tree, bytes throws(TreeFailure) in
                 let stat = try tree.forEachChild(of: bytes, identities: identities.span.bytes, after: start) {
                     found.add($0)
                 }
@@ -149,11 +151,16 @@ extension MetadataStore {
     }
 
     private func reading<Value>(
-        _ path: String, _ need: LookupList.Need = .row, _ body: (inout ZnodeTree, RawSpan) throws(TreeFailure) -> Value
+        _ path: String, _ need: LookupList.Need = .row, page: ChildRange? = nil,
+        _ body: (inout ZnodeTree, RawSpan) throws(TreeFailure) -> Value
     ) throws(AviaryError) -> Value {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         let bytes = Array(path.utf8)
-        tree.load(bytes.span.bytes, need)
+        if let page {
+            tree.load(childrenOf: bytes.span.bytes, page, isViewed: false)
+        } else {
+            tree.load(bytes.span.bytes, need)
+        }
         do throws(TreeFailure) {
             return try tree.withLock { tree throws(TreeFailure) in try body(&tree, bytes.span.bytes) }
         } catch {

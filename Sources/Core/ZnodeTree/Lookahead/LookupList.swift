@@ -24,7 +24,7 @@ package struct LookupList: @unchecked Sendable {
     package var lookups: [Lookup] = []
 
     /// The number of children whose pages are loaded for one lookup.
-    private static let childCountMax = 4_096
+    static let childCountMax = 4_096
 
     package init() {}
 

@@ -4,8 +4,8 @@ package import ZooKeeperWire
 /// Reads of the tree as it was when a view opened. `row(in:)` resolves every znode that may have changed since.
 extension ZnodeTree {
     /// A page of children ends after about this many keys or bytes, which bounds the time under the tree's lock.
-    private static let pageKeyCountMax = 512
-    private static let pageByteCountMax = 256 * 1_024
+    static let pageKeyCountMax = 512
+    static let pageByteCountMax = 256 * 1_024
 
     /// - Parameter byteCountMax: the memory that the before-images of all views may use.
     package mutating func openView(until deadline: Tick, byteCountMax: Int) -> TreeView {

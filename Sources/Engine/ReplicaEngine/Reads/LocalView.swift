@@ -32,7 +32,7 @@ package final class LocalView: ViewSource, Sendable {
 
     package func children(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> ViewedPage {
         let owner = Identities.owner
-        unsafe tree.load(path.span.bytes, range.after == nil && !range.isDescending ? .children : .row)
+        unsafe tree.load(childrenOf: path.span.bytes, range, isViewed: true)
         return try read { tree throws(TreeFailure) in
             unsafe try tree.children(of: path.span.bytes, range, in: view, identities: owner.span.bytes)
         }

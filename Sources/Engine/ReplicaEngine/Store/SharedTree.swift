@@ -2,6 +2,7 @@ package import CoreTypes
 internal import PosixIO
 internal import Synchronization
 package import ZnodeTree
+package import ZooKeeperWire
 
 /// The tree and the lock that guards it. The engine applies slots under the lock, and readers on other threads read
 /// under it.
@@ -50,6 +51,19 @@ package final class SharedTree: @unchecked Sendable {
         guard looksAhead.load(ordering: .relaxed), let cold = lookAhead({ $0.add(path: path, need, &$1) }) else {
             return
         }
+        withOwnReader(cold.load)
+    }
+
+    /// Brings a znode and a page of its children into the page cache, in the same way.
+    package func load(childrenOf path: RawSpan, _ range: ChildRange, isViewed: Bool) {
+        guard looksAhead.load(ordering: .relaxed) else { return }
+        load(path, .row)
+        if let page = withLock({ ChildPageLoad(of: path, range, isViewed: isViewed, in: &$0) }) {
+            withOwnReader(page.load)
+        }
+    }
+
+    private func withOwnReader(_ body: (any ZnodeBaseReader) -> Void) {
         var reader: (any ZnodeBaseReader)? = withLock { tree in
             guard looksAhead.load(ordering: .relaxed), loaderCount.load(ordering: .relaxed) < Self.loaderCountMax,
                 let reader = try? tree.makeReader()
@@ -57,7 +71,7 @@ package final class SharedTree: @unchecked Sendable {
             loaderCount.add(1, ordering: .relaxed)
             return reader
         }
-        guard reader.map({ cold.load(with: $0) }) != nil else { return }
+        guard reader.map(body) != nil else { return }
         reader = nil
         loaderCount.subtract(1, ordering: .releasing)
     }
