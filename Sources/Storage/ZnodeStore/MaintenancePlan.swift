@@ -65,7 +65,7 @@ package struct StoreTuning: Sendable {
     /// The bytes of pages that a checkpoint may copy for scattered rows before it writes such rows as a run.
     package var pageCreditByteCount = 512 * 1_024
     /// The pages that one merge step copies. The transaction log's fsync may have to wait for that many.
-    package var pagesPerMergeStep = 512
+    package var pagesPerMergeStep = 160
     package var rowsPerMergeStep = 8_192
     package var bytesPerCompactionStep = 1_048_576
     /// The time without a new run after which all runs may be merged.
