@@ -14,7 +14,8 @@ public struct StoreOptions: Sendable {
     /// The maximum size of the store file, in bytes. This reserves address space but uses no memory. The value is
     /// halved until the reservation succeeds.
     public var storeByteCountMax = 1 << 40
-    /// The size of the in-memory changes, in bytes, that triggers a background checkpoint.
+    /// The size of the in-memory changes, in bytes, that triggers a background checkpoint. The members of a cluster
+    /// lower it by up to 24%, so that their checkpoints rarely coincide.
     public var checkpointByteCount = 24 * 1_048_576
     /// The maximum time before a change is checkpointed. This limits start-up time. It does not affect durability,
     /// because the transaction log holds every change since the last checkpoint.

@@ -142,7 +142,7 @@ struct CheckpointScheduleTests {
     func staggersSnapshots() {
         func firstPercent(of replica: UInt8, bySize: Bool) -> Int? {
             var schedule = CheckpointSchedule()
-            schedule.staggerSnapshots(for: ReplicaID(rawValue: replica))
+            schedule.stagger(for: ReplicaID(rawValue: replica))
             schedule.installed(slot: Slot(rawValue: 1), now: tick(0))
             schedule.checkpointSlot = Slot(rawValue: 9)
             return (1...100).first { percent in
@@ -153,6 +153,21 @@ struct CheckpointScheduleTests {
         }
         #expect((1...6).map { firstPercent(of: $0, bySize: true) } == [100, 94, 88, 82, 76, 100])
         #expect((1...6).map { firstPercent(of: $0, bySize: false) } == [100, 94, 88, 82, 76, 100])
+    }
+
+    @Test("replicas with the same writes begin their checkpoints at different times", arguments: [false, true])
+    func staggersCheckpoints(bySize: Bool) {
+        let percents = (1...6).map { (replica: UInt8) in
+            var schedule = CheckpointSchedule()
+            schedule.stagger(for: ReplicaID(rawValue: replica))
+            return (1...100).first { percent in
+                let byteCount = bySize ? (options.deltaByteCountCheckpoint / 100 + 1) * percent : 1
+                let nanoseconds = bySize ? 1 : options.replayMillisecondsCheckpoint * 10_000
+                schedule.noteApplied(commands: 1, bytes: 1, deltaByteCount: byteCount, nanoseconds: nanoseconds)
+                return schedule.isCheckpointDue(now: tick(1), options: options)
+            }
+        }
+        #expect(percents == [100, 94, 88, 82, 76, 100])
     }
 
     @Test("a store that grows faster than its log gets a snapshot, and so does a log from earlier process runs")

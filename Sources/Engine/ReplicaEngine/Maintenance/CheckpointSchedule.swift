@@ -44,13 +44,17 @@ package struct CheckpointSchedule {
     var formerStoreByteCount = Int.max
     /// When to retry after a snapshot in the data directory has failed.
     private var snapshotRetryTick: Tick?
-    /// The percentage of the store's size, and of the snapshot interval, after which this replica's snapshot is due.
-    private var snapshotPercent = 100
+    /// Scales the limits at which this replica's large checkpoints and its snapshots are due.
+    private var periodPercent = 100
 
-    /// Gives each of five consecutive replicas a different snapshot period. They receive the same writes, so they would
-    /// otherwise always take their snapshots together, and slow down every quorum.
-    mutating func staggerSnapshots(for replica: ReplicaID) {
-        snapshotPercent = 100 - (Int(replica.rawValue) + 4) % 5 * 6
+    /// Gives each of five consecutive replicas different periods. They receive the same writes, so they would otherwise
+    /// always write their large checkpoints and snapshots together, and slow down every quorum.
+    mutating func stagger(for replica: ReplicaID) {
+        periodPercent = 100 - (Int(replica.rawValue) + 4) % 5 * 6
+    }
+
+    private func staggered<Limit: BinaryInteger>(_ limit: Limit) -> Limit {
+        limit - limit / 100 * Limit(100 - periodPercent)
     }
 
     // MARK: The log on disk
@@ -143,12 +147,12 @@ package struct CheckpointSchedule {
     func isCheckpointDue(now: Tick, options: EngineOptions) -> Bool {
         guard !isRunning, commandsSinceCheckpoint > 0 || isRequested else { return false }
         if let retryTick, now < retryTick { return false }
-        return isRequested || deltaByteCount >= options.deltaByteCountCheckpoint
+        return isRequested || deltaByteCount >= staggered(options.deltaByteCountCheckpoint)
             || commandsSinceCheckpoint >= min(options.commandsPerCheckpointMax, commandCountDue)
-            || activeReplayNanoseconds >= options.replayMillisecondsCheckpoint * 1_000_000
+            || activeReplayNanoseconds >= staggered(options.replayMillisecondsCheckpoint * 1_000_000)
             // A snapshot is taken from the last checkpoint, so it makes the log obsolete only up to that checkpoint. A
             // log that grows fast on disk therefore needs checkpoints too.
-            || writtenSinceCheckpoint >= writtenByteCountPerSnapshotMin / 2
+            || writtenSinceCheckpoint >= staggered(writtenByteCountPerSnapshotMin / 2)
             || now >= checkpointTick.adding(milliseconds: options.checkpointIntervalMilliseconds)
     }
 
@@ -192,9 +196,9 @@ package struct CheckpointSchedule {
 
     /// Resets the schedule after a peer's snapshot has replaced the store. That snapshot is now the directory's newest.
     mutating func installed(slot: Slot, now: Tick) {
-        let kept = (writtenByteCountPerSnapshotMin, snapshotPercent)
+        let kept = (writtenByteCountPerSnapshotMin, periodPercent)
         self = CheckpointSchedule()
-        (writtenByteCountPerSnapshotMin, snapshotPercent) = kept
+        (writtenByteCountPerSnapshotMin, periodPercent) = kept
         checkpointSlot = slot
         snapshotSlot = slot
         checkpointTick = now
@@ -222,11 +226,9 @@ package struct CheckpointSchedule {
         // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
         let isLogLong =
             logByteCountSinceSnapshot >= options.logByteCountPerSnapshot
-            && logByteCountSinceSnapshot >= min(storeByteCount(), formerStoreByteCount) * snapshotPercent / 100
+            && logByteCountSinceSnapshot >= min(storeByteCount(), formerStoreByteCount) * periodPercent / 100
         if let snapshotRetryTick { return now >= snapshotRetryTick }
-        let interval = options.snapshotIntervalMilliseconds
-        let advance = interval / 100 * UInt64(100 - snapshotPercent)
-        return isLogLong || now >= snapshotTick.adding(milliseconds: interval - advance)
+        return isLogLong || now >= snapshotTick.adding(milliseconds: staggered(options.snapshotIntervalMilliseconds))
     }
 
     /// Whether a requested snapshot may start now. False for a while after a snapshot or a checkpoint has failed.

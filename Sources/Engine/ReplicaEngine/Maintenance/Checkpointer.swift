@@ -56,7 +56,7 @@ final class Checkpointer {
         (schedule.checkpointTick, schedule.snapshotTick) = (parts.now, parts.now)
         schedule.writtenByteCountPerSnapshotMin = parts.options.writtenByteCountPerSnapshotMin
         schedule.formerStoreByteCount = parts.store.byteCount
-        schedule.staggerSnapshots(for: parts.options.replica)
+        schedule.stagger(for: parts.options.replica)
         schedule.noteRetained(byteCount: parts.log.byteCount(after: parts.snapshotSlot))
         let (byteCount, isCut) = parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
         schedule.noteReplayed(
