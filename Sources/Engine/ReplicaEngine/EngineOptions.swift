@@ -58,6 +58,8 @@ package struct EngineOptions: Sendable {
     package var scrub: ScrubOptions? = ScrubOptions()
     /// The number of znodes that one step of a large write visits (article *LargeWrites*).
     package var znodeCountPerStep = 1_024
+    /// The watch events and notifications that a step may deliver in place of one znode. They take far less time.
+    package var eventCountPerZnode = 8
     /// The granularity of session expiry.
     package var sessionPeriodMilliseconds: UInt64 = 500
 

@@ -77,7 +77,7 @@ extension ReplicaEngine {
         let before = appliedSlot
         notifyPeersFirst()
         reads.loadPending(through: chosenSlot, self)
-        delivery.renewBudget(stepCost: deferred.costMax)
+        delivery.renewBudget(stepCost: deferred.costMax, eventCountPerZnode: options.eventCountPerZnode)
         var hasWorked = delivery.isPaused
         if hasWorked {
             deliver(observer)

@@ -24,8 +24,9 @@ final class Delivery {
     /// Called when the engine's output is cleared.
     func reset() { (next, isPaused) = ((0, 0, 0), false) }
 
-    /// A notification takes a small part of the time of a command.
-    func renewBudget(stepCost: Int) { budget = min(stepCost, .max / 8) * 8 }
+    func renewBudget(stepCost: Int, eventCountPerZnode: Int) {
+        budget = min(stepCost, .max / eventCountPerZnode) * eventCountPerZnode
+    }
 
     /// Returns false if the delivery has paused, and must be called again.
     ///

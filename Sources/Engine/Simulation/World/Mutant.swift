@@ -147,11 +147,11 @@ package enum Mutant: String, CaseIterable, Sendable {
     package var seedCountMax: Int {
         switch self {
         case .acceptedEarly, .unsyncedLog, .staleDisk, .forgottenLog, .readIndexStale,
-            .attachUnseen, .wipedKeepsName, .votesBeforeReadmission, .tailForgotten, .checkpointAhead,
+            .attachUnseen, .wipedKeepsName, .tailForgotten, .checkpointAhead,
             .servedUnchecked, .holeAsNoOp, .readIndexReused:
             40
         case .snapshotUnverified, .faultyAsNone, .promiseForgotten, .promiseWithoutEntries, .learnerVotes,
-            .leaseUnnoted:
+            .leaseUnnoted, .votesBeforeReadmission:
             200
         default: 10
         }

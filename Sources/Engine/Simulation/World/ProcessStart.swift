@@ -147,7 +147,9 @@ final class ProcessStart {
         options.scrub = nil
         options.journal = world.feed?.journalOptions
         // The first replica keeps whole slots, so that the others are compared with it.
-        if world.options.hasSmallSteps, replica.place > 0 || world.replicas.count == 1 { options.znodeCountPerStep = 1 }
+        if world.options.hasSmallSteps, replica.place > 0 || world.replicas.count == 1 {
+            (options.znodeCountPerStep, options.eventCountPerZnode) = (1, 1)
+        }
         options.enforcesQuotas = world.origin.hasTenant
         options.commandsPerCheckpointMax = plan.commandsPerCheckpoint
         // The next three options depend on time measured on the real machine, which must not influence a run. Set them
