@@ -2,6 +2,7 @@ import Consensus
 import CoreTypes
 import DurableLog
 import Synchronization
+import SystemPackage
 import TestDoubles
 import Testing
 import ZnodeTree
@@ -61,6 +62,47 @@ struct InstallationTests {
         cluster.wait("a session") { away.sessionEvents.count == 2 }
         away.create("/after", data: [1])
         cluster.wait("its write") { cluster.replicas.allSatisfy { $0.has("/after") } }
+    }
+
+    @Test("builds its store during the transfer, and removes an unfinished file when it closes")
+    func overlaps() throws {
+        let (cluster, away) = try Self.leftBehind()
+        var count = 0
+        cluster.loses = { _, _, body in
+            guard body[0] == PeerMessageKind.snapshotPiece.rawValue, body.count > 1_000 else { return false }
+            count += 1
+            return count > 15
+        }
+        cluster.isolated = []
+        cluster.wait("most pieces", milliseconds: 20_000) { count > 15 }
+        cluster.pass(milliseconds: 100)
+        let receiver = try #require(away.engine?.receiver)
+        #expect(receiver.status.step == .receiving && receiver.incoming.storedByteCount > 0)
+        let unfinished = { try away.disk.list("/data/snapshots").count { $0.hasSuffix(".new") } }
+        #expect(try unfinished() == 1)
+        try away.close()
+        #expect(try unfinished() == 0)
+    }
+
+    @Test("does not switch to a store that the queued pieces of a later transfer will replace")
+    func restartedWhilePreparing() throws {
+        let (cluster, away) = try Self.leftBehind {
+            Self.shortLogs(&$0)
+            $0.cluster?.snapshotPieceByteCount = 1_000_000
+        }
+        away.isMaintenanceHeld = true
+        cluster.isolated = []
+        let engine = try #require(away.engine)
+        cluster.wait("the only piece", milliseconds: 20_000) { engine.receiver.status.step == .storing }
+        engine.storeFailed("the store is corrupt")
+        cluster.wait("the repair's piece", milliseconds: 20_000) { engine.receiver.status.step == .storing }
+        #expect(engine.maintenance.transfers.step())
+        cluster.pass(milliseconds: 200)
+        #expect(engine.counters.installations == 0)
+        away.isMaintenanceHeld = false
+        cluster.wait("the snapshot", milliseconds: 20_000) { isHere(away) }
+        #expect(engine.counters.installations == 1)
+        cluster.expectAgreement()
     }
 
     @Test("refuses a compaction and a snapshot while no peer supplies its own")

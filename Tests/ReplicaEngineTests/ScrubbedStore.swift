@@ -29,10 +29,8 @@ final class ScrubbedStore: EngineStore {
     ) throws(MaintenanceFailure) -> SnapshotReport {
         try store.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
     }
-    func prepare(
-        from reader: SnapshotReader, afterStep: @escaping (_ byteCount: Int) -> Bool
-    ) throws(MaintenanceFailure) -> PreparedStore {
-        try store.prepare(from: reader, afterStep: afterStep)
+    func beginReplacement(from reader: SnapshotReader) throws(MaintenanceFailure) -> any StoreReplacement {
+        try store.beginReplacement(from: reader)
     }
     func switchToPrepared() throws(MaintenanceFailure) { try store.switchToPrepared() }
     var hasRuns: Bool { store.hasRuns }

@@ -117,11 +117,11 @@ struct SnapshotGivingTests {
         let traffic = Traffic()
         cluster.loses = traffic.note
         cluster.isolated = []
-        cluster.wait("the first piece", milliseconds: 20_000) { traffic.pieces > 0 }
         away.isMaintenanceHeld = true
-        let before = traffic.pieces
+        cluster.wait("the first piece", milliseconds: 20_000) { traffic.pieces > 0 }
         cluster.pass(milliseconds: 10_000)
-        #expect(traffic.pieces <= before + 2)
+        #expect(traffic.pieces == 16)
+        #expect(away.engine?.receiver.status.step == .receiving)
         #expect(traffic.askedReplicas.count == 1)
         away.isMaintenanceHeld = false
         cluster.wait("the snapshot", milliseconds: 20_000) {

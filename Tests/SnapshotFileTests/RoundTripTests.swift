@@ -27,6 +27,30 @@ struct RoundTripTests {
         if blockByteCount == 1 { #expect(footer.blockCount == 600) }
     }
 
+    @Test("can be read while it grows, and ends only with its footer", arguments: [1, 37, 1_000])
+    func growing(pieceByteCount: Int) throws {
+        let source = try makeFileSystem()
+        var pace = SnapshotPace()
+        pace.blockByteCount = 300
+        let rows = sampleRows(20, seed: 2)
+        let footer = try write(rows, to: path, on: source, pace: pace)
+        let bytes = source.image.bytes(of: path)
+        let target = try fileSystem(holding: Array(bytes.prefix(128)), at: path)
+        let file = try target.open(path, [.write])
+        let reader = try SnapshotReader(path, growingTo: UInt64(bytes.count), fileSystem: target)
+        var found: [Row] = []
+        for start in stride(from: 128, to: bytes.count, by: pieceByteCount) {
+            #expect(!reader.isAtEnd)
+            let piece = Array(bytes[start...].prefix(pieceByteCount))
+            try file.write(piece.span.bytes, at: UInt64(start))
+            try reader.noteGrowth(to: UInt64(start + piece.count))
+            found += try readRows(reader)
+            if start > bytes.count / 2 { #expect(!found.isEmpty) }
+        }
+        #expect(reader.isAtEnd && reader.footer == footer)
+        #expect(found == rows)
+    }
+
     @Test("may hold no row at all")
     func empty() throws {
         let fileSystem = try makeFileSystem()

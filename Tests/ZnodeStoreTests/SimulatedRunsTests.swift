@@ -127,10 +127,8 @@ private final class MirroredStore: EngineStore, @unchecked Sendable {
         try model.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
     }
 
-    func prepare(
-        from reader: SnapshotReader, afterStep: @escaping (_ byteCount: Int) -> Bool
-    ) throws(MaintenanceFailure) -> PreparedStore {
-        try model.prepare(from: reader, afterStep: afterStep)
+    func beginReplacement(from reader: SnapshotReader) throws(MaintenanceFailure) -> any StoreReplacement {
+        model.beginReplacement(from: reader)
     }
 
     var hasRuns: Bool { model.hasRuns }

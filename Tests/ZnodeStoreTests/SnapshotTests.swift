@@ -56,6 +56,34 @@ struct StoreSnapshotTests {
         #expect(tree.ephemeralCount == 1 && tree.sessionCount == 1)
     }
 
+    @Test("builds the same store from a growing file, after an abandoned attempt that leaves no file")
+    func growing() throws {
+        let source = try ScratchDirectory("store-growing")
+        let target = try ScratchDirectory("store-growing-copy")
+        let driver = try makeSampleStore(source.path)
+        let path = source.file("snapshot")
+        var pace = SnapshotPace()
+        pace.blockByteCount = 1_000
+        let written = try driver.store.writeSnapshot(to: path, origin: sampleOrigin, fileSystem: fileSystem, pace: pace)
+        for isAbandoned in [true, false] {
+            let reader = try SnapshotReader(path, growingTo: written.byteCount, fileSystem: fileSystem)
+            let preparation = try StorePreparation(in: target.path, from: reader)
+            try reader.noteGrowth(to: written.byteCount / 2)
+            #expect(try preparation.step() > 0)
+            #expect(try preparation.step() == 0 && preparation.result == nil)
+            if !isAbandoned {
+                try reader.noteGrowth(to: written.byteCount)
+                #expect(try preparation.step() > 0 && preparation.result?.slot == written.slot)
+                try ZnodeStore.switchToPrepared(in: target.path)
+            }
+            try preparation.discard()
+            #expect(try fileSystem.list(target.path) == (isAbandoned ? [] : ["znodes.mdb"]))
+        }
+        let store = try ZnodeStore.open(target.path)
+        #expect(try store.nodeRows() == driver.store.nodeRows())
+        #expect(try store.verify().findings == [])
+    }
+
     @Test("includes the membership")
     func membership() throws {
         let source = try ScratchDirectory("store-members")

@@ -109,6 +109,7 @@ extension ReplicaEngine {
         receiver.cancel()
         maintenance.stop()
         processMaintenance()
+        receiver.close()
         peerMemory.close(self)
         journal?.stop()
         journal?.flush()

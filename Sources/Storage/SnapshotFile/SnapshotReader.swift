@@ -4,16 +4,20 @@ package import SystemPackage
 
 /// Reads a snapshot sequentially and verifies every byte. No length is trusted before its checksum is verified.
 ///
-/// Opening reads the header and the footer, and `moveToNext` then iterates over the rows. The file is fully verified
-/// only once `moveToNext` has returned false. The reader holds one block and its stored form, each at most 4 MiB. Used
-/// by one thread.
+/// Opening reads the header, and the footer unless the file is still growing. `moveToNext` then iterates over the rows.
+/// The file is fully verified only once `isAtEnd` is true. The reader holds one block and its stored form, each at most
+/// 4 MiB. Used by one thread.
 package final class SnapshotReader {
     package let path: FilePath
     package let header: SnapshotHeader
     /// The totals that the writer recorded, such as row counts and a checksum. The reader checks the rows against them
-    /// at the end.
-    package let footer: SnapshotFooter
+    /// at the end. Empty until a growing file is complete.
+    package private(set) var footer = SnapshotFooter()
     package let fileByteCount: UInt64
+    /// Whether all rows were read and match the footer.
+    package private(set) var isAtEnd = false
+    /// The part of the file that is written. Less than `fileByteCount` only while the file grows.
+    private var availableByteCount: UInt64 = 0
     private let file: any File
     private let headerChecksum: UInt32
     private let codec = BlockCodec()
@@ -34,15 +38,22 @@ package final class SnapshotReader {
     @safe @exclusivity(unchecked) package private(set) var section: SnapshotSection?
 
     /// Opens a file and reads its header and footer, so that an unfinished file is rejected at once.
-    package init(_ path: FilePath, fileSystem: any FileSystem) throws(SnapshotError) {
+    package convenience init(_ path: FilePath, fileSystem: any FileSystem) throws(SnapshotError) {
+        try self.init(path, growingTo: nil, fileSystem: fileSystem)
+        try noteGrowth(to: fileByteCount)
+    }
+
+    /// Opens a file that is still being written, and reads its header. The reader then follows `noteGrowth`.
+    ///
+    /// - Parameter byteCount: the final size of the file; nil for its current size.
+    package init(_ path: FilePath, growingTo byteCount: UInt64?, fileSystem: any FileSystem) throws(SnapshotError) {
         self.path = path
         do throws(FileError) {
             file = try fileSystem.open(path, [])
-            fileByteCount = try file.byteCount()
+            if let byteCount { fileByteCount = byteCount } else { fileByteCount = try file.byteCount() }
         } catch {
             throw SnapshotError(error)
         }
-        let footerOffset = fileByteCount - min(fileByteCount, UInt64(SnapshotFormat.footerByteCount))
         let input = AlignedBuffer(byteCount: AlignedBuffer.alignment)
         self.input = input
         let headerCount = try Self.read(file, SnapshotFormat.headerByteCount, at: 0, into: input)
@@ -51,16 +62,24 @@ package final class SnapshotReader {
         } catch {
             throw SnapshotError(error.kind, path, offset: error.offset, field: error.field)
         }
-        guard footerOffset >= UInt64(SnapshotFormat.headerByteCount) else {
+        guard fileByteCount >= UInt64(SnapshotFormat.headerByteCount + SnapshotFormat.footerByteCount) else {
             throw SnapshotError(.truncated, path, offset: fileByteCount, field: "footer")
         }
-        let footerCount = try Self.read(file, SnapshotFormat.footerByteCount, at: footerOffset, into: input)
-        do throws(SnapshotFault) {
-            footer = try SnapshotFooter.read(
-                input.bytes(0..<footerCount), headerChecksum: headerChecksum, at: footerOffset)
-        } catch {
-            throw SnapshotError(error.kind, path, offset: error.offset, field: error.field)
+    }
+
+    /// Lets the reader use the first `byteCount` bytes of a growing file. Reads the footer once the file is complete.
+    package func noteGrowth(to byteCount: UInt64) throws(SnapshotError) {
+        if byteCount >= fileByteCount {
+            let offset = fileByteCount - UInt64(SnapshotFormat.footerByteCount)
+            let bytes = AlignedBuffer(byteCount: AlignedBuffer.alignment)
+            let count = try Self.read(file, SnapshotFormat.footerByteCount, at: offset, into: bytes)
+            do throws(SnapshotFault) {
+                footer = try SnapshotFooter.read(bytes.bytes(0..<count), headerChecksum: headerChecksum, at: offset)
+            } catch {
+                throw SnapshotError(error.kind, path, offset: error.offset, field: error.field)
+            }
         }
+        availableByteCount = byteCount
     }
 
     /// Identifies this snapshot, by combining the checksums of the header and of all rows.
@@ -78,17 +97,18 @@ package final class SnapshotReader {
         get { unsafe _overrideLifetime(blockBytes.extracting(valueRange), borrowing: self) }
     }
 
-    /// Moves to the next row. Returns false at the end, after checking the totals against the footer.
+    /// Moves to the next row. Returns false at the end, after checking the totals against the footer. In a growing file,
+    /// it also returns false while the next block is incomplete.
     package func moveToNext() throws(SnapshotError) -> Bool {
         if blockRowsLeft == 0 {
             guard rowEnd == Int(block?.rowByteCount ?? 0) else {
                 throw damage("end of block \(counted.blockCount - 1)")
             }
             guard offset < fileByteCount - UInt64(SnapshotFormat.footerByteCount) else {
-                try checkCounts()
+                if availableByteCount >= fileByteCount { try checkCounts() }
                 return false
             }
-            try readBlock()
+            guard try readBlock() else { return false }
         }
         try parseRow()
         blockRowsLeft -= 1
@@ -135,13 +155,15 @@ extension SnapshotReader {
         }
     }
 
-    private func readBlock() throws(SnapshotError) {
+    /// Returns false if the block is not written completely yet.
+    private func readBlock() throws(SnapshotError) -> Bool {
         let number = UInt32(truncatingIfNeeded: counted.blockCount)
         let end = fileByteCount - UInt64(SnapshotFormat.footerByteCount)
         blockOffset = offset
         guard end - offset >= UInt64(SnapshotFormat.blockHeaderByteCount) else {
             throw damage("header of block \(number)")
         }
+        guard offset + UInt64(SnapshotFormat.blockHeaderByteCount) <= availableByteCount else { return false }
         try fill(SnapshotFormat.blockHeaderByteCount, at: offset)
         let input = input
         let block: BlockHeader
@@ -155,6 +177,7 @@ extension SnapshotReader {
         let storedOffset = offset + UInt64(SnapshotFormat.blockHeaderByteCount)
         let storedCount = Int(block.storedByteCount)
         guard end - storedOffset >= UInt64(storedCount) else { throw damage("length of block \(number)") }
+        guard storedOffset + UInt64(storedCount) <= availableByteCount else { return false }
         try fill(storedCount, at: storedOffset)
         let filled = self.input
         let stored = filled.bytes(0..<storedCount)
@@ -174,6 +197,7 @@ extension SnapshotReader {
         counted.storedByteCount += UInt64(SnapshotFormat.blockHeaderByteCount + storedCount)
         counted.rowChecksum = crc32c(blockBytes, continuing: counted.rowChecksum)
         guard blockRowsLeft > 0 else { throw damage("rows of block \(number)") }
+        return true
     }
 
     private func parseRow() throws(SnapshotError) {
@@ -206,6 +230,7 @@ extension SnapshotReader {
         guard offset == end, counted == footer else {
             throw SnapshotError(.damaged, path, offset: end, field: "footer totals")
         }
+        isAtEnd = true
     }
 
     private func damage(_ field: String) -> SnapshotError {

@@ -5,22 +5,36 @@ internal import SnapshotFile
 internal import Synchronization
 internal import SystemPackage
 
-/// The file that receives a peer's snapshot. Used on the transfer thread.
+/// Writes a peer's snapshot to a file, and builds a new store from that file while it grows.
 ///
-/// The file has a temporary name until it is complete, verified and durable. An earlier crash leaves at most the
-/// temporary file, which the next start removes.
-final class IncomingSnapshot: Sendable {
+/// The file has a temporary name until it is complete, verified and durable. An earlier crash leaves at most temporary
+/// files, which the next start removes.
+// Safe to share: only the transfer thread uses `transfer`, or the driver after that thread has ended.
+final class IncomingSnapshot: @unchecked Sendable {
+    private struct Transfer {
+        var name: SnapshotName
+        var file: any File
+        var build: (reader: SnapshotReader, store: any StoreReplacement)?
+        /// Reported only after the last piece, because a donor verifies its file again only for a peer that has received
+        /// all of it.
+        var buildFailure: MaintenanceFailure?
+        /// Once the file has its final name, a local snapshot of the same slot may use the temporary one.
+        var isRenamed = false
+    }
+
     private let snapshots: SnapshotDirectory
     private let fileSystem: any FileSystem
     private let identity: DirectoryIdentity
     private let commandVersionMax: UInt16
-    private let file = Mutex<(any File)?>(nil)
+    private var transfer: Transfer?
     private let storedCount = Atomic<UInt64>(0)
     private let isCancelled = Atomic(false)
 
     /// The bytes written between two syncs. This keeps snapshot data from filling the disk's queue and delaying the
     /// log's syncs.
     private static let syncByteCount: UInt64 = 4 * 1_048_576
+    /// The build stays this many pieces behind the transfer, so that its transactions are not small.
+    private static let leadPieceCount: UInt64 = 10
 
     init(
         _ snapshots: SnapshotDirectory, _ fileSystem: any FileSystem, _ identity: DirectoryIdentity,
@@ -32,71 +46,95 @@ final class IncomingSnapshot: Sendable {
         self.commandVersionMax = commandVersionMax
     }
 
-    /// Writes a piece. The first piece creates the file.
-    func write(_ bytes: [UInt8], of name: SnapshotName, at offset: UInt64) throws(MaintenanceFailure) {
-        do throws(FileError) {
-            if offset == 0 { try begin(name) }
-            // The file is nil if an earlier piece failed. The transfer then restarts.
-            guard let file = file.withLock({ $0 }) else { return }
-            try unsafe file.write(bytes.span.bytes, at: offset)
-            let end = offset + UInt64(bytes.count)
-            if offset / Self.syncByteCount != end / Self.syncByteCount {
-                try file.sync()
-            } else {
-                try file.writeBack()
-            }
-        } catch {
-            file.withLock { $0 = nil }
-            throw MaintenanceFailure("cannot write a peer's snapshot: \(error)", isOutOfSpace: error.isOutOfSpace)
-        }
-    }
-
-    /// The bytes of the file that the current step has read: first to verify it, then to build the new store. Any thread.
+    /// The bytes of the file that the new store holds. Any thread.
     var storedByteCount: UInt64 { storedCount.load(ordering: .relaxed) }
 
-    /// Reports the reader's position as the progress. Returns false if the process is shutting down and the work should
-    /// stop. The next process run then fetches the snapshot again.
-    func noteProgress(of reader: SnapshotReader) -> Bool {
-        storedCount.store(reader.readByteCount, ordering: .relaxed)
-        return !isCancelled.load(ordering: .relaxed)
-    }
-
-    /// Cancels verifying or storing the snapshot. Any thread.
+    /// Ends the build at its next step, because the process is shutting down. Any thread.
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
-    private func begin(_ name: SnapshotName) throws(FileError) {
-        let path = snapshots.temporaryPath(of: name.slot)
-        if try fileSystem.exists(path) { try fileSystem.remove(path) }
-        let made = try fileSystem.open(path, [.create, .write])
-        file.withLock { $0 = made }
+    /// Writes a piece, and adds earlier pieces to the new store. The first piece begins a new transfer.
+    ///
+    /// - Returns: after the last piece, the new store. It is then durable, and so is the file under its final name.
+    func take(_ bytes: [UInt8], of name: SnapshotName, at offset: UInt64, for store: any EngineStore)
+        throws(MaintenanceFailure) -> PreparedStore?
+    {
+        let end = offset + UInt64(bytes.count)
+        do {
+            if offset == 0 { try begin(name) }
+            // There is no transfer if an earlier piece has failed. That failure restarts it.
+            guard let file = transfer?.file else { return nil }
+            try unsafe file.write(bytes.span.bytes, at: offset)
+            if offset / Self.syncByteCount != end / Self.syncByteCount { try file.sync() } else { try file.writeBack() }
+            let lead = end == name.byteCount ? 0 : UInt64(bytes.count) * Self.leadPieceCount
+            do { try build(upTo: end, lead: lead, for: store) } catch { transfer?.buildFailure = Self.failure(error) }
+            return end == name.byteCount ? try finish() : nil
+        } catch {
+            discard()
+            throw Self.failure(error)
+        }
     }
 
-    /// Verifies the complete file, and moves it to its final name among this directory's snapshots. Durable on return.
-    func finish(_ name: SnapshotName) throws(MaintenanceFailure) -> SnapshotReader {
-        let (temporary, path) = (snapshots.temporaryPath(of: name.slot), snapshots.path(of: name.slot))
-        do {
-            guard let written = file.withLock({ $0 }) else {
-                throw MaintenanceFailure("a peer's snapshot was not written completely")
+    /// Closes and removes the last transfer's temporary files.
+    func discard() {
+        guard let transfer = transfer.take() else { return }
+        transfer.build?.store.abandon()
+        if !transfer.isRenamed { try? fileSystem.remove(snapshots.temporaryPath(of: transfer.name.slot)) }
+    }
+
+    private func begin(_ name: SnapshotName) throws(FileError) {
+        discard()
+        storedCount.store(0, ordering: .relaxed)
+        let path = snapshots.temporaryPath(of: name.slot)
+        if try fileSystem.exists(path) { try fileSystem.remove(path) }
+        transfer = Transfer(name: name, file: try fileSystem.open(path, [.create, .write]))
+    }
+
+    /// Loads rows until fewer than `lead` of the written bytes are left.
+    private func build(upTo end: UInt64, lead: UInt64, for current: any EngineStore) throws {
+        guard let name = transfer?.name, transfer?.buildFailure == nil, end >= lead else { return }
+        let (reader, store) = try transfer?.build ?? beginBuild(name, for: current)
+        transfer?.build = (reader, store)
+        try reader.noteGrowth(to: end)
+        while reader.readByteCount + lead <= end, store.prepared == nil {
+            guard !isCancelled.load(ordering: .relaxed) else {
+                throw MaintenanceFailure("cancelled because the store was closed")
             }
-            file.withLock { $0 = nil }
-            try written.syncAll()
-            let reader = try SnapshotReader(temporary, fileSystem: fileSystem)
-            guard reader.header.cluster == identity.cluster, reader.header.slot == name.slot else {
-                throw MaintenanceFailure("a peer's snapshot has the wrong cluster ID or slot")
-            }
-            guard reader.header.stateMachineVersion <= UInt32(commandVersionMax) else {
-                throw MaintenanceFailure("a peer's snapshot needs a newer version; upgrade this server")
-            }
-            storedCount.store(0, ordering: .relaxed)
-            try reader.verify { _ in self.noteProgress(of: reader) }
-            storedCount.store(0, ordering: .relaxed)
-            try fileSystem.rename(temporary, to: path)
-            try fileSystem.syncDirectory(snapshots.path)
-            return try SnapshotReader(path, fileSystem: fileSystem)
-        } catch let failure as MaintenanceFailure {
-            throw failure
-        } catch {
-            throw MaintenanceFailure("cannot install a peer's snapshot: \(error)")
+            let hasRows = try store.advance()
+            storedCount.store(reader.readByteCount, ordering: .relaxed)
+            guard hasRows else { return }
         }
+    }
+
+    private func beginBuild(_ name: SnapshotName, for store: any EngineStore) throws
+        -> (reader: SnapshotReader, store: any StoreReplacement)
+    {
+        let path = snapshots.temporaryPath(of: name.slot)
+        let reader = try SnapshotReader(path, growingTo: name.byteCount, fileSystem: fileSystem)
+        guard reader.header.cluster == identity.cluster, reader.header.slot == name.slot else {
+            throw MaintenanceFailure("a peer's snapshot has the wrong cluster ID or slot")
+        }
+        guard reader.header.stateMachineVersion <= UInt32(commandVersionMax) else {
+            throw MaintenanceFailure("a peer's snapshot needs a newer version; upgrade this server")
+        }
+        return (reader, try store.beginReplacement(from: reader))
+    }
+
+    /// Moves the complete file, which the build has verified, to its final name among this directory's snapshots.
+    private func finish() throws -> PreparedStore {
+        guard let transfer, let prepared = transfer.build?.store.prepared, transfer.buildFailure == nil else {
+            throw transfer?.buildFailure ?? MaintenanceFailure("a peer's snapshot was not loaded completely")
+        }
+        let slot = transfer.name.slot
+        try transfer.file.syncAll()
+        try fileSystem.rename(snapshots.temporaryPath(of: slot), to: snapshots.path(of: slot))
+        self.transfer?.isRenamed = true
+        try fileSystem.syncDirectory(snapshots.path)
+        return prepared
+    }
+
+    private static func failure(_ error: any Error) -> MaintenanceFailure {
+        let isOutOfSpace = (error as? FileError)?.isOutOfSpace == true
+        return error as? MaintenanceFailure
+            ?? MaintenanceFailure("cannot install a peer's snapshot: \(error)", isOutOfSpace: isOutOfSpace)
     }
 }

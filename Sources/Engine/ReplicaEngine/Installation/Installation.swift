@@ -7,9 +7,9 @@ internal import PeerWire
 /// The phases run in order. Any failure returns to the first phase.
 final class Installation {
     enum Phase: Equatable {
-        /// The pieces are being received, with one request in flight at a time.
+        /// The pieces are being received, with one request in flight at a time, and a new store is being built from them.
         case receiving
-        /// The file is complete. It is being verified, and a new store is being built from it next to the current one.
+        /// All pieces have arrived, and the last ones are being added to the new store.
         case preparing
         /// The new store is durable. The installation waits until the log record that makes the snapshot the log's new
         /// base, at this log position, is synced.
@@ -26,8 +26,6 @@ final class Installation {
     /// The progress that the sending peer last reported while writing or verifying its snapshot; nil once a piece of
     /// the file has arrived.
     var donorWork: (doneByteCount: UInt64, byteCount: UInt64)?
-    /// The number of received pieces that are not yet written.
-    var unwrittenPieceCount = 0
     var notice = ProgressNotice()
     /// When to repeat the current request.
     var deadline: Tick
@@ -60,12 +58,6 @@ final class Installation {
         deadline = now
         beginTick = now
     }
-
-    /// Whether so many received pieces of the snapshot are waiting to be written to disk that no further piece is
-    /// requested.
-    var isWriting: Bool { unwrittenPieceCount >= Self.unwrittenPieceCountMax }
-
-    private static let unwrittenPieceCountMax = 2
 
     /// Restarts from the first byte, with the same donor or another one.
     func restart(from donor: ReplicaID, at tick: Tick) {
@@ -105,7 +97,7 @@ package struct TransferStatus: Equatable, Sendable, CustomStringConvertible {
         /// The receiver is waiting while the sender prepares the snapshot and reports its progress.
         case waiting
         case receiving
-        /// The receiver has the whole file, and is verifying it and building a store from it.
+        /// The receiver has the whole file, and is completing the store that it builds from it.
         case storing
     }
 

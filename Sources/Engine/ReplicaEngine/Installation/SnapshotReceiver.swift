@@ -11,12 +11,16 @@ internal import ZooKeeperWire
 ///
 /// The article *Installation* gives the order of the steps, and shows that a crash between any two of them loses nothing.
 final class SnapshotReceiver {
-    private let incoming: IncomingSnapshot
+    let incoming: IncomingSnapshot
     @safe @exclusivity(unchecked) private var installation: Installation?
     /// How many times peers have reported that their logs no longer hold the slot that this replica needs next, and
     /// this replica's applied slot at the time. The count restarts when the applied slot changes.
     private var need = (slot: Slot.none, count: 0)
+    /// The pieces that the transfer thread has not finished, including those of abandoned transfers.
+    private var unwrittenPieceCount = 0
 
+    /// Limits the memory of received pieces. It is enough for the transfer to continue while the new store commits.
+    private static let unwrittenPieceCountMax = 16
     /// The number of "my log no longer holds that slot" responses after which this replica requests a snapshot. One is
     /// not enough, because another peer's log may reach further back.
     private static let needCountMin = 2
@@ -47,7 +51,13 @@ final class SnapshotReceiver {
         return status
     }
 
+    /// Whether so many pieces wait for the transfer thread that no further piece is requested.
+    private var isWriting: Bool { unwrittenPieceCount >= Self.unwrittenPieceCountMax }
+
     func cancel() { incoming.cancel() }
+
+    /// Releases the files of an unfinished transfer. The transfer thread must have ended.
+    func close() { incoming.discard() }
 
     // MARK: Beginning and ending
 
@@ -84,7 +94,16 @@ final class SnapshotReceiver {
 
     private func end(_ engine: ReplicaEngine) {
         installation = nil
+        discardFiles(engine)
         for gateway in engine.gateways.all { gateway.servingChanged(true) }
+    }
+
+    private func discardFiles(_ engine: ReplicaEngine) {
+        let job: @Sendable () -> MaintenanceOutcome = { [incoming] in
+            incoming.discard()
+            return .done
+        }
+        engine.maintenance.transfers.perform(job) { .done }
     }
 
     private func nextPeer(after replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaID? {
@@ -107,7 +126,7 @@ final class SnapshotReceiver {
         // The applied slot has advanced, so a peer's log supplied the missing values after all and the snapshot is no
         // longer needed.
         if !installation.isRepair, engine.appliedSlot != need.slot { return end(engine) }
-        guard engine.now >= installation.deadline, !installation.isWriting else { return }
+        guard engine.now >= installation.deadline, !isWriting else { return }
         if let reason = installation.repairReason,
             engine.now >= installation.lastProgress.adding(milliseconds: Installation.repairMillisecondsMax)
         {
@@ -155,17 +174,15 @@ final class SnapshotReceiver {
         installation.offset += UInt64(bytes.byteCount)
         installation.repetitionCount = 0
         installation.donorWork = nil
-        installation.unwrittenPieceCount += 1
+        unwrittenPieceCount += 1
         engine.counters.installedByteCount += UInt64(bytes.byteCount)
         let isLast = installation.offset == name.byteCount
         installation.phase = isLast ? .preparing : .receiving
         let (incoming, store, copy) = (incoming, engine.store, [UInt8](copying: bytes))
         let job: @Sendable () -> MaintenanceOutcome = {
             do throws(MaintenanceFailure) {
-                try incoming.write(copy, of: name, at: offset)
-                guard isLast else { return .pieceWritten(nil) }
-                let reader = try incoming.finish(name)
-                return .prepared(try store.prepare(from: reader) { _ in incoming.noteProgress(of: reader) })
+                return try incoming.take(copy, of: name, at: offset, for: store).map { .prepared($0) }
+                    ?? .pieceWritten(nil)
             } catch {
                 return .pieceWritten(error)
             }
@@ -173,16 +190,15 @@ final class SnapshotReceiver {
         engine.maintenance.transfers.perform(job) {
             .pieceWritten(MaintenanceFailure("cancelled because the store was closed"))
         }
-        // Only one more piece is requested while this one is written, so a slow disk cannot fill the memory.
-        if !isLast, !installation.isWriting { request(installation, engine) }
+        if !isLast, !isWriting { request(installation, engine) }
     }
 
     /// The transfer thread has written a piece, or has failed to.
     func pieceWritten(_ failure: MaintenanceFailure?, _ engine: ReplicaEngine) {
+        let wasWriting = isWriting
+        unwrittenPieceCount -= 1
         guard let installation else { return }
-        let wasWriting = installation.isWriting
-        installation.unwrittenPieceCount = max(0, installation.unwrittenPieceCount - 1)
-        if wasWriting, !installation.isWriting, installation.phase == .receiving { request(installation, engine) }
+        if wasWriting, !isWriting, installation.phase == .receiving { request(installation, engine) }
         if let failure { fail(installation, failure.message, engine) }
     }
 
@@ -194,6 +210,7 @@ final class SnapshotReceiver {
 
     private func restart(_ installation: Installation, after milliseconds: UInt64, _ engine: ReplicaEngine) {
         let next = nextPeer(after: installation.donor, engine) ?? installation.donor
+        if installation.name != .none { discardFiles(engine) }
         installation.restart(from: next, at: engine.now.adding(milliseconds: milliseconds))
     }
 
@@ -203,7 +220,8 @@ final class SnapshotReceiver {
     /// makes the snapshot the log's new base.
     func storeIsPrepared(_ prepared: PreparedStore, _ engine: ReplicaEngine) {
         pieceWritten(nil, engine)
-        guard let installation, installation.phase == .preparing else { return }
+        // If later pieces are queued, this store is from an abandoned transfer, and they will replace it.
+        guard let installation, installation.phase == .preparing, unwrittenPieceCount == 0 else { return }
         guard prepared.slot > lastUselessSlot(installation, engine) else { return end(engine) }
         do throws(LogRefusal) {
             let sequence = try engine.log.append(base: LogBase(slot: prepared.slot, description: []))

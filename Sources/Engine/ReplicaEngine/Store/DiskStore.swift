@@ -156,12 +156,9 @@ package final class DiskStore: EngineStore {
         }
     }
 
-    package func prepare(
-        from reader: SnapshotReader, afterStep: @escaping (_ byteCount: Int) -> Bool
-    ) throws(MaintenanceFailure) -> PreparedStore {
+    package func beginReplacement(from reader: SnapshotReader) throws(MaintenanceFailure) -> any StoreReplacement {
         do throws(StoreError) {
-            let made = try ZnodeStore.prepare(in: path, from: reader, afterStep: afterStep)
-            return PreparedStore(slot: made.slot, zxid: made.zxid)
+            return try StorePreparation(in: path, from: reader)
         } catch {
             throw MaintenanceFailure(error)
         }
@@ -220,6 +217,17 @@ package final class DiskStore: EngineStore {
         opened.withLock { $0 = nil }
         deaths.runEnds()
     }
+}
+
+extension StorePreparation: StoreReplacement {
+    package var prepared: PreparedStore? { result.map { PreparedStore(slot: $0.slot, zxid: $0.zxid) } }
+
+    package func advance() throws(MaintenanceFailure) -> Bool {
+        do throws(StoreError) { return try step() > 0 } catch { throw MaintenanceFailure(error) }
+    }
+
+    /// The next start removes a file that cannot be removed now.
+    package func abandon() { try? discard() }
 }
 
 extension MaintenanceFailure {

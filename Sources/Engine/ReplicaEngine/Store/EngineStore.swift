@@ -40,12 +40,8 @@ package protocol EngineStore: ZnodeBase {
         to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
     ) throws(MaintenanceFailure) -> SnapshotReport
 
-    /// Builds a new store from a snapshot, next to this one. Blocks, and is durable on return.
-    ///
-    /// - Parameter afterStep: called periodically with the bytes stored since the last call. Return false to cancel.
-    func prepare(
-        from reader: SnapshotReader, afterStep: @escaping (_ byteCount: Int) -> Bool
-    ) throws(MaintenanceFailure) -> PreparedStore
+    /// Begins to build a new store next to this one, from a snapshot that may still be growing.
+    func beginReplacement(from reader: SnapshotReader) throws(MaintenanceFailure) -> any StoreReplacement
 
     /// Replaces this store with the prepared one. Durable on return. No other thread may use the store meanwhile, and
     /// existing readers become invalid.
@@ -72,4 +68,18 @@ package protocol EngineStore: ZnodeBase {
 
     /// Closes the store. No method may be called afterwards.
     func close()
+}
+
+/// A store that is being built from a peer's snapshot. Used by one thread at a time.
+package protocol StoreReplacement: AnyObject {
+    /// Set once the whole snapshot is verified, and the new store is durable.
+    var prepared: PreparedStore? { get }
+
+    /// Loads a few megabytes of rows. Must not be called again after an error.
+    ///
+    /// - Returns: false if the snapshot has no further row at present.
+    func advance() throws(MaintenanceFailure) -> Bool
+
+    /// Frees the new store's space, unless `switchToPrepared` has made it the current one.
+    func abandon()
 }

@@ -23,7 +23,10 @@ enum ModelSnapshot {
             cluster: identity.cluster, incarnation: identity.incarnation, slot: meta.appliedSlot, zxid: meta.lastZxid,
             time: time, stateMachineVersion: UInt32(identity.commandVersion))
         let path = path ?? snapshots.path(of: meta.appliedSlot)
-        let writer = try SnapshotWriter(path, header: header, fileSystem: fileSystem)
+        // Small blocks let a receiver load some rows before it has the whole file.
+        var pace = SnapshotPace()
+        pace.blockByteCount = 2_048
+        let writer = try SnapshotWriter(path, header: header, fileSystem: fileSystem, pace: pace)
         for row in base.rows { unsafe try writer.append(nodes, key: row.key.span.bytes, value: row.value.span.bytes) }
         for (node, bytes) in base.largeData {
             let key = bigEndian(node.rawValue)
@@ -40,19 +43,31 @@ enum ModelSnapshot {
 
     /// Reads an entire snapshot.
     static func read(_ reader: SnapshotReader) throws -> ModelZnodeBase {
-        var rows: [ModelZnodeBase.Row] = []
-        var systemRows: [ModelZnodeBase.Row] = []
-        var largeData: [(node: NodeID, bytes: [UInt8])] = []
-        while try reader.moveToNext() {
-            let row = ModelZnodeBase.Row(key: [UInt8](copying: reader.key), value: [UInt8](copying: reader.value))
-            if reader.section == nodes { rows.append(row) }
-            if reader.section == system { systemRows.append(row) }
-            if reader.section == chunks {
-                let number = row.key.reduce(0) { $0 << 8 | UInt64($1) }
-                largeData.append((NodeID(rawValue: number), row.value))
+        var rows = Rows()
+        try rows.read(reader)
+        return rows.base
+    }
+
+    /// The rows read from a snapshot so far.
+    struct Rows {
+        private var rows: [ModelZnodeBase.Row] = []
+        private var systemRows: [ModelZnodeBase.Row] = []
+        private var largeData: [(node: NodeID, bytes: [UInt8])] = []
+
+        var base: ModelZnodeBase { ModelZnodeBase(rows: rows, systemRows: systemRows, largeData: largeData) }
+
+        /// Adds all rows that the reader has at present.
+        mutating func read(_ reader: SnapshotReader) throws {
+            while try reader.moveToNext() {
+                let row = ModelZnodeBase.Row(key: [UInt8](copying: reader.key), value: [UInt8](copying: reader.value))
+                if reader.section == nodes { rows.append(row) }
+                if reader.section == system { systemRows.append(row) }
+                if reader.section == chunks {
+                    let number = row.key.reduce(0) { $0 << 8 | UInt64($1) }
+                    largeData.append((NodeID(rawValue: number), row.value))
+                }
             }
         }
-        return ModelZnodeBase(rows: rows, systemRows: systemRows, largeData: largeData)
     }
 
     private static func bigEndian(_ number: UInt64) -> [UInt8] {

@@ -13,7 +13,7 @@ package final class SimulatedStore: EngineStore {
     package let base: ModelZnodeBase
     private let fileSystem: any FileSystem
     private let mutant: Mutant?
-    /// The store that `prepare` has built from a snapshot, and that `switchToPrepared` makes current. Empty at other
+    /// The store that was built from a snapshot, and that `switchToPrepared` makes current. Empty at other
     /// times.
     private let prepared = ModelZnodeBase()
     /// The merge steps that checkpoints have left. They change no row, but the engine must schedule them, hold
@@ -80,18 +80,8 @@ package final class SimulatedStore: EngineStore {
         }
     }
 
-    package func prepare(
-        from reader: SnapshotReader, afterStep: @escaping (_ byteCount: Int) -> Bool
-    ) throws(MaintenanceFailure) -> PreparedStore {
-        do {
-            prepared.replace(with: try ModelSnapshot.read(reader))
-            if mutant == .snapshotUnverified, prepared.rows.count > 8 {
-                prepared.removeRow(at: prepared.rows.count - 1)
-            }
-            return PreparedStore(slot: reader.header.slot, zxid: reader.header.zxid)
-        } catch {
-            throw MaintenanceFailure("\(error)")
-        }
+    package func beginReplacement(from reader: SnapshotReader) -> any StoreReplacement {
+        ModelReplacement(reader, into: prepared, mutant: mutant)
     }
 
     /// The simulator decides itself when a store must be rebuilt.
@@ -108,6 +98,31 @@ package final class SimulatedStore: EngineStore {
     package var byteCount: Int { 0 }
     package var figures: [(key: String, value: String)] { [] }
     package func close() {}
+}
+
+/// Builds a model store from a snapshot that may still be growing.
+private final class ModelReplacement: StoreReplacement {
+    private(set) var prepared: PreparedStore?
+    private var rows = ModelSnapshot.Rows()
+    private let reader: SnapshotReader
+    private let target: ModelZnodeBase
+    private let mutant: Mutant?
+
+    init(_ reader: SnapshotReader, into target: ModelZnodeBase, mutant: Mutant?) {
+        (self.reader, self.target, self.mutant) = (reader, target, mutant)
+        abandon()
+    }
+
+    func advance() throws(MaintenanceFailure) -> Bool {
+        do { try rows.read(reader) } catch { throw MaintenanceFailure("\(error)") }
+        guard reader.isAtEnd else { return false }
+        target.replace(with: rows.base)
+        if mutant == .snapshotUnverified, target.rows.count > 8 { target.removeRow(at: target.rows.count - 1) }
+        prepared = PreparedStore(slot: reader.header.slot, zxid: reader.header.zxid)
+        return false
+    }
+
+    func abandon() { target.replace(with: ModelZnodeBase()) }
 }
 
 /// The model of a replica's store while it is closed, for the real `StoreRebuild`.

@@ -15,49 +15,43 @@ struct BulkLoad: ~Copyable {
     private var meta: MetaRow?
     private var large = LargeDataCheck()
     private var yields = YieldSchedule()
-    private let afterStep: ((_ byteCount: Int) -> Bool)?
+    /// The size of the rows in the last transaction.
+    private(set) var stepByteCount = 0
 
     /// The size of the rows per transaction. A sync of a transaction log on the same disk may wait for one of them.
     private static let transactionByteCount = 2 * 1_048_576
 
-    init(_ path: FilePath, _ reader: SnapshotReader, afterStep: ((_ byteCount: Int) -> Bool)?) throws(StoreError) {
+    init(_ path: FilePath, _ reader: SnapshotReader) throws(StoreError) {
         let made = try StoreBuilder.create(path)
         (environment, databases) = made
         self.reader = reader
-        self.afterStep = afterStep
     }
 
-    /// Loads everything. The file is durable on return.
-    mutating func run() throws(StoreError) -> MetaRow {
-        var hasMore = true
-        while hasMore {
-            let transaction = try StoreError.ofLMDB { () throws(LMDBError) in try environment.beginWriting() }
-            hasMore = try fill(transaction)
-            // Validate the totals before committing the last rows.
-            if !hasMore { try check() }
-            do throws(LMDBError) { try transaction.commit() } catch { throw StoreError(error) }
-        }
-        guard let meta else { throw refusal("the meta row is missing") }
-        return meta
+    /// Loads the next rows that the reader has, in one transaction that is durable on return.
+    ///
+    /// - Returns: the meta row if the file is now complete.
+    mutating func step() throws(StoreError) -> MetaRow? {
+        let transaction = try StoreError.ofLMDB { () throws(LMDBError) in try environment.beginWriting() }
+        try fill(transaction)
+        // Validate the totals before committing the last rows.
+        if reader.isAtEnd { try check() }
+        do throws(LMDBError) { try transaction.commit() } catch { throw StoreError(error) }
+        return reader.isAtEnd ? meta : nil
     }
 
-    /// Loads one transaction's worth of rows. Returns false at the end of the snapshot.
-    private mutating func fill(_ transaction: borrowing WriteTransaction) throws(StoreError) -> Bool {
+    private mutating func fill(_ transaction: borrowing WriteTransaction) throws(StoreError) {
         var cursors = try BulkCursors(transaction, databases)
         let reader = reader
-        var byteCount = 0
-        while byteCount < Self.transactionByteCount {
-            guard let section = try Self.next(reader) else { return false }
+        stepByteCount = 0
+        while stepByteCount < Self.transactionByteCount, let section = try Self.next(reader) {
             try take(section, reader.key, reader.value)
             try cursors.append(section, reader.key, reader.value, pageByteCount: environment.pageByteCount)
-            byteCount += reader.key.byteCount + reader.value.byteCount
+            stepByteCount += reader.key.byteCount + reader.value.byteCount
             yields.noteRow()
         }
-        if let afterStep, !afterStep(byteCount) { throw StoreError(.cancelled, reader.path.string, "restore") }
-        return true
     }
 
-    /// Goes to the next row; nil at the end.
+    /// Goes to the next row; nil if the reader has none.
     private static func next(_ reader: SnapshotReader) throws(StoreError) -> SnapshotSection? {
         do throws(SnapshotError) {
             return try reader.moveToNext() ? reader.section : nil

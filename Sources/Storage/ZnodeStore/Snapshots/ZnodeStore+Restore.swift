@@ -3,7 +3,6 @@ internal import LMDB
 internal import PosixIO
 package import SnapshotFile
 package import SystemPackage
-internal import ZnodeTree
 
 /// The result of restoring a store from a snapshot.
 package struct RestoredStore: Equatable, Sendable {
@@ -32,27 +31,22 @@ extension ZnodeStore {
     ) throws(StoreError) -> RestoredStore {
         let start = MonotonicClock.nanoseconds
         try checkNotOpen(directory, "restore")
-        var restored = try prepare(in: directory, from: reader, afterStep: afterStep)
-        restored.aside = keepsOld ? try setAside(in: directory) : nil
-        try switchToPrepared(in: directory)
-        restored.nanoseconds = MonotonicClock.nanoseconds - start
-        return restored
+        let preparation = try StorePreparation(in: directory, from: reader)
+        while true {
+            let byteCount = try preparation.step()
+            guard let (slot, zxid, nodeCount) = preparation.result else {
+                if afterStep?(byteCount) == false { throw StoreError(.cancelled, reader.path.string, "restore") }
+                continue
+            }
+            let aside = keepsOld ? try setAside(in: directory) : nil
+            try switchToPrepared(in: directory)
+            return RestoredStore(
+                slot: slot, zxid: zxid, nodeCount: nodeCount, aside: aside,
+                nanoseconds: MonotonicClock.nanoseconds - start)
+        }
     }
 
-    /// Builds a new store file from a snapshot under a temporary name, even while the store is open. The file is
-    /// complete and durable on return. The next open removes it, unless `switchToPrepared` was called first.
-    package static func prepare(
-        in directory: FilePath, from reader: SnapshotReader, afterStep: ((_ byteCount: Int) -> Bool)? = nil
-    ) throws(StoreError) -> RestoredStore {
-        let start = MonotonicClock.nanoseconds
-        try StoreBuilder.removeTemporary(in: directory)
-        let meta = try load(StoreFiles.temporary(in: directory), reader, afterStep)
-        return RestoredStore(
-            slot: meta.appliedSlot, zxid: meta.lastZxid, nodeCount: meta.nodeCount, aside: nil,
-            nanoseconds: MonotonicClock.nanoseconds - start)
-    }
-
-    /// Renames the prepared file to the store's data file. Durable on return.
+    /// Renames the file of a complete `StorePreparation` to the store's data file. Durable on return.
     ///
     /// - Throws: `.inUse` while the store is open.
     package static func switchToPrepared(in directory: FilePath) throws(StoreError) {
@@ -105,13 +99,5 @@ extension ZnodeStore {
             try fileSystem.syncDirectory(directory)
             return aside
         }
-    }
-
-    /// Loads a snapshot into a new data file at `path`, and closes the file.
-    private static func load(
-        _ path: FilePath, _ reader: SnapshotReader, _ afterStep: ((_ byteCount: Int) -> Bool)?
-    ) throws(StoreError) -> MetaRow {
-        var load = try BulkLoad(path, reader, afterStep: afterStep)
-        return try load.run()
     }
 }
