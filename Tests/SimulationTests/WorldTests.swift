@@ -156,6 +156,14 @@ struct WorldTests {
         #expect(counters.pipelinedCommits > 0 && counters.failedCommits > 0 && counters.oldViewReads > 0)
     }
 
+    @Test("a view that opens within a slot is checked once a replica has completed that slot")
+    func viewWithinSlot() {
+        var options = options(226_054_149, steps: 20_000)
+        options.runsTransactions = true
+        let report = World(options).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five voters and one observer meet all guarantees")
     func manyReplicas() {
         var options = options(3)

@@ -39,6 +39,10 @@ final class Transactors {
     private var attempts: [AttachmentID: [Attempt]] = [:]
     /// The model after each commit.
     private var states: [(zxid: Int64, model: SerialModel)] = [(0, SerialModel())]
+    /// The last zxid of the slots that `states` includes.
+    private var checkedZxid: Int64 = 0
+    /// Reads of views that are ahead of the model, because they opened within a slot that no replica has completed.
+    private var uncheckedReads: [(zxid: Int64, step: TransactionStep, seen: TransactionStep.Result)] = []
     private var views: [(view: LocalView, tree: SharedTree, place: Int)] = []
 
     init(_ world: World) {
@@ -145,6 +149,8 @@ final class Transactors {
             if !attempt.isAborted { states.append((result.zxid.wireValue, model)) }
             if attempt.isSpeculative { world.counters.pipelinedCommits += 1 }
         }
+        checkedZxid = applied.lastZxid.wireValue
+        checkReads()
     }
 
     // MARK: Views
@@ -158,7 +164,7 @@ final class Transactors {
         views.removeAll { world.replicas[$0.place].engine?.shared !== $0.tree }
         guard !views.isEmpty else { return }
         let (view, tree, place) = views[steps.random.index(views.count)]
-        guard var model = states.last(where: { $0.zxid <= view.zxid })?.model else { return }
+        defer { checkReads() }
         for _ in 0..<4 {
             let step = steps.read()
             let bug = if case .get = step { Mutant.viewSeesNewData } else { Mutant.viewSeesNewChildren }
@@ -167,10 +173,18 @@ final class Transactors {
             guard let seen = try? step.run(in: &reader, acl: .worldAnyoneAll), seen != .refused(.viewExpired) else {
                 return
             }
-            guard model.run(step) == seen else {
-                return world.fail(.safety, "the view at zxid \(view.zxid) is inconsistent: \(step) gave \(seen)")
-            }
+            uncheckedReads.append((view.zxid, step, seen))
             if view.zxid < states[states.count - 1].zxid { world.counters.oldViewReads += 1 }
         }
+    }
+
+    private func checkReads() {
+        for (zxid, step, seen) in uncheckedReads where zxid <= checkedZxid {
+            var model = states.last { $0.zxid <= zxid }?.model
+            guard model?.run(step) == seen else {
+                return world.fail(.safety, "the view at zxid \(zxid) is inconsistent: \(step) gave \(seen)")
+            }
+        }
+        uncheckedReads.removeAll { $0.zxid <= checkedZxid }
     }
 }
