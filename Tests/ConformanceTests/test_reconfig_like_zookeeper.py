@@ -113,7 +113,9 @@ def answers(side) -> dict[str, object]:
         "reconfig -v 1 -remove 4", "reconfig -remove 2,3", f"reconfig -members {','.join([voters[0], *voters[3:6]])}",
         "reconfig -remove 4",
     ]  # fmt: skip
-    found["zkCli"] = [plain(line) for line in run(side[1], *map(side.with_numbers, commands)) if line.strip()]
+    # The number of connection events that zkCli prints before it exits depends on timing.
+    lines = [line for line in run(side[1], *map(side.with_numbers, commands)) if not line.startswith(("WATCHER", "WatchedEvent"))]
+    found["zkCli"] = [plain(line) for line in lines if line.strip()]
     return found
 
 
