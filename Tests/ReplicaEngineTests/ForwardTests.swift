@@ -55,6 +55,24 @@ struct ForwardTests {
         #expect(try lose(byteCount: 10, then: sequel, isLinkBusy: isLinkBusy) == "executed 0")
     }
 
+    @Test("a timeout resends an overtaken batch and its session's later ones, but no other batch in transit")
+    func selective() {
+        var outstanding = OutstandingBatches()
+        let attachments: [[UInt64]] = [[1], [2], [2], [1, 3], [3], [4]]
+        for (number, owners) in zip(UInt64(1)..., attachments) {
+            let batch = ProposalBatch()
+            batch.number = number
+            for owner in owners { batch.expect(AttachmentID(rawValue: owner), number) }
+            outstanding.append(batch)
+        }
+        while outstanding.nextUnsent() != nil {}
+        #expect(outstanding.takeOvertaken() == nil)
+        let wasOutstanding = outstanding.complete(AttachmentID(rawValue: 2), 2)
+        #expect(wasOutstanding)
+        #expect(outstanding.takeOvertaken()?.map(\.number) == [1, 4, 5])
+        #expect(outstanding.takeOvertaken() == nil)
+    }
+
     @Test(
         "a lost large write is resent, unless it may still be in transit on a busy link", arguments: Sequel.allCases,
         [false, true])

@@ -164,6 +164,12 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("one lost batch does not flood a leader's slow link with copies")
+    func slowLink() {
+        let report = World(options(70_169, steps: 20_000)).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five voters and one observer meet all guarantees")
     func manyReplicas() {
         var options = options(3)

@@ -112,10 +112,15 @@ final class Forwarder {
         } else {
             guard now >= resendTick else { return }
             resendMilliseconds = min(resendMilliseconds * 2, Self.resendMillisecondsMax)
-            if !engine.isLeading { outstanding.rewind() }
+            if !engine.isLeading { resend(engine) }
         }
         // Allow for transmitting a large batch at 4 MB/s.
         resendTick = now.adding(milliseconds: max(resendMilliseconds, UInt64(outstanding.firstByteCount / 4_000)))
+    }
+
+    private func resend(_ engine: ReplicaEngine) {
+        guard let overtaken = outstanding.takeOvertaken() else { return outstanding.rewind() }
+        for batch in overtaken { send(batch, engine) }
     }
 
     /// Whether the leader's proposals have been waiting behind one slot. No batch is applied meanwhile, lost or not, and

@@ -21,6 +21,8 @@ struct OutstandingBatches {
     /// An upper bound on the commands that were sent before the last resend and may still appear in a slot. Such a
     /// command says nothing about whether the resent oldest batch was lost, so it does not set `overtakenNumber`.
     private var earlierCommandCount = 0
+    /// The newest batch from which a command was executed.
+    private var executedNumber: UInt64 = 0
 
     /// From this many bytes in flight, a resend is postponed while the connection is still transmitting. Less data is
     /// transmitted quickly, and is cheap to send twice.
@@ -73,6 +75,27 @@ struct OutstandingBatches {
         overtakenNumber = nil
     }
 
+    /// Returns the batches to resend after a timeout, or nil if all must be resent.
+    ///
+    /// A link preserves order. If a later batch has overtaken the oldest one, the batches after it are probably still in
+    /// transit, and copies would lengthen the queue of a slow link. They are resent only if they follow a resent command
+    /// of their attachment, because they will then be rejected as gaps.
+    mutating func takeOvertaken() -> [ProposalBatch]? {
+        guard let firstNumber, overtakenNumber == firstNumber, executedNumber > firstNumber else { return nil }
+        var (selected, attachments) = ([ProposalBatch](), Set<AttachmentID>())
+        for batch in batches.prefix(sentCount) {
+            earlierCommandCount += batch.commandCount
+            let awaited = batch.awaitedAttachments
+            guard !awaited.isEmpty, batch.number <= executedNumber || !attachments.isDisjoint(with: awaited) else {
+                continue
+            }
+            selected.append(batch)
+            attachments.formUnion(awaited)
+        }
+        overtakenNumber = nil
+        return selected
+    }
+
     /// Records that a command was rejected because an earlier one is missing.
     mutating func noteGap() { if let firstAwaitedNumber { noteCommand(behind: firstAwaitedNumber) } }
 
@@ -98,6 +121,7 @@ struct OutstandingBatches {
         var awaitedNumber: UInt64?
         for batch in batches {
             if batch.complete(attachment, sequence) {
+                executedNumber = max(executedNumber, batch.number)
                 if let awaitedNumber { noteCommand(behind: awaitedNumber) }
                 return true
             }

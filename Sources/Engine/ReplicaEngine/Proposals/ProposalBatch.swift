@@ -129,6 +129,8 @@ final class ProposalBatch {
     /// Whether no command awaits its result.
     var isDone: Bool { doneCount == outstanding.count }
 
+    var awaitedAttachments: [AttachmentID] { outstanding[doneCount...].filter { !$0.isDone }.map(\.attachment) }
+
     /// Whether the attachment has an outstanding command whose sequence number satisfies `isAskedFor`.
     func awaits(_ attachment: AttachmentID, _ isAskedFor: (UInt64) -> Bool) -> Bool {
         outstanding[doneCount...].contains { !$0.isDone && $0.attachment == attachment && isAskedFor($0.sequence) }
