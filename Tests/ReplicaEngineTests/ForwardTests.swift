@@ -69,7 +69,7 @@ struct ForwardTests {
         #expect(outstanding.takeOvertaken() == nil)
         let wasOutstanding = outstanding.complete(AttachmentID(rawValue: 2), 2)
         #expect(wasOutstanding)
-        #expect(outstanding.takeOvertaken()?.map(\.number) == [1, 4, 5])
+        #expect(outstanding.takeOvertaken()?.map(\.number) == [1, 4])
         #expect(outstanding.takeOvertaken() == nil)
     }
 

@@ -78,19 +78,16 @@ struct OutstandingBatches {
     /// Returns the batches to resend after a timeout, or nil if all must be resent.
     ///
     /// A link preserves order. If a later batch has overtaken the oldest one, the batches after it are probably still in
-    /// transit, and copies would lengthen the queue of a slow link. They are resent only if they follow a resent command
-    /// of their attachment, because they will then be rejected as gaps.
+    /// transit, and copies would lengthen the queue of a slow link. They are resent only if they follow an overtaken
+    /// command of their attachment, because they will then be rejected as gaps.
     mutating func takeOvertaken() -> [ProposalBatch]? {
         guard let firstNumber, overtakenNumber == firstNumber, executedNumber > firstNumber else { return nil }
         var (selected, attachments) = ([ProposalBatch](), Set<AttachmentID>())
         for batch in batches.prefix(sentCount) {
             earlierCommandCount += batch.commandCount
             let awaited = batch.awaitedAttachments
-            guard !awaited.isEmpty, batch.number <= executedNumber || !attachments.isDisjoint(with: awaited) else {
-                continue
-            }
-            selected.append(batch)
-            attachments.formUnion(awaited)
+            if batch.number <= executedNumber { attachments.formUnion(awaited) }
+            if !attachments.isDisjoint(with: awaited) { selected.append(batch) }
         }
         overtakenNumber = nil
         return selected
