@@ -164,6 +164,9 @@ final class Transactors {
         views.removeAll { world.replicas[$0.place].engine?.shared !== $0.tree }
         guard !views.isEmpty else { return }
         let (view, tree, place) = views[steps.random.index(views.count)]
+        guard view.zxid <= tree.withLock({ $0.lastZxid.wireValue }) else {
+            return world.fail(.safety, "the view at zxid \(view.zxid) is ahead of its tree")
+        }
         defer { checkReads() }
         for _ in 0..<4 {
             let step = steps.read()
