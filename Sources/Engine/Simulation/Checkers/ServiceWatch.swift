@@ -29,6 +29,7 @@ final class ServiceWatch {
     private static let outageMicrosecondsMax: UInt64 = 3_000_000
     private static let sampleMicroseconds: UInt64 = 50_000
     private static let probeMicroseconds: UInt64 = 250_000
+    private static let restMicroseconds: UInt64 = 10_000_000
     private static let ageMillisecondsMax: UInt64 = 700
 
     init(_ world: World) {
@@ -42,7 +43,13 @@ final class ServiceWatch {
     /// The last time at which the cluster is known to have served both writes and reads.
     var lastService: SimulatedTime { min(lastWrite, lastFresh) }
 
-    func noteWrite() { lastWrite = world.now }
+    /// In a quiet run, a write also stands for the next seconds, so that the watch's own sessions do not end the quiet.
+    func noteWrite() {
+        let isQuiet = world.sessionPlan == .quiet && world.phase == .safety
+        lastWrite = world.now.adding(microseconds: isQuiet ? Self.restMicroseconds : 0)
+    }
+
+    func endRest() { lastWrite = min(lastWrite, world.now) }
 
     func note(_ event: SessionEvent) {
         if event.kind == .opened, probes.contains(event.attachment) { noteWrite() }
@@ -111,7 +118,7 @@ final class ServiceWatch {
 
     /// Returns replicas that have been healthy and connected with each other for this long, and are a quorum of every
     /// membership that one of them or the most advanced replica knows.
-    func healthyQuorum(forMicroseconds duration: UInt64) -> [SimulatedReplica]? {
+    func healthyQuorum(forMicroseconds duration: UInt64, with member: SimulatedReplica? = nil) -> [SimulatedReplica]? {
         func isHealthy(_ one: SimulatedReplica, _ other: SimulatedReplica) -> Bool {
             faultTimes[one.place][other.place].adding(microseconds: duration) <= world.now
         }
@@ -119,12 +126,17 @@ final class ServiceWatch {
         return (1..<1 << candidates.count).lazy
             .map { mask in candidates.enumerated().filter { mask >> $0.offset & 1 == 1 }.map(\.element) }
             .first { group in
-                group.allSatisfy { one in group.allSatisfy { isHealthy(one, $0) } }
+                (member == nil || group.contains { $0 === member })
+                    && group.allSatisfy { one in group.allSatisfy { isHealthy(one, $0) } }
                     && (newest.memberships + group.flatMap { memberships[$0.place] }).allSatisfy { membership in
                         group.count { $0.isStandalone || membership.voterIndex(of: $0.identity) != nil }
                             >= membership.quorumCount
                     }
             }
+    }
+
+    func isAllHealthy(forMicroseconds duration: UInt64) -> Bool {
+        faultTimes.joined().allSatisfy { $0.adding(microseconds: duration) <= world.now }
     }
 
     private func isHealthy(_ replica: SimulatedReplica) -> Bool {

@@ -17,6 +17,17 @@ final class Tenant {
         var session = SessionID.none
     }
 
+    /// The last creation of a TTL znode.
+    struct TTLZnode {
+        var path: String
+        var slot: Slot
+        var requested: SimulatedTime
+        var created: SimulatedTime
+        /// Whether its TTL follows elapsed time. Before command version 6, it follows the wall clock.
+        var isTimed: Bool
+        var exists = true
+    }
+
     /// The root of this client's subtree. The ordinary simulated clients create this znode, because the checkers of
     /// their history must know every child of `/`.
     static let root = "/t"
@@ -27,7 +38,8 @@ final class Tenant {
     private var connection: Connection?
     /// The submitted requests of each attachment, indexed by sequence number minus one. A nil entry is the set-up
     /// multi, which creates the ACL-protected znode and the quota.
-    private var requests: [AttachmentID: [TenantModel.Request?]] = [:]
+    private var requests: [AttachmentID: [(request: TenantModel.Request?, time: SimulatedTime)]] = [:]
+    private var ttlZnodes = [TTLZnode?](repeating: nil, count: nameCount)
 
     private static let nameCount = 6
     private static let quotaPath = "/zookeeper/quota/t/limited"
@@ -41,7 +53,8 @@ final class Tenant {
 
     func act() {
         guard world.phase == .safety else { return }
-        world.schedule(.tenantActs, after: 1 + generator.around(30_000))
+        let rests = world.sessionPlan == .quiet && generator.oneIn(30)
+        world.schedule(.tenantActs, after: 1 + generator.around(rests ? 4_000_000 : 30_000))
         guard let connection, world.now < connection.end else { return connect() }
         let replica = connection.replica
         guard connection.session != .none, !replica.isPaused, let engine = replica.engine else { return }
@@ -102,7 +115,7 @@ final class Tenant {
             kind: kind.rawValue, session: connection.session, attachment: connection.attachment,
             sequence: UInt64(requests[connection.attachment, default: []].count + 1), identities: identities.bytes,
             body: body.bytes)
-        if result == .accepted { requests[connection.attachment, default: []].append(request) }
+        if result == .accepted { requests[connection.attachment, default: []].append((request, world.now)) }
     }
 
     // MARK: Encoding
@@ -130,7 +143,7 @@ final class Tenant {
         case .createWithTTL(let number):
             body.append(
                 createRequest: "/t/ttl-\(number)", data: [], mode: .persistentWithTTL,
-                ttlMilliseconds: TenantModel.ttlMilliseconds)
+                ttlMilliseconds: Int64(TenantModel.ttlMicroseconds / 1_000))
             return (.createTTL, 0)
         }
     }
@@ -155,22 +168,32 @@ final class Tenant {
     /// Checks the results of this client's requests in an applied slot against the model. Called once for each slot, in
     /// order.
     func check(_ applied: AppliedSlot) {
-        if let time = applied.time { model.advance(to: time) }
         for result in applied.results where result.outcome == .executed && result.sequence > 0 {
-            guard let request = requests[result.attachment]?[Int(result.sequence) - 1] else { continue }
+            guard case (let request?, let time)? = requests[result.attachment]?[Int(result.sequence) - 1] else { continue }
             guard model.execute(request, result: result.error) else {
                 return world.fail(.safety, "slot \(applied.slot.rawValue): \(request) has the result \(result.error)")
             }
             if result.error == .noAuth { world.counters.aclRefusals += 1 }
             if result.error == .quotaExceeded { world.counters.quotaRefusals += 1 }
-            if case .createWithTTL = request, result.error == .ok { world.counters.ttlZnodes += 1 }
+            guard case .createWithTTL(let number) = request, result.error == .ok else { continue }
+            world.counters.ttlZnodes += 1
+            ttlZnodes[number] = TTLZnode(
+                path: "/t/ttl-\(number)", slot: applied.slot, requested: time, created: world.now,
+                isTimed: applied.version >= 5)
         }
     }
 
-    /// Whether the leader has deleted every expired TTL znode.
-    func isSettled(in engine: ReplicaEngine) -> Bool {
-        (0..<Self.nameCount).allSatisfy { !model.isExpired($0) || !exists("/t/ttl-\($0)", in: engine) }
+    /// The TTL znodes whose last creation the engine has applied.
+    func ttlZnodes(in engine: ReplicaEngine) -> [TTLZnode] {
+        ttlZnodes.compactMap { znode in
+            guard var znode, znode.slot <= engine.appliedSlot else { return nil }
+            znode.exists = exists(znode.path, in: engine)
+            return znode
+        }
     }
+
+    /// Whether the leader has deleted every TTL znode.
+    func isSettled(in engine: ReplicaEngine) -> Bool { !ttlZnodes(in: engine).contains { $0.isTimed && $0.exists } }
 
     private func exists(_ path: String, in engine: ReplicaEngine) -> Bool {
         let bytes = Array(path.utf8)

@@ -14,20 +14,11 @@ struct TenantModel {
 
     /// The hard quota on the number of znodes in `/t/limited`, counting `/t/limited` itself.
     static let znodeCountMax = 4
-    static let ttlMilliseconds: Int64 = 300
+    static let ttlMicroseconds: UInt64 = 900_000
 
     private var owner = 0
     private var children: Set<Int> = []
-    /// When each TTL znode was last created.
-    private var creationTimes: [Int: Int64] = [:]
-    /// The replicated time in milliseconds: the highest leader timestamp of the slots applied so far. It never
-    /// decreases.
-    private var time: Int64 = 0
-
-    mutating func advance(to stamp: WallClockTime) { time = max(time, stamp.rawValue) }
-
-    /// Whether a TTL znode may be deleted.
-    func isExpired(_ number: Int) -> Bool { creationTimes[number].map { time - $0 > Self.ttlMilliseconds } ?? true }
+    private var createdTTLNumbers: Set<Int> = []
 
     /// Executes a request on the model and compares the outcome with the cluster's `result`.
     ///
@@ -46,11 +37,8 @@ struct TenantModel {
             return result == .ok
         case .deleteUnderQuota(let number): return result == (children.remove(number) == nil ? .noNode : .ok)
         case .createWithTTL(let number):
-            // A TTL znode that has expired still exists until the leader deletes it, so `nodeExists` is allowed for any
-            // znode that was ever created.
-            guard result == .ok else { return result == .nodeExists && creationTimes[number] != nil }
-            defer { creationTimes[number] = time }
-            return isExpired(number)
+            // `ExpiryWatch` checks when the znode is deleted.
+            return createdTTLNumbers.insert(number).inserted ? result == .ok : result == .ok || result == .nodeExists
         }
     }
 }

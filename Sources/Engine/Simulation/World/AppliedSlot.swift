@@ -6,8 +6,8 @@ import ZooKeeperWire
 struct AppliedSlot {
     var slot: Slot
     var checksum: UInt64
-    /// The leader's timestamp; nil for a no-op.
-    var time: WallClockTime?
+    /// The command version of the proposal; 0 for a no-op.
+    var version: UInt16
     var lastZxid: Zxid
     var results: [CommandResult]
     var sessionEvents: [SessionEvent]
@@ -18,7 +18,7 @@ struct AppliedSlot {
         self.slot = slot
         self.lastZxid = lastZxid
         checksum = hash64(proposal)
-        time = (try? ProposalHeader(proposal))?.time
+        version = (try? ProposalHeader(proposal))?.version ?? 0
         (results, sessionEvents) = (output.results, output.sessionEvents)
         for result in results where result.kind == OpCode.multi.rawValue {
             var reader = JuteReader(output.body(of: result))

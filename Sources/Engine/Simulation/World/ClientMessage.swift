@@ -25,6 +25,7 @@ enum ReplicaMessage {
     /// The operation was not executed and never will be.
     case refusal(Int)
     case event(PathID, WatchEventType, Zxid)
+    case pong
     /// The session was closed at the client's request.
     case closed
     /// The connection breaks.

@@ -24,7 +24,7 @@ enum LocalRead {
                     try engine.read { tree throws(TreeFailure) in
                         unsafe try tree.stat(path.span.bytes, identities: RawSpan())
                     })
-            case .children: return try children(of: text, path, in: engine, paths: &paths)
+            case .children: return try children(of: text, in: engine, paths: &paths)
             case .create, .set, .delete, .check: return nil
             }
         } catch {
@@ -33,9 +33,10 @@ enum LocalRead {
         }
     }
 
-    private static func children(
-        of text: String, _ path: [UInt8], in engine: ReplicaEngine, paths: inout PathTable
-    ) throws(TreeFailure) -> ActionResult {
+    static func children(
+        of text: String, in engine: ReplicaEngine
+    ) throws(TreeFailure) -> (names: [String], stat: ZooKeeperWire.Stat) {
+        let path = Array(text.utf8)
         var names: [String] = []
         let stat = try engine.read { tree throws(TreeFailure) in
             unsafe try tree.forEachChild(of: path.span.bytes, identities: RawSpan(), after: []) { child in
@@ -43,6 +44,13 @@ enum LocalRead {
                 return true
             }
         }
+        return (names, stat)
+    }
+
+    private static func children(
+        of text: String, in engine: ReplicaEngine, paths: inout PathTable
+    ) throws(TreeFailure) -> ActionResult {
+        let (names, stat) = try children(of: text, in: engine)
         var result = ActionResult(stat)
         let prefix = text == "/" ? "/" : text + "/"
         for name in names {

@@ -82,6 +82,8 @@ package enum Mutant: String, CaseIterable, Sendable {
     case readBeforeWrites
     /// Injected bug: some watch events arrive late.
     case eventLate
+    /// Injected bug: a read runs although watch events of earlier writes are not yet delivered.
+    case readBeforeEvents
     /// Injected bug: some watch events are lost.
     case eventLost
     /// Injected bug: some watch events arrive twice.
@@ -102,6 +104,24 @@ package enum Mutant: String, CaseIterable, Sendable {
     /// Injected bug: the reply to a write is also used for the next write.
     case answerTwice
 
+    // MARK: Expiry
+
+    /// Injected bug: a replica reports a client's activity once, and counts it as confirmed.
+    case activityUnconfirmed
+    /// Injected bug: watch events are sent to a client whose session may be about to expire.
+    case eventsUnconfirmed
+    /// Injected bug: a leader that resumes from a long pause expires the sessions that it has not heard from, and
+    /// nothing voids that decision.
+    case expiryAfterPause
+    /// Injected bug: a leadership transfer restarts all session timeouts.
+    case deadlinesRestarted
+    /// Injected bug: the backlog of a client that has stopped counts as contact.
+    case backlogAsContact
+    /// Injected bug: a replica judges its staleness by its last tick, not by the clock.
+    case readBeforeClock
+    /// Injected bug: a step of the wall clock counts as elapsed time.
+    case ttlByWallClock
+
     // MARK: Views and transactions
 
     /// Injected bug: a view returns the current data of a znode.
@@ -119,6 +139,22 @@ package enum Mutant: String, CaseIterable, Sendable {
         [.viewSeesNewData, .viewSeesNewChildren, .absenceUnchecked, .childrenUnchecked, .predecessorAssumed]
             .contains(self)
     }
+
+    /// The faults that are needed to expose a bug in expiry; nil for other bugs.
+    var sessionFaults: [SessionFaults.Kind]? {
+        switch self {
+        case .activityUnconfirmed: [.flapping]
+        case .eventsUnconfirmed: [.mutedClient]
+        case .expiryAfterPause: [.longPause, .transfers]
+        case .deadlinesRestarted: [.transfers]
+        case .backlogAsContact: [.frozenClient]
+        case .readBeforeClock: [.longPause]
+        case .ttlByWallClock: [.clockStep]
+        default: nil
+        }
+    }
+
+    var sessionPlan: SessionPlan { sessionFaults == nil ? .ordinary : self == .readBeforeClock ? .recipes : .quiet }
 
     /// Whether the bug is visible only in runs with membership changes.
     var needsChanges: Bool { self == .learnerVotes || self == .leaseUnnoted }
@@ -148,10 +184,11 @@ package enum Mutant: String, CaseIterable, Sendable {
         switch self {
         case .acceptedEarly, .unsyncedLog, .staleDisk, .forgottenLog, .readIndexStale,
             .attachUnseen, .wipedKeepsName, .tailForgotten, .checkpointAhead,
-            .servedUnchecked, .holeAsNoOp, .readIndexReused:
+            .servedUnchecked, .holeAsNoOp, .readIndexReused, .activityUnconfirmed, .eventsUnconfirmed,
+            .deadlinesRestarted, .backlogAsContact, .readBeforeClock, .ttlByWallClock:
             40
         case .snapshotUnverified, .faultyAsNone, .promiseForgotten, .promiseWithoutEntries, .learnerVotes,
-            .leaseUnnoted, .votesBeforeReadmission:
+            .leaseUnnoted, .votesBeforeReadmission, .readBeforeEvents, .expiryAfterPause:
             200
         default: 10
         }

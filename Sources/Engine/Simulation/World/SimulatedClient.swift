@@ -24,6 +24,9 @@ struct SimulatedClient {
     var watches: [KeptWatch] = []
     var connectedAt = SimulatedTime.zero
     var lastSentAt = SimulatedTime.zero
+    var lastHeardAt = SimulatedTime.zero
+    /// Nil for an ordinary client. Otherwise the client only runs this recipe, and is idle most of the time.
+    var recipe: Recipe?
     /// The client does not reconnect before this time.
     var awayUntil = SimulatedTime.zero
     /// The sequential znodes that the client created recently, newest last.
@@ -34,7 +37,7 @@ struct SimulatedClient {
     /// The paths that the client still has to read in the final phase, each after a sync.
     var finalReads: [PathID] = []
 
-    init(index: Int) { self.index = index }
+    init(index: Int, recipe: Recipe? = nil) { (self.index, self.recipe) = (index, recipe) }
 }
 
 /// The state of a session as seen from its client.

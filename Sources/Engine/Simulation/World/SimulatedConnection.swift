@@ -16,8 +16,14 @@ final class SimulatedConnection {
     /// The index of the replica.
     let replica: Int
     var machine = ConnectionStateMachine()
-    /// The time at which the session was established on this connection.
-    var servedAt = SimulatedTime.zero
+    /// When the replica last took a request.
+    var takenAt = SimulatedTime.zero
+    /// The client's messages are lost.
+    var isMuted = false
+    /// The client has stopped without closing the connection.
+    var isFrozen = false
+    /// The children that the last list of a recipe found; nil if their parent did not exist.
+    var listing: [String]?
     var attachment = AttachmentID.none
     /// The number of the engine's batch that contains this connection's most recent command or barrier (a request to be
     /// notified once the replica has caught up).

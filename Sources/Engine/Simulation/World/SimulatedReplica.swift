@@ -86,8 +86,6 @@ final class SimulatedReplica {
     var isCompletionDue = false
     /// The time at which the current checkpoint, snapshot or verification ends.
     var workEnd = SimulatedTime.zero
-    /// The time of the engine's last tick.
-    var tickedAt = SimulatedTime.zero
     /// State for the check that checkpoints are written in time. `checkpointSlot` is the replica's checkpoint slot at
     /// the last check, and `checkpointLookedAt` is the time of that check. `checkpointMicrosecondsDue` is the running
     /// time for which a checkpoint has been due.

@@ -62,7 +62,7 @@ struct Workload {
 
     private mutating func version() -> Int32 { generator.oneIn(4) ? Int32(generator.next() % 4) : -1 }
 
-    private mutating func content() -> UInt64 {
+    mutating func content() -> UInt64 {
         contentCount += 1
         return contentCount
     }

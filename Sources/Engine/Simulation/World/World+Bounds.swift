@@ -20,14 +20,10 @@ extension World {
     }
 
     /// Checks that a read is no staler than a third of its session's timeout. The bound allows for the replica's clock
-    /// running 10% slow. A replica checks its staleness on each tick, so the check is skipped for a paused process that
-    /// has not ticked yet.
+    /// running 10% slow. A read may wait for earlier requests, so the age counts from the arrival of the newest one.
     func expectFreshReads(at replica: SimulatedReplica, _ engine: ReplicaEngine, for connection: SimulatedConnection) {
         let age = UInt64(connection.timeoutMilliseconds) * 400 + Self.tickMicrosecondsMax
-        guard now <= replica.tickedAt.adding(microseconds: Self.tickMicrosecondsMax), now.rawValue > age,
-            now > connection.servedAt.adding(microseconds: Self.tickMicrosecondsMax)
-        else { return }
-        let newest = acknowledgements.last { $0.time.rawValue < now.rawValue - age }
+        let newest = acknowledgements.last { $0.time.rawValue + age < connection.takenAt.rawValue }
         guard let newest, newest.zxid > engine.appliedZxid else { return }
         fail(
             .safety,

@@ -8,7 +8,7 @@ extension World {
 
     func clientActs(_ index: Int) {
         guard phase != .over else { return }
-        let wait = workload.wait()
+        let wait = clients[index].recipe == nil ? workload.wait() : generator.around(60_000)
         schedule(.clientActs(index), after: 1 + (phase == .safety ? wait : min(wait, 100_000)))
         switch clients[index].phase {
         case .away: if now >= clients[index].awayUntil { connect(index) }
@@ -22,7 +22,12 @@ extension World {
         now > start.adding(microseconds: Self.connectMicroseconds)
     }
 
-    private var timeoutMicroseconds: UInt64 { UInt64(plan.sessionTimeoutMilliseconds) * 1_000 }
+    var timeoutMicroseconds: UInt64 { UInt64(plan.sessionTimeoutMilliseconds) * 1_000 }
+
+    /// As in ZooKeeper, a client gives up its connection after two thirds of its timeout without hearing anything.
+    func giveUpTime(of client: SimulatedClient) -> SimulatedTime {
+        client.lastHeardAt.adding(microseconds: timeoutMicroseconds * 2 / 3)
+    }
 
     private func act(_ index: Int) {
         let client = clients[index]
@@ -33,13 +38,27 @@ extension World {
             if phase == .final { fail(.liveness, "a request is never answered: \(situation)") }
             return leave(index)
         }
-        if now > client.lastSentAt.adding(microseconds: timeoutMicroseconds / 4) { sendToReplica(.ping, index) }
+        guard now < giveUpTime(of: client) else { return leave(index) }
+        if now >= client.lastSentAt.adding(microseconds: timeoutMicroseconds / 3) { sendToReplica(.ping, index) }
         guard client.outstanding.count < plan.outstandingCountMax else { return }
         switch phase {
+        case .safety where client.recipe != nil:
+            guard client.outstanding.isEmpty, let kind = client.recipe?.kind,
+                let next = clients[index].recipe?.takeRequest(at: now)
+            else { return }
+            request([next.action(of: kind, content: workload.content(), paths: &history.paths)], index)
+        case .safety where sessionPlan == .quiet:
+            // The tenant's root must be in the history.
+            if tenant != nil, index == 0, history.paths.find(Tenant.root) == nil || generator.oneIn(100) {
+                request([Action(.create, history.paths.number(of: Tenant.root), content: workload.content())], index)
+            }
         case .safety:
             // Sending several requests at once produces batches with several commands.
             for _ in 0...workload.place(among: 3) where clients[index].phase == .served { choose(index) }
-        case .liveness: if client.owesWrite, client.outstanding.isEmpty { write(index, isMulti: false) }
+        case .liveness:
+            // This write may delete the recipe's znode.
+            clients[index].recipe = nil
+            if client.owesWrite, client.outstanding.isEmpty { write(index, isMulti: false) }
         case .final:
             guard let path = client.finalReads.first else { return }
             clients[index].finalReads.removeFirst()
@@ -93,6 +112,7 @@ extension World {
         guard let number = clients[index].connection else { return }
         clients[index].lastSentAt = now
         let connection = connections[number]
+        guard !connection.isMuted else { return }
         logEvent(message, on: connection)
         let arrival = now.adding(microseconds: 20 + generator.next() % 400)
         connection.lastArrivalAtReplica = max(connection.lastArrivalAtReplica, arrival)
@@ -112,6 +132,7 @@ extension World {
             clients[index].password = SessionPassword(high: bits.high, low: bits.low)
             clients[index].lastZxid = .zero
             clients[index].watches.removeAll()
+            clients[index].recipe = clients[index].recipe.map { Recipe($0.kind) }
         } else {
             counters.sessionsMoved += 1
         }
@@ -126,6 +147,14 @@ extension World {
         lose(index)
     }
 
+    /// Stops a client for long enough to lose its session. Its server notices nothing.
+    func freeze(_ index: Int) {
+        guard let number = clients[index].connection else { return }
+        connections[number].isFrozen = true
+        lose(index)
+        clients[index].awayUntil = now.adding(microseconds: 2 * timeoutMicroseconds + 3_000_000)
+    }
+
     private func lose(_ index: Int) {
         clients[index].connection = nil
         clients[index].phase = .away
@@ -137,8 +166,12 @@ extension World {
     func receive(_ message: ReplicaMessage, on connection: SimulatedConnection) {
         let index = connection.client
         guard clients[index].connection == connection.number else { return }
+        if clients[index].phase == .served, now >= giveUpTime(of: clients[index]) { return leave(index) }
         logEvent(message, on: connection)
+        clients[index].lastHeardAt = now
+        defer { expiries.expectExclusion(of: clients[index]) }
         switch message {
+        case .pong: break
         case .connected(let session): served(index, session)
         case .refused:
             counters.sessionsRefused += 1
@@ -149,6 +182,7 @@ extension World {
             counters.refusals += 1
             history.refuse(operation, at: nextHistoryStep())
             forget(operation, index)
+            clients[index].recipe?.reconsider()
         case .event(let path, let type, let zxid): receiveEvent(index, path, type, zxid)
         case .closed:
             clients[index].session = .none
@@ -162,6 +196,7 @@ extension World {
         if clients[index].session == .none { counters.sessionsOpened += 1 }
         clients[index].session = session
         clients[index].phase = .served
+        clients[index].recipe?.reconsider()
         if options.mutant == .attachUnseen { noteSession(session) }
         giveUpWatches(index)
         let watches = clients[index].watches
@@ -204,7 +239,16 @@ extension World {
         for (place, result) in zip(request.actions, results) { learn(history.actions[place], result, index) }
     }
 
+    private func continueRecipe(_ action: Action, _ result: ActionResult, _ index: Int) {
+        guard let recipe = clients[index].recipe, let number = clients[index].connection, phase == .safety else { return }
+        guard action.kind == .children else { return clients[index].recipe?.answered(action.kind, result.error) ?? () }
+        let (session, until) = (clients[index].session, now.adding(microseconds: generator.around(timeoutMicroseconds)))
+        clients[index].recipe?.listed(connections[number].listing, session: session, until: until)
+        if !recipe.isHolding, clients[index].recipe?.isHolding == true { counters.locksTaken += 1 }
+    }
+
     private func learn(_ action: Action, _ result: ActionResult, _ index: Int) {
+        continueRecipe(action, result, index)
         if action.isSequential, result.error == .ok, result.created != .none {
             clients[index].made.append(result.created)
             if clients[index].made.count > 8 { clients[index].made.removeFirst() }
@@ -232,6 +276,7 @@ extension World {
         let isFired = clients[index].watches.contains { $0.path == path && $0.isFired(by: type) }
         if zxid == .zero && !isFired { return }
         counters.events += 1
+        clients[index].recipe?.reconsider()
         history.note(
             WatchDelivery(
                 session: clients[index].session, path: path, type: type, zxid: zxid, step: nextHistoryStep()))

@@ -20,6 +20,7 @@ extension World {
         case .toClient(let connection, let message): receive(message, on: connections[connection])
         case .clientActs(let index): clientActs(index)
         case .nemesis: injectFault()
+        case .sessionFault: sessionFaults.act()
         case .change: changeServers()
         case .resume(let place, let pause): if replicas[place].pause == pause { resume(replicas[place]) }
         case .restart(let place):
@@ -177,7 +178,6 @@ extension World {
         replica.setClocks(now)
         noteTransfers(replica, engine)
         engine.tick(now: replica.face.tick)
-        replica.tickedAt = now
         replica.removals.tick(engine, now: replica.face.tick)
         cutOffUnconfirmed(replica, engine)
         noteReadmission(of: replica)

@@ -25,7 +25,10 @@ extension World {
             return
         }
         replica.setClocks(now)
-        if connection.session != .none { engine.touch(connection.session) }
+        if connection.session != .none {
+            engine.touch(connection.session)
+            expiries.noteContact(of: connection.session)
+        }
         connection.postponed.append(message)
         takeInput(of: connection, at: replica, engine)
         scheduleIterationEnd(replica)
@@ -37,7 +40,7 @@ extension World {
         while let message = connection.postponed.first, connection.phase != .closed {
             guard now >= connection.heldUntil else { return scheduleIterationEnd(replica) }
             let awaitsDelivery = engine.awaitsDelivery(connection.attachment, maySetWatch: maySetWatch(message))
-            if awaitsDelivery { return counters.awaitedDeliveries += 1 }
+            if awaitsDelivery, options.mutant != .readBeforeEvents { return counters.awaitedDeliveries += 1 }
             // As in the server, only a connection with a session yields.
             if options.hasSmallSteps, connection.phase == .served, generator.oneIn(8) {
                 if generator.oneIn(8) { hold(connection) }
@@ -67,12 +70,13 @@ extension World {
         _ message: ClientMessage, on connection: SimulatedConnection, at replica: SimulatedReplica,
         _ engine: ReplicaEngine
     ) {
+        connection.takenAt = now
         switch message {
         case .connect(let session, let password, let timeout):
             connect(connection, session, password, timeout, at: replica, engine)
         case .operation(let operation): take(operation, on: connection, engine)
         case .watches(let watches, let zxid): set(watches, relativeTo: zxid, on: connection, engine)
-        case .ping: break
+        case .ping: sendToClient(.pong, on: connection)
         case .close: submitClose(on: connection, engine)
         case .end: close(connection)
         }
@@ -138,7 +142,6 @@ extension World {
 
     private func serve(_ connection: SimulatedConnection, _ session: SessionID, _ timeoutMilliseconds: UInt32) {
         _ = connection.machine.connected(session: session, timeoutMilliseconds: timeoutMilliseconds)
-        connection.servedAt = now
         sendToClient(.connected(session), on: connection)
     }
 
@@ -312,6 +315,9 @@ extension World {
                 return fail(.safety, "a read failed: \(history.describe(operation))")
             }
             results.append(result)
+            if action.kind == .children, clients[connection.client].recipe != nil {
+                connection.listing = try? LocalRead.children(of: history.paths.text(of: action.path), in: engine).names
+            }
             let isSet = result.error == .ok || (action.kind == .exists && result.error == .noNode)
             if action.setsWatch && isSet { watch(action, on: connection, engine) }
         }

@@ -1,3 +1,4 @@
+import Consensus
 import CoreTypes
 import PosixIO
 import ReplicaEngine
@@ -19,7 +20,7 @@ extension World {
         case .oneWay: blockOneWay(replica)
         case .clog: clog(replica)
         case .disconnect: disconnect(replica)
-        case .pause: pause(replica)
+        case .pause: pause(replica, microseconds: drawDuration())
         case .crash: if generator.oneIn(2) { replica.powerFailure = .ordinary } else { crashAndRestart(replica) }
         case .blackout: if generator.oneIn(3) { blackOut() }
         case .drift: drift(replica)
@@ -39,7 +40,13 @@ extension World {
         service?.noteFaults()
     }
 
-    private var leader: SimulatedReplica? { replicas.first { $0.engine?.mode == .leader } }
+    /// The serving leader with the highest ballot.
+    var leader: SimulatedReplica? {
+        replicas.compactMap { replica -> (ballot: Ballot, replica: SimulatedReplica)? in
+            guard case .leader(let ballot, isServing: true)? = replica.engine?.roleState else { return nil }
+            return (ballot, replica)
+        }.max { $0.ballot < $1.ballot }?.replica
+    }
 
     /// Draws a different replica.
     private func other(than replica: SimulatedReplica) -> SimulatedReplica {
@@ -70,9 +77,9 @@ extension World {
     }
 
     private func clog(_ replica: SimulatedReplica) {
-        network.clog(
-            from: replica.id, to: other(than: replica).id,
-            microseconds: drawDuration(), at: now)
+        let (receiver, duration) = (other(than: replica), drawDuration())
+        network.clog(from: replica.id, to: receiver.id, microseconds: duration, at: now)
+        expiries.noteDelay(until: now.adding(microseconds: duration))
     }
 
     private func disconnect(_ replica: SimulatedReplica) {
@@ -81,12 +88,12 @@ extension World {
 
     // MARK: Processes
 
-    private func pause(_ replica: SimulatedReplica) {
+    func pause(_ replica: SimulatedReplica, microseconds: UInt64) {
         guard !replica.isPaused, replica.engine != nil else { return }
         counters.pauses += 1
         replica.isPaused = true
         replica.pause += 1
-        schedule(.resume(replica.place, pause: replica.pause), after: drawDuration())
+        schedule(.resume(replica.place, pause: replica.pause), after: microseconds)
     }
 
     func resume(_ replica: SimulatedReplica) {
@@ -95,8 +102,13 @@ extension World {
         let (frames, held) = (replica.heldFrames, replica.held)
         replica.heldFrames.removeAll()
         replica.held.removeAll()
+        if replica === leader { expiries.noteDelay(until: now) }
+        // A process may first read from its peers, first run its timers, or first read from its clients.
+        let order = generator.index(3)
+        let first = order == 0 ? [] : held.filter { ($0.replica == nil) == (order == 2) }
+        for event in first { perform(event) }
         for frame in frames { take(frame, at: replica) }
-        for event in held { perform(event) }
+        for event in held where order == 0 || (event.replica == nil) != (order == 2) { perform(event) }
     }
 
     private func startDuplicate(of replica: SimulatedReplica) {
@@ -131,9 +143,18 @@ extension World {
             leader.engine?.transferLeadership(to: replica.id)
             return scheduleIterationEnd(leader)
         }
+        guard engine.mode != .leader else { return transferLeadership(from: replica) }
         replica.setClocks(now)
-        if engine.mode == .leader { engine.transferLeadership() } else { engine.campaign() }
+        engine.campaign()
         scheduleIterationEnd(replica)
+    }
+
+    func transferLeadership(from leader: SimulatedReplica) {
+        guard let engine = leader.engine, engine.isClustered else { return }
+        leader.setClocks(now)
+        expiries.noteTransfer(by: engine)
+        engine.transferLeadership()
+        scheduleIterationEnd(leader)
     }
 
     // MARK: Clocks and disks
@@ -143,6 +164,7 @@ extension World {
         let bound = UInt64(SimulatedClock.driftPartsPerMillionMax)
         let drift = Int64(generator.next() % (2 * bound + 1)) - Int64(bound)
         replica.clock.setDrift(partsPerMillion: drift, at: now)
+        expiries.noteDrift(partsPerMillion: drift)
     }
 
     private func jump(_ replica: SimulatedReplica) {

@@ -32,7 +32,8 @@ extension World {
         trace.add(slot.rawValue)
         trace.add(lastZxid.rawValue)
         logEvent("\(replica) applies slot \(slot.rawValue) up to zxid \(lastZxid.rawValue), \(applied.checksum)")
-        if slot > agreement.highestSlot {
+        let isNew = slot > agreement.highestSlot
+        if isNew {
             tenant?.check(applied)
             transactors?.check(applied)
         }
@@ -41,6 +42,9 @@ extension World {
         }
         for result in applied.results where result.outcome == .executed { noteExecution(result, at: replica) }
         for event in applied.sessionEvents where event.kind == .opened { noteOpening(of: event.session) }
+        for event in applied.sessionEvents where event.kind == .opened || event.kind == .attached {
+            if isNew || replica === leader { expiries.noteContact(of: event.session) }
+        }
         for event in applied.sessionEvents where event.kind == .closed || event.kind == .expired { noteEnd(event) }
     }
 
@@ -81,6 +85,7 @@ extension World {
             end = SessionEnd(session: event.session, zxid: event.zxid, isExpiry: isExpiry, invoked: invoked)
         }
         guard let end else { return }
+        if end.isExpiry { expiries.expired(end.session) }
         if end.isExpiry { counters.sessionsExpired += 1 } else { counters.sessionsClosed += 1 }
         history.note(end)
     }

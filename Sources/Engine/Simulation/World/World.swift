@@ -27,6 +27,7 @@ package final class World {
     package let plan: WorldPlan
     var hardship: Hardship
     let origin: Origin
+    let sessionPlan: SessionPlan
     /// The random number generator for every part of the simulation that has no generator of its own.
     var generator: SplitMix64
     /// Draws the clients' actions from a separate generator, so that adding or removing a fault does not change them.
@@ -35,8 +36,10 @@ package final class World {
     private(set) var stepCount: UInt64 = 0
     var phase = Phase.safety
     private var trial: QuorumTrial?
-    /// Nil in runs with an injected bug, so that the bug is caught by the checker that is meant for it.
+    /// Nil in most runs with an injected bug, so that the bug is caught by the checker that is meant for it.
     private(set) var service: ServiceWatch?
+    private(set) lazy var expiries = ExpiryWatch(self)
+    private(set) lazy var sessionFaults = SessionFaults(self)
     /// The time by which the current phase must end.
     private(set) var deadline = SimulatedTime.zero
     /// The earliest time at which the final phase may end. Until then, watch events may still be in flight.
@@ -104,6 +107,8 @@ package final class World {
         agreement = SlotAgreement(after: origin.restoredSlot)
         proposals = ProposalWatch(after: origin.restoredSlot)
         hardship.adjust(&plan)
+        sessionPlan = SessionPlan(options, hardship)
+        sessionPlan.adjust(&plan)
         self.plan = plan
         let possibleVoters = 1...(options.isChanging ? options.replicaCount : options.voterCount)
         atlas = Atlas(
@@ -124,12 +129,13 @@ package final class World {
         }
         replicas = processes.dropLast()
         spare.identity = replicas[0].identity
-        if options.mutant == nil { service = ServiceWatch(self) }
+        if options.mutant == nil || sessionPlan != .ordinary { service = ServiceWatch(self) }
         if origin.hasTenant { tenant = Tenant(self) }
         if options.runsTransactions { transactors = Transactors(self) }
         for index in 0..<(options.clientCount * options.replicaCount) {
             clients.append(SimulatedClient(index: index))
         }
+        for kind in sessionPlan.recipes { clients.append(SimulatedClient(index: clients.count, recipe: Recipe(kind))) }
     }
 
     // MARK: Running
@@ -139,7 +145,10 @@ package final class World {
         begin()
         while failure == nil, phase != .over {
             step()
-            if phase != .final { service?.check() }
+            if phase != .final {
+                service?.check()
+                expiries.check()
+            }
             advancePhase()
         }
         var undecidedCount = 0
@@ -177,6 +186,7 @@ package final class World {
         if transactors != nil { schedule(.transactorsAct, after: 100_000) }
         for index in clients.indices { schedule(.clientActs(index), after: generator.next() % 100_000) }
         schedule(.nemesis, after: generator.next() % 1_000_000)
+        if sessionPlan != .ordinary { schedule(.sessionFault, after: 1_500_000) }
         if options.isChanging { schedule(.change, after: generator.next() % 2_000_000) }
         beginHardship()
     }
@@ -215,6 +225,7 @@ package final class World {
         case .safety:
             if stepCount >= UInt64(options.stepCount * max(hardship.stepCountFactor, options.isChanging ? 3 : 1)) {
                 phase = .quorum
+                service?.endRest()
                 if service != nil { trial = QuorumTrial(self) }
             }
         case .quorum: if trial?.advance(self) ?? true { beginLiveness() }

@@ -19,6 +19,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var slowDisks = 0
     package var handOvers = 0
     package var clientDisconnects = 0
+    package var sessionFaults = 0
     package var wipes = 0
     package var wipesDenied = 0
     package var storesFailed = 0
@@ -103,6 +104,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var feedTransactions = 0
     package var compactions = 0
     package var cutOffs = 0
+    package var locksTaken = 0
     package var aclRefusals = 0
     package var quotaRefusals = 0
     package var ttlZnodes = 0
@@ -169,6 +171,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.writesAnswered, "writes answered"), (\.readsAnswered, "reads answered"),
             (\.syncedReadsAnswered, "synced reads answered"), (\.unanswered, "unanswered"),
             (\.refusals, "refused requests"), (\.events, "watch events"), (\.cutOffs, "connections cut off"),
+            (\.locksTaken, "locks taken"), (\.sessionFaults, "faults as long as a session timeout"),
             (\.feedTransactions, "transactions in the change feed"),
             (\.changesAsked, "changes of servers asked for"), (\.votersChanged, "changes of voters"),
             (\.leasedReads, "reads by a lease"),

@@ -15,6 +15,7 @@ enum WorldEvent {
     case toClient(connection: Int, ReplicaMessage)
     case clientActs(Int)
     case nemesis
+    case sessionFault
     /// An operator requests a reconfiguration.
     case change
     /// The standalone server becomes the first member of a cluster.

@@ -1,0 +1,33 @@
+import CoreTypes
+
+/// How a run exercises sessions. The choice uses a random generator of its own, so it does not affect the other random
+/// choices of the run.
+enum SessionPlan: String, Sendable {
+    /// Only the ordinary clients run.
+    case ordinary
+    /// Idle clients run the lock and election recipes beside the ordinary clients, and `SessionFaults` occur.
+    case recipes
+    /// The same, but the ordinary clients only ping, and other faults are rare. Seconds pass without a write.
+    case quiet
+
+    init(_ options: WorldOptions, _ hardship: Hardship) {
+        var generator = SplitMix64(seed: options.seed ^ 0x5E55)
+        if let mutant = options.mutant {
+            self = mutant.sessionPlan
+        } else if hardship.ailing != nil || hardship.strain != nil {
+            // These runs confine their faults to one replica, or have none.
+            self = .ordinary
+        } else {
+            self = [.ordinary, .recipes, .quiet][generator.index(3)]
+        }
+    }
+
+    /// The recipe of each idle client.
+    var recipes: [Recipe.Kind] { self == .ordinary ? [] : [.lock, .lock, .lock, .election, .election] }
+
+    func adjust(_ plan: inout WorldPlan) {
+        guard self == .quiet else { return }
+        plan.nemesisMicroseconds *= 20
+        plan.clientMicroseconds = 100_000
+    }
+}
