@@ -59,6 +59,10 @@ struct RandomSample {
         case .touches:
             let count = UInt32.random(in: 0...40, using: &random)
             return Sample(.touches(count: count), bytes(8 * count))
+        case .activity: return Sample(.sessions(.activity(number: number(), count: 3)), bytes(36))
+        case .confirmation: return Sample(.sessions(.confirmation(number: number(), count: 3)), bytes(24))
+        case .succession: return Sample(.sessions(.succession(ballot: ballot(), previous: ballot())))
+        case .deadlines: return Sample(.sessions(.deadlines(ballot: ballot(), former: ballot(), count: 3)), bytes(60))
         case .digest: return Sample(.digest(slot: slot(), digest: number()))
         case .history: return Sample(.history(slot: slot(), hash: number()))
         case .formation: return Sample(.formation, [1, 2, 3])
@@ -103,7 +107,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .standing, .synced, .history:
+            .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines:
             return .readIndexReply(
                 token: ReadToken(rawValue: number()), ballot: ballot(), slot: flag() ? slot() : nil)
         }

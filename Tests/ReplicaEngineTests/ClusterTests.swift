@@ -398,9 +398,10 @@ struct ClusterTests {
         }
         cluster.settle()
         let kept = try #require(cluster.replicas.first { $0 !== cluster.leader })
+        let lease = SessionLease(kept.session, timeoutMilliseconds: 10_000, requestedAt: cluster.now)
         for _ in 0..<30 {
             cluster.pass(milliseconds: 500)
-            kept.engine?.touch(kept.session)
+            kept.engine?.touch(lease, at: cluster.now)
         }
         cluster.settle()
         for replica in cluster.replicas {

@@ -90,7 +90,8 @@ struct ReplicaEngineTests {
         driver.settle()
         let start = driver.engine.now
         driver.engine.tick(now: start.adding(milliseconds: 1_500))
-        driver.engine.touch(driver.session)
+        driver.engine.touch(
+            SessionLease(driver.session, timeoutMilliseconds: 2_000, requestedAt: start), at: driver.engine.now)
         driver.engine.tick(now: start.adding(milliseconds: 3_000))
         driver.settle()
         #expect(driver.stat("/e") != nil)

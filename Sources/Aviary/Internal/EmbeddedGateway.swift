@@ -1,6 +1,7 @@
 internal import Clustering
 internal import CoreTypes
 internal import DequeModule
+internal import PosixIO
 internal import ReplicaEngine
 internal import ZnodeTree
 internal import ZooKeeperWire
@@ -171,6 +172,7 @@ final class EmbeddedGateway: ClientGateway {
         let attachment = engine.makeAttachment(for: self)
         var random = SystemRandomNumberGenerator()
         openings[attachment] = opening
+        openings[attachment]?.requestedAt = MonotonicClock.tick
         let result = engine.openSession(
             attachment, timeoutMilliseconds: opening.timeoutMilliseconds, password: SessionPassword(using: &random),
             isHidden: opening.isHidden)
@@ -187,16 +189,18 @@ final class EmbeddedGateway: ClientGateway {
 
     /// Keeps this process's sessions alive. They expire only if the process dies or loses contact with the cluster.
     func touchAll(_ engine: ReplicaEngine, at tick: Tick) {
-        let unconfirmed = member == nil ? 0 : UInt64(engine.unconfirmedMilliseconds ?? 0)
+        let unconfirmed = member == nil ? 0 : engine.unconfirmedMilliseconds(at: tick) ?? 0
         for session in sessions.values where !session.isAbandoned {
-            engine.touch(session.id, at: tick)
-            // Report the session as ended after two thirds of its timeout without contact with a quorum. The program
+            guard let lease = session.lease else { continue }
+            engine.touch(lease, at: tick)
+            // Report the session as ended after two thirds of its timeout without contact with a quorum, or without a confirmation of its activity. The program
             // then learns of it before the cluster can expire the session and give its locks to another program.
             // Opening the session was itself contact with a quorum, so the time without contact is at most the
             // session's age.
             guard let timeout = session.timeoutMilliseconds, timeout > 0 else { continue }
             let age = tick.rawValue - min(tick.rawValue, session.openedTick.rawValue)
-            if min(unconfirmed, age) * 3 >= UInt64(timeout) * 2 { session.ending.signal() }
+            let isCutOff = min(unconfirmed, age) * 3 >= UInt64(timeout) * 2
+            if isCutOff || engine.isClustered && lease.isInDoubt(at: tick) { session.ending.signal() }
         }
     }
 
@@ -258,6 +262,10 @@ final class EmbeddedGateway: ClientGateway {
                     id: event.session, attachment: event.attachment, timeoutMilliseconds: opening.timeoutMilliseconds,
                     renewalMilliseconds: opening.renewalMilliseconds)
             if opening.renewed != nil { session.renew(id: event.session, attachment: event.attachment) }
+            if !event.isHidden {
+                session.lease = SessionLease(
+                    event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: opening.requestedAt)
+            }
             sessions[event.attachment] = session
             opening.done?(.success(session))
         case .refused:

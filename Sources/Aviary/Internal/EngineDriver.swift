@@ -303,7 +303,9 @@ final class EngineDriver: @unchecked Sendable {
         for _ in 0..<Self.leadershipTransferCountMax
         where engine.mode == .leader && member.isQuorumConnected && engine.voters.count > 1 {
             engine.transferLeadership()
-            runUntil(milliseconds: Self.leadershipTransferMilliseconds, member) { engine.mode == .follower }
+            runUntil(milliseconds: Self.leadershipTransferMilliseconds, member) {
+                engine.mode == .follower && !engine.isHandingOverSessions
+            }
         }
     }
 

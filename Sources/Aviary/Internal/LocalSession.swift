@@ -1,6 +1,7 @@
 internal import CoreTypes
 internal import DequeModule
 internal import PosixIO
+internal import ReplicaEngine
 internal import ZnodeTree
 
 /// The driver's state for one session of this process.
@@ -29,6 +30,8 @@ final class LocalSession: @unchecked Sendable {
     /// Whether the caller has discarded the session. It is then no longer kept alive, so it expires if it cannot be
     /// closed.
     var isAbandoned = false
+    /// Nil if the session never expires.
+    var lease: SessionLease?
     /// The local time at which the session was opened.
     let openedTick = MonotonicClock.tick
     /// Notifies waiters when the session ends or may have ended.
@@ -68,6 +71,8 @@ struct SessionOpening {
     /// The session timeout, or 0 if the session never expires.
     var timeoutMilliseconds: UInt32
     var isHidden = false
+    /// No later than the submission of the command.
+    var requestedAt = Tick(rawValue: 0)
     /// The session that the new one replaces, or nil.
     var renewed: LocalSession?
     /// See `LocalSession.renewalMilliseconds`.

@@ -1,7 +1,7 @@
 /// A reading of a monotonic clock, in milliseconds. The I/O layer reads the clock and passes the value in, so
 /// deterministic code never reads a clock itself.
 ///
-/// Ticks order timeouts within one process run. They are never written to disk or sent to a peer.
+/// Ticks order timeouts within one process run. Only differences between ticks of one run have a meaning.
 @usableFromInline
 package struct Tick: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt64

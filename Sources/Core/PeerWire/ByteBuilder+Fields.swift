@@ -60,6 +60,21 @@ extension ByteBuilder {
         }
     }
 
+    func append(fieldsOf message: SessionMessage) {
+        switch message {
+        case .activity(let number, let count), .confirmation(let number, let count):
+            append(littleEndian: number)
+            append(littleEndian: count)
+        case .succession(let ballot, let previous):
+            append(ballot)
+            append(previous)
+        case .deadlines(let ballot, let former, let count):
+            append(ballot)
+            append(former)
+            append(littleEndian: count)
+        }
+    }
+
     func append(_ position: SyncedPosition) {
         append(littleEndian: position.incarnation.value.high)
         append(littleEndian: position.incarnation.value.low)

@@ -101,6 +101,14 @@ extension PeerFieldReader {
             return .forward(
                 commandCount: try count(max: Limits.proposalCommandCountMax))
         case .touches: return .touches(count: try count(max: Limits.sessionCountMax))
+        case .activity:
+            return .sessions(.activity(number: try integer(), count: try count(max: Limits.sessionCountMax)))
+        case .confirmation:
+            return .sessions(.confirmation(number: try integer(), count: try count(max: Limits.sessionCountMax)))
+        case .succession: return .sessions(.succession(ballot: try ballot(), previous: try ballot()))
+        case .deadlines:
+            return .sessions(
+                .deadlines(ballot: try ballot(), former: try ballot(), count: try count(max: Limits.sessionCountMax)))
         case .digest: return .digest(slot: try slot(), digest: try integer())
         case .history: return .history(slot: try slot(), hash: try integer())
         case .formation: return .formation
@@ -159,7 +167,7 @@ extension PeerFieldReader {
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced,
-            .history:
+            .history, .activity, .confirmation, .succession, .deadlines:
             invariantBroken("not a consensus message", #fileID, #line)
         }
     }

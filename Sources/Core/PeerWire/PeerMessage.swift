@@ -10,9 +10,10 @@ package enum PeerMessage: Hashable, Sendable {
     /// Client commands that a replica forwards to the leader. The payload is the concatenated commands, as in a
     /// proposal.
     case forward(commandCount: UInt32)
-    /// Reports the sessions that were recently active, so that the leader does not expire them. The payload is their
-    /// IDs, 8 bytes each. A number below 2^56 is not a session ID, but a reading of the sender's clock in milliseconds.
+    /// The payload is numbers of 8 bytes. One below 2^56 is a reading of the sender's wall clock in milliseconds. Any other
+    /// is the ID of a recently active session, which is how activity is reported to and by releases before 0.4.
     case touches(count: UInt32)
+    case sessions(SessionMessage)
     /// The digest of the sender's tree and sessions after it applied `slot`.
     case digest(slot: Slot, digest: UInt64)
     /// Requests the bytes of a snapshot file, starting at `offset`. The snapshot must include slots beyond `after`. If

@@ -37,6 +37,10 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case standing = 71
     case synced = 72
     case history = 73
+    case activity = 74
+    case confirmation = 75
+    case succession = 76
+    case deadlines = 77
 }
 
 extension PeerMessageKind {
@@ -53,6 +57,10 @@ extension PeerMessageKind {
         case .standing: self = .standing
         case .synced: self = .synced
         case .history: self = .history
+        case .sessions(.activity): self = .activity
+        case .sessions(.confirmation): self = .confirmation
+        case .sessions(.succession): self = .succession
+        case .sessions(.deadlines): self = .deadlines
         }
     }
 

@@ -10,10 +10,12 @@ package import CoreTypes
 package enum PeerWire {
     /// The newest version of the message format that this binary supports; `versionMin` is the oldest. Two replicas use
     /// the newest version that both support.
-    package static let version: UInt16 = 3
+    package static let version: UInt16 = 4
     package static let versionMin: UInt16 = 2
     /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
     package static let versionWithHistoryChecks: UInt16 = 3
+    /// The version that added `PeerMessage.sessions`.
+    package static let versionWithConfirmations: UInt16 = 4
 
     /// Appends one frame body.
     ///
@@ -33,6 +35,9 @@ package enum PeerWire {
         case .touches(let count):
             builder.append(littleEndian: count)
             expected = Int(count) * MemoryLayout<UInt64>.size
+        case .sessions(let message):
+            builder.append(fieldsOf: message)
+            expected = message.payloadByteCount
         case .digest(let slot, let digest), .history(let slot, let digest):
             builder.append(littleEndian: slot.rawValue)
             builder.append(littleEndian: digest)
@@ -81,6 +86,8 @@ package enum PeerWire {
             try check(actual, isAtMost: Limits.proposalByteCountMax, at: reader.offset)
         case .touches(let count):
             try check(actual, is: Int(count) * MemoryLayout<UInt64>.size, at: reader.offset)
+        case .sessions(let message):
+            try check(actual, is: message.payloadByteCount, at: reader.offset)
         case .digest, .fetchSnapshot, .admission, .standing, .synced, .history:
             try check(actual, is: 0, at: reader.offset)
         case .snapshotPiece:
@@ -111,10 +118,10 @@ package enum PeerWire {
         }
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
-            .readIndexReply, .askLease, .lease, .touches, .standing, .synced:
+            .readIndexReply, .askLease, .lease, .touches, .standing, .synced, .activity, .confirmation, .succession:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
-            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history:
+            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines:
             return false
         }
     }

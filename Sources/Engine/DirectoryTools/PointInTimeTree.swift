@@ -72,8 +72,22 @@ package struct PointInTimeTree {
                 "\(directory.name): the history begins at \(first.utcText), after the requested point in time; choose "
                     + "a later one, and check its UTC offset")
         }
+        try checkClocks(after: tree)
         onStep("reached \(tree.position)")
         return tree
+    }
+
+    /// Refuses a time if the timestamp of the first omitted write is wrong: a later write, or this run of the tool, found
+    /// the clock before it. That write and the following ones may then precede the requested time.
+    private func checkClocks(after tree: StoppedTree) throws(EngineError) {
+        guard let next = tree.nextTime else { return }
+        let clock = min(tree.earliestClockAfterSetback() ?? next, WallClock.now)
+        guard clock.rawValue < next.rawValue - PointInTime.clockToleranceMilliseconds else { return }
+        throw EngineError(
+            .directoryNotUsable,
+            "\(directory.name): cannot place the requested time: the write after \(tree.position) has the timestamp "
+                + "\(next.utcText), but a clock later showed \(clock.utcText), so the timestamps are wrong; find the "
+                + "write with aviaryctl log, and use --to-zxid")
     }
 
     // MARK: Choosing the starting state

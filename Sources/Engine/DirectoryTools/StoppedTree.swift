@@ -181,13 +181,13 @@ package final class StoppedTree {
     }
 
     /// Reads the next slot of the log into `proposal`.
-    private func readNext() throws(EngineError) -> Ballot? {
+    private func readNext(_ step: String = "applying the log") throws(EngineError) -> Ballot? {
         try source?.moveOn(to: nextSlot)
         guard let source, nextSlot <= lastSlot else { return nil }
         proposal.removeAll()
         guard let ballot = try source.read(nextSlot, into: proposal) else { return nil }
         let first = checkpointSlot.rawValue
-        WorkProgress.report("applying the log", nextSlot.rawValue - first, of: lastSlot.rawValue - first, "slots")
+        WorkProgress.report(step, nextSlot.rawValue - first, of: lastSlot.rawValue - first, "slots")
         nextSlot = nextSlot.next
         // Each session numbers its commands, and the tree normally rejects a command that follows a gap in those
         // numbers, because the missing commands come later in the log. After a corrupt slot was skipped, the missing
@@ -237,6 +237,21 @@ package final class StoppedTree {
         return true
     }
 
+    /// Reads the rest of the log after `advance`, and returns the earliest wall clock of a leader that found its clock
+    /// behind the last timestamp. Nil if no leader did. The tree cannot advance afterwards.
+    func earliestClockAfterSetback() -> WallClockTime? {
+        var earliest: WallClockTime?
+        // A recovery must not depend on slots after its point in time, so an unreadable one ends the search.
+        repeat {
+            let proposal = proposal
+            guard let header = try? ProposalHeader(proposal.bytes), let wall = header.trailer?.wallClock,
+                wall.rawValue < header.time.rawValue - PointInTime.clockToleranceMilliseconds
+            else { continue }
+            earliest = min(earliest ?? wall, wall)
+        } while (try? readNext("checking the later timestamps")) != nil
+        return earliest
+    }
+
     /// Applies each command of a proposal as its own slot, so that replay can stop between two commands. The tree's
     /// slot numbers then diverge from the log's.
     private func applySingly(_ header: ProposalHeader, through last: Zxid) throws(EngineError) {
@@ -252,6 +267,7 @@ package final class StoppedTree {
             CommandWriter.append(
                 command.header, identities: all.bytes.extracting(command.identities),
                 body: all.bytes.extracting(command.body), to: proposal)
+            header.trailer?.append(to: proposal)
             try apply(tree.appliedSlot.next)
         }
     }
@@ -298,6 +314,9 @@ package enum PointInTime: Sendable, Equatable {
     case zxid(Zxid)
     /// Just after the last command with this timestamp or an earlier one.
     case time(WallClockTime)
+
+    /// The clocks of two leaders may differ by this much without making a time ambiguous.
+    static let clockToleranceMilliseconds: Int64 = 1_000
 
     /// Whether a log whose last command has this time covers the point. Writes after that command may be missing.
     fileprivate func isReached(atEnd time: WallClockTime) -> Bool { self == .end || self == .time(time) }

@@ -52,7 +52,7 @@ package struct EngineOptions: Sendable {
     package var snapshotCountKept = 3
     /// If false, the caller runs checkpoints, snapshots and scrubs with `ReplicaEngine.stepMaintenance`.
     package var runsMaintenanceThreads = true
-    /// The clock used while the engine opens. Afterwards, the driver supplies the time through ticks.
+    /// The monotonic clock. Timers follow the driver's ticks instead; see `ReplicaEngine.readClock`.
     package var clock: @Sendable () -> Tick = { MonotonicClock.tick }
     /// The schedule and rate of the scrub; nil disables scrubbing.
     package var scrub: ScrubOptions? = ScrubOptions()
@@ -61,7 +61,7 @@ package struct EngineOptions: Sendable {
     /// The watch events and notifications that a step may deliver in place of one znode. They take far less time.
     package var eventCountPerZnode = 8
     /// The granularity of session expiry.
-    package var sessionPeriodMilliseconds: UInt64 = 500
+    package var sessionPeriodMilliseconds: UInt64 = 100
 
     /// Whether commands that exceed a hard quota are rejected while this replica leads.
     package var enforcesQuotas = false

@@ -104,12 +104,6 @@ extension ReplicaEngine {
         }
     }
 
-    /// Records that a session's client is alive, which postpones the session's expiry. The time of contact is the
-    /// engine's current time, or `tick` if that is later.
-    package func touch(_ session: SessionID, at tick: Tick? = nil) {
-        sessions.touch(session, at: max(now, tick ?? now), isLeading: isLeading)
-    }
-
     /// Called when an attachment's connection closes. Removes its watches. The session remains until it times out or is
     /// attached again.
     package func detach(_ attachment: AttachmentID) {

@@ -39,9 +39,21 @@ extension ReplicaEngine {
     /// this long ago. Nil for a standalone server, which is never stale.
     ///
     /// The value grows while the replica has no contact with a leader that a quorum has confirmed. It also grows while
-    /// the replica fails to apply the chosen slots, for example because its disk is full. A replica must stop serving a
-    /// session before the other replicas could expire it (article *Design*, Reads are local).
-    package var unconfirmedMilliseconds: UInt64? {
+    /// the replica fails to apply the chosen slots, for example because its disk is full.
+    package var unconfirmedMilliseconds: UInt64? { unconfirmedMilliseconds(at: now) }
+
+    /// Whether a session's requests must not be served, because the applied state is staler than a third of its timeout
+    /// (article *Design*, Reads are local).
+    ///
+    /// - Parameter now: the monotonic clock, read after the requests have arrived. The last tick may precede a pause.
+    package func isTooStale(forTimeoutMilliseconds timeout: UInt32, at now: Tick) -> Bool {
+        unconfirmedMilliseconds(at: now) ?? 0 > UInt64(timeout) / 3
+    }
+
+    /// Whether this replica has stepped down, and has yet to send the sessions' deadlines to the next leader.
+    package var isHandingOverSessions: Bool { handover.isSending }
+
+    package func unconfirmedMilliseconds(at now: Tick) -> UInt64? {
         guard isClustered else { return nil }
         let since = freshness.tick ?? openTick
         return now.rawValue - min(now.rawValue, since.rawValue)
@@ -69,6 +81,7 @@ extension ReplicaEngine {
         case .consensus(let message): receive(message, payload, from: sender)
         case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer, self)
         case .touches: receiveTouches(payload, from: peer)
+        case .sessions(let message): receive(message, payload, from: sender)
         case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer, self)
         case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer, self)
         case .fetchSnapshot(let after, let name, let offset):
@@ -104,6 +117,7 @@ extension ReplicaEngine {
         reports.connectionChanged(replica, now: now)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)
+        leaderPolicy.resumePreference()
         clock.report(to: replica, self)
         return nil
     }
@@ -173,11 +187,18 @@ extension ReplicaEngine {
         for offset in stride(from: 0, through: payload.byteCount - 8, by: 8) {
             let number = payload.integer(at: offset, UInt64.self)
             if number < ClusterClock.sessionNumberMin {
-                clock.receive(WallClockTime(rawValue: Int64(number)), from: peer, now: now)
-            } else if isLeading {
-                touch(SessionID(rawValue: number))
+                clock.receive(WallClockTime(rawValue: Int64(number)), from: peer, now: readClock())
+            } else {
+                expiry.record(readClock(), with: SessionID(rawValue: number), self)
             }
         }
+    }
+
+    func beginTerm(_ ballot: Ballot) {
+        leadingSince = now
+        expiry.beginLeading(ballot, self)
+        clock.beginTerm(ballot, self)
+        reaper.beginTerm()
     }
 
     /// The role or the leader has changed. Commands that were sent to the previous leader may be lost.
@@ -188,11 +209,8 @@ extension ReplicaEngine {
             case .candidate(let ballot): (.none, ballot)
             case .leader(let ballot, _): (options.replica, ballot)
             }
-        if case .leader(_, isServing: true) = role {
-            leadingSince = now
-            sessions.beginLeading(self)
-            clock.advance(to: shared.withLock { $0.lastTime })
-        }
+        handover.roleChanged(ended: expiry.endTerm(), self)
+        if case .leader(_, isServing: true) = role { beginTerm(ballot) }
         let previous = forwarder.leader
         guard forwarder.follow(leader, ballot: ballot) else { return }
         if isClustered, leader != .none, leader != previous {

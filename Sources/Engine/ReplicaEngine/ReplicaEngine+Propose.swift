@@ -17,10 +17,12 @@ extension ReplicaEngine {
     /// proposed slots are not chosen yet.
     private func propose(_ batch: ProposalBatch) -> Bool {
         requestVersionForSASLSuper(in: batch)
+        let (time, trailer) = clock.stamp(self)
         let version = versions.next(self)
         batch.stamp(
-            clock.stamp(self), commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
-            aclSetting: version >= CommandVersion.fifth ? options.aclSetting : nil)
+            time, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
+            aclSetting: version >= CommandVersion.fifth ? options.aclSetting : nil,
+            trailer: version >= CommandVersion.sixth ? trailer : nil)
         effects.removeAll()
         let value = batch.descriptor
         guard let slot = consensus.propose(value, into: &effects) else {

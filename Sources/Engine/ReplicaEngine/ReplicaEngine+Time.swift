@@ -29,8 +29,11 @@ extension ReplicaEngine {
         let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
         watches.clear(pathCount: stepCount)
         shared.withLock { $0.views.expire(at: now) }
+        clock.tick(self)
+        activity.tick(self)
+        expiry.confirm(self)
         if isProposing {
-            sessions.expire(stepCount: stepCount, self)
+            expiry.expire(stepCount: stepCount, self)
             reaper.reap(stepCount: stepCount, self)
             proposeACLSetting()
         }
@@ -40,6 +43,9 @@ extension ReplicaEngine {
         if let notice = journal?.takeNotice() { notices.append(notice) }
         if stopReason == nil { reads.noteStoreSize(self) }
     }
+
+    /// The time now. The last tick can be arbitrarily old after a pause, so a bound that safety depends on starts here.
+    func readClock() -> Tick { max(now, options.clock()) }
 
     private func prepareElections(elapsed: UInt64) {
         leaderPolicy.restrictElections(self)
@@ -62,8 +68,7 @@ extension ReplicaEngine {
                 applied: appliedSlot, announced: consensus.announcedThrough, confirmed: consensus.confirmedTick)
         }
         membership.removed.tick(now: now, nextSlot: appliedSlot.next, memberships: consensus.memberships)
-        sessions.reportTouches(self)
-        clock.tick(self)
+        handover.tick(self)
         reports.tick(self)
         digests.tick(self)
         peerMemory.tick(self)

@@ -106,7 +106,10 @@ package final class ReplicaEngine {
 
     // Each component owns the state of one job, and is passed the engine when it needs the rest.
     let sessions: Sessions
-    let reaper: Reaper
+    let activity: ActivityReports
+    let expiry = SessionExpiry()
+    let handover: DeadlineHandover
+    let reaper = Reaper()
     let barriers: Barriers
     let checkpointer: Checkpointer
     let deferred: DeferredWork
@@ -147,10 +150,9 @@ package final class ReplicaEngine {
         deferred = parts.deferred
         prefetcher = Prefetcher(parts.shared)
         isClustered = parts.options.cluster != nil
-        sessions = Sessions(
-            nextNumber: parts.nextSessionNumber, periodMilliseconds: parts.options.sessionPeriodMilliseconds,
-            now: parts.now)
-        reaper = Reaper(now: parts.now)
+        sessions = Sessions(nextNumber: parts.nextSessionNumber)
+        activity = ActivityReports(runNumber: parts.runNumber)
+        handover = DeadlineHandover(promised: parts.consensus.promised)
         barriers = Barriers(runNumber: parts.runNumber)
         checkpointer = Checkpointer(parts)
         membership = MembershipRecord(chosenSlot: parts.chosenSlot)

@@ -19,12 +19,12 @@ extension ZooKeeperServer {
     /// Transfers leadership to another replica.
     ///
     /// - Parameter knowsNext: whether to wait until this replica knows the new leader.
-    /// - Returns: a future that completes when this replica has stepped down, or when the transfer times out.
+    /// - Returns: a future that completes when this replica has stepped down and sent the sessions' deadlines, or when the transfer times out.
     func transferLeadership(to replica: ReplicaID = .none, knowsNext: Bool = false) -> EventLoopFuture<Void> {
         guard canTransferLeadership else { return eventLoop.makeSucceededVoidFuture() }
         asOneTurn { engine.transferLeadership(to: replica) }
         return wait(nanoseconds: Self.leadershipTransferNanoseconds) { [engine] in
-            engine.mode != .leader && !(knowsNext && engine.mode == .electing)
+            engine.mode != .leader && !engine.isHandingOverSessions && !(knowsNext && engine.mode == .electing)
         }
     }
 

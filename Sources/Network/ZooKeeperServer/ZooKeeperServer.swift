@@ -65,6 +65,8 @@ package final class ZooKeeperServer {
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
+    /// The connections whose output waits until the leader confirms their client's activity.
+    var withheld: [ClientConnection] = []
     let usage: UsageMeter
     let rateLimits: RateLimits?
     let clientLog = ClientLog()
@@ -135,6 +137,9 @@ package final class ZooKeeperServer {
 
     /// The last zxid that this replica has applied. Replies to reads carry it.
     var appliedZxid: Int64 { engine.appliedWireZxid }
+
+    /// `now` in the engine's unit.
+    var nowTick: Tick { Tick(nanoseconds: now) }
 
     // MARK: Turns
 
@@ -281,7 +286,8 @@ package final class ZooKeeperServer {
     /// Advances the timers. Called many times a second.
     func tick() {
         asOneTurn {
-            engine.tick(now: Tick(rawValue: UInt64(now / 1_000_000)))
+            engine.tick(now: nowTick)
+            for connection in exchange(&withheld, with: []) { connection.retryWithheldOutput() }
             readOnlyMode?.update(self)
             heavyClients.tick(self)
             guard now >= connectionCheckAt else { return }
@@ -307,18 +313,14 @@ package final class ZooKeeperServer {
     /// How often connections are checked.
     private static let connectionCheckNanoseconds: Int64 = 100_000_000
 
-    /// Closes connections that have not opened a session in time or cannot get one. Also closes a connection when this
-    /// server's data is so stale that the cluster may soon expire its session.
+    /// Closes connections that have not opened a session in time or cannot get one, and those for which this server's
+    /// data is too stale.
     private func endLateConnections() {
         retryHeldClients()
         disconnectClientsIfRemoved()
-        let unconfirmed = engine.unconfirmedMilliseconds ?? 0
         let refusal = sessionRefusal
         // The server does not read the pings of a connection that it delays.
-        for connection in connections.all where connection.isDelayed {
-            heard(from: connection.machine.session, connection.attachment)
-            connection.lastContactAt = now
-        }
+        for connection in connections.all where connection.isDelayed { connection.heardFromClient() }
         for connection in connections.all where !connection.machine.isReadOnly {
             if connection.machine.session == .none {
                 if let refusal, connection.machine.phase == .connecting {
@@ -327,9 +329,8 @@ package final class ZooKeeperServer {
                     connection.cutOff(
                         "no session was established within \(configuration.connectTimeoutMilliseconds) ms")
                 }
-            } else if unconfirmed > UInt64(connection.machine.timeoutMilliseconds) / 3 {
-                connection.cutOff(
-                    "this server's data is \(unconfirmed) ms stale, more than a third of the session timeout")
+            } else {
+                connection.closeIfStale()
             }
         }
     }
@@ -406,11 +407,8 @@ package final class ZooKeeperServer {
         return recent
     }
 
-    /// Records client activity, which keeps its session alive.
-    func heard(from session: SessionID, _ attachment: AttachmentID) {
-        traffic.heard(from: attachment, at: now)
-        if session != .none { engine.touch(session) }
-    }
+    /// Records that a connection has requests.
+    func noteTraffic(from attachment: AttachmentID) { traffic.heard(from: attachment, at: now) }
 
     // MARK: Connections
 

@@ -36,7 +36,7 @@ package enum InternalCommand: Int32, Sendable {
     case expireSession = -1_003
     /// Deletes an empty container or an expired TTL znode, if it is still eligible. The body is `ReapBody`.
     case reap = -1_004
-    /// Does nothing and takes no zxid.
+    /// Does nothing and takes no zxid. Its proposal may advance the `TTLClock`.
     case noOp = -1_005
     /// Schedules a new membership, provided that the membership it replaces is still the newest. The body is
     /// `ChangeMembershipBody`. The command takes no zxid.
@@ -95,7 +95,7 @@ package struct CommandReader: ~Escapable {
     @_lifetime(copy proposal)
     package init(_ proposal: RawSpan) throws(CommandError) {
         header = try ProposalHeader(proposal)
-        reader = ByteReader(proposal)
+        reader = ByteReader(proposal.extracting(droppingLast: header.trailerByteCount))
         remaining = header.commandCount
         do throws(ByteReader.EndOfBytes) {
             _ = try reader.bytes(ProposalHeader.encodedByteCount)

@@ -13,6 +13,8 @@ package enum CommandVersion {
     /// ACL checks can be skipped, the SASL user `super` matches every `sasl` entry, and server IDs can be 0 or above 254.
     /// A multi can hold `checkRead`.
     package static let fifth: UInt16 = 5
+    /// Proposals have a `ProposalTrailer`. TTLs follow the `TTLClock`, and the decisions of a past term are void.
+    package static let sixth: UInt16 = 6
 
     /// Whether the proposal has a write by the SASL user `super` on a connection that is not also the superuser. The
     /// result of such a write may depend on the version 5 rule that this user matches every `sasl` ACL entry.
@@ -53,6 +55,7 @@ package enum CommandVersion {
             switch operation {
             case .create, .create2, .createContainer, .createTTL:
                 let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
+                if operation == .createTTL { return sixth }
                 return try usesVersion4Scheme(request.acl) ? fourth : request.path.isQuotaPath ? second : 1
             case .createIfNotExists:
                 let request = try CreateRequest(from: &reader, hasTTL: false)

@@ -6,6 +6,7 @@ package import CoreTypes
 /// 0  u16 state machine version   the semantics with which the commands execute
 /// 2  u16 flags                   bit 0: reject writes that exceed a quota's hard limit
 ///                                bits 1 and 2: the `ACLSetting`, or 0 for none
+///                                bit 3: a `ProposalTrailer` follows the commands
 /// 4  u32 command count
 /// 8  i64 time                    the leader's timestamp, milliseconds since 1970
 /// 16 commands
@@ -13,7 +14,7 @@ package import CoreTypes
 package struct ProposalHeader: Equatable, Sendable {
     package static let encodedByteCount = 16
     /// The newest version that this code executes.
-    package static let stateMachineVersion: UInt16 = 5
+    package static let stateMachineVersion: UInt16 = 6
 
     package var version: UInt16
     package var commandCount: UInt32
@@ -24,19 +25,24 @@ package struct ProposalHeader: Equatable, Sendable {
     /// Whether the leader is configured to check ACLs; present from version 5 on. Nil leaves the tree's `ACLState` as
     /// it is.
     package var aclSetting: ACLSetting?
+    /// Every leader adds one from version 6 on. The writer of the header must append it after the commands.
+    package var trailer: ProposalTrailer?
 
     package init(
         commandCount: UInt32, time: WallClockTime, version: UInt16 = 1, enforcesQuotas: Bool = false,
-        aclSetting: ACLSetting? = nil
+        aclSetting: ACLSetting? = nil, trailer: ProposalTrailer? = nil
     ) {
         self.version = version
         self.commandCount = commandCount
         self.time = time
         self.enforcesQuotas = enforcesQuotas
         self.aclSetting = aclSetting
+        self.trailer = trailer
     }
 
-    private var flags: UInt16 { (enforcesQuotas ? 1 : 0) | (aclSetting?.rawValue ?? 0) << 1 }
+    private var flags: UInt16 { (enforcesQuotas ? 1 : 0) | (aclSetting?.rawValue ?? 0) << 1 | (trailer == nil ? 0 : 8) }
+
+    package var trailerByteCount: Int { trailer == nil ? 0 : ProposalTrailer.encodedByteCount }
 
     package func append(to bytes: ByteBuilder) {
         bytes.append(littleEndian: version)
@@ -63,6 +69,10 @@ package struct ProposalHeader: Equatable, Sendable {
             aclSetting = ACLSetting(rawValue: flags >> 1 & 3)
             commandCount = try reader.integer()
             time = WallClockTime(rawValue: try reader.integer())
+            if version >= CommandVersion.sixth, flags & 8 != 0 {
+                let rest = proposal.extracting(droppingFirst: Self.encodedByteCount)
+                trailer = try ProposalTrailer(rest.extracting(last: ProposalTrailer.encodedByteCount))
+            }
         } catch {
             throw CommandError(.proposalTooShort, offset: error.offset)
         }

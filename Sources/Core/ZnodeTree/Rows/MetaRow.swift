@@ -29,13 +29,15 @@ package struct MetaRow: Equatable, Sendable {
     /// The active command version: the highest state machine version of any applied proposal, at least 1.
     package var commandVersion: UInt16 = 1
     package var aclState = ACLState()
+    /// Nil until a proposal with a trailer is applied.
+    package var ttlClock: TTLClock?
 
     package init() {}
 
     package func encode(into builder: ByteBuilder) {
         builder.append(littleEndian: MetaRow.formatVersion)
         let aclFlags: UInt16 = (aclState.isSkipping ? 2 : 0) | (aclState.startedSkipping ? 4 : 0)
-        builder.append(littleEndian: UInt16(hasMembership ? 1 : 0) | aclFlags)
+        builder.append(littleEndian: UInt16(hasMembership ? 1 : 0) | aclFlags | (ttlClock == nil ? 0 : 8))
         builder.append(littleEndian: commandVersion - 1)
         builder.append(littleEndian: appliedSlot.rawValue)
         builder.append(littleEndian: lastZxid.rawValue)
@@ -49,6 +51,7 @@ package struct MetaRow: Equatable, Sendable {
         builder.append(littleEndian: ephemeralCount)
         builder.append(littleEndian: reapableCount)
         highestSessions.encode(into: builder)
+        ttlClock?.encode(into: builder)
     }
 
     /// - Throws: `RowError` if the payload is malformed. No input traps.
@@ -60,7 +63,7 @@ package struct MetaRow: Equatable, Sendable {
                 throw RowError(.layout(UInt8(truncatingIfNeeded: version)))
             }
             let flags: UInt16 = try reader.integer()
-            guard flags < 8 else { throw RowError(.field(.init("flags"))) }
+            guard flags < 16 else { throw RowError(.field(.init("flags"))) }
             hasMembership = flags & 1 != 0
             aclState.isSkipping = flags & 2 != 0
             aclState.startedSkipping = flags & 4 != 0
@@ -79,6 +82,7 @@ package struct MetaRow: Equatable, Sendable {
             ephemeralCount = try reader.integer()
             reapableCount = try reader.integer()
             highestSessions = try HighestSessions(from: &reader)
+            if flags & 8 != 0 { ttlClock = try TTLClock(from: &reader) }
             guard reader.remaining == 0 else { throw RowError(.byteCount) }
         } catch let error as RowError {
             throw error

@@ -2,6 +2,8 @@ internal import CoreTypes
 
 /// The paths of ephemeral, container or TTL znodes, by node ID, in one linked list per owner. Each list is in creation
 /// order. That is also node ID order, and thus the order in which a checkpoint's rows are loaded.
+///
+/// The table does not interpret a path. For a container or TTL znode it is the payload of a `ReapableRow`.
 struct OwnedPathTable {
     /// The znodes of one owner.
     struct List {
@@ -65,6 +67,15 @@ struct OwnedPathTable {
         list.last = index
         list.count += 1
         indexes[Self.shard(of: node)].insert(node.rawValue, index)
+    }
+
+    func path(of node: NodeID) -> [UInt8]? { indexes[Self.shard(of: node)][node.rawValue].map { entries[$0].path } }
+
+    /// - Returns: false if the znode is not in the table.
+    mutating func replace(_ node: NodeID, path: [UInt8]) -> Bool {
+        guard let index = indexes[Self.shard(of: node)][node.rawValue] else { return false }
+        entries[index].path = path
+        return true
     }
 
     /// Removes a znode from its owner's list.

@@ -62,14 +62,15 @@ extension ZnodeTree {
             var reader = try? CommandReader(
                 proposal, from: position.offset, count: header.commandCount - UInt32(position.index))
         {
-            meta.lastTime = max(meta.lastTime, header.time)
+            let isOfPastTerm = advanceClocks(to: header)
             if !isWithinSlot { adoptACLSetting(of: header) }
             isLast = try enter(version: header.version)
             while isLast {
                 if Int(position.index).isMultiple(of: EntryPrefetch.capacity) {
                     prefetchEntries(of: reader, in: proposal)
                 }
-                guard let command = try? reader.next() else { break }
+                guard var command = try? reader.next() else { break }
+                if isOfPastTerm, command.header.isOfTerm { command.header.kind = InternalCommand.noOp.rawValue }
                 isLast = try isReady(&self, command, position.index)
                 guard isLast else { break }
                 try apply(
@@ -93,6 +94,17 @@ extension ZnodeTree {
         }
         if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }
         return ApplyStep(commands: firstIndex..<position.index, isLast: isLast, cost: large.cost)
+    }
+
+    /// - Returns: whether a later leader's proposal precedes this one. A new leader can recover such a proposal from the
+    ///   log of a replica that led long ago.
+    private mutating func advanceClocks(to header: ProposalHeader) -> Bool {
+        defer { meta.lastTime = max(meta.lastTime, header.time) }
+        guard let trailer = header.trailer else { return false }
+        var clock = meta.ttlClock ?? TTLClock(trailer, after: meta.lastTime)
+        clock.advance(to: trailer)
+        meta.ttlClock = clock
+        return trailer.term < clock.term
     }
 
     private mutating func apply(
@@ -207,6 +219,17 @@ extension ZnodeTree {
             throw failure
         } catch {
             throw .refused(.marshallingError)
+        }
+    }
+}
+
+extension CommandHeader {
+    /// Whether the command rests on what its leader knew, and so is void after a later leader's proposal. That leader
+    /// decides again.
+    fileprivate var isOfTerm: Bool {
+        switch InternalCommand(rawValue: kind) {
+        case .expireSession, .reap, .changeMembership: true
+        case .openSession, .attachSession, .noOp, .setServers, nil: false
         }
     }
 }

@@ -153,7 +153,8 @@ extension ZnodeTree {
 
     // MARK: Owners
 
-    private mutating func noteOwner(_ node: NodeID, _ owner: ZnodeOwner, path: RawSpan, isAdded: Bool) {
+    /// - Parameter isAdded: true also for a write to a TTL znode, which restarts its TTL.
+    mutating func noteOwner(_ node: NodeID, _ owner: ZnodeOwner, path: RawSpan, isAdded: Bool) {
         let path = isAdded ? [UInt8](copying: path) : []
         ownerChanges.append(OwnerChange(node: node, owner: owner, path: path, isAdded: isAdded))
     }
@@ -168,10 +169,14 @@ extension ZnodeTree {
     private mutating func settle(_ change: OwnerChange) {
         let key = scratch
         key.removeAll()
+        var payload = change.path
         if change.owner.isReapable {
             SystemKey.append(reapable: change.node, to: key)
             if change.isAdded {
-                reapables.append(change.node, path: change.path, to: &reapableList)
+                payload = ReapableRow(path: payload, writtenAt: change.owner.isTTL ? meta.ttlClock?.time : nil).payload
+                if !reapables.replace(change.node, path: payload) {
+                    reapables.append(change.node, path: payload, to: &reapableList)
+                }
             } else {
                 reapables.remove(change.node, from: &reapableList)
             }
@@ -185,7 +190,7 @@ extension ZnodeTree {
             }
         }
         if change.isAdded {
-            unsafe putSystemRow(key.bytes, payload: change.path.span.bytes)
+            unsafe putSystemRow(key.bytes, payload: payload.span.bytes)
         } else {
             active.systemRows.remove(key.bytes)
         }

@@ -45,6 +45,9 @@ extension ZnodeTree {
         active[index].node.version = ZnodeTree.nextVersion(active[index].node.version)
         active[index].node.mzxid = context.zxid
         active[index].node.mtime = meta.lastTime
+        if active[index].node.owner.isTTL, meta.ttlClock != nil {
+            noteOwner(active[index].node.id, active[index].node.owner, path: request.path, isAdded: true)
+        }
         addEvent(.nodeDataChanged, at: index, request.path, context.zxid, context.commandIndex, output)
         output.beginBody()
         active[index].node.stat.encode(into: output.bytes)

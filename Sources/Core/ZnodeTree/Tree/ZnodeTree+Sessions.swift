@@ -92,7 +92,10 @@ extension ZnodeTree {
         let path = [UInt8](copying: body.extracting(8..<body.byteCount))
         guard let index = try find(path) else { return }
         let node = active[index].node
-        guard node.id.rawValue == number, ZnodeTree.isReapable(node, now: meta.lastTime) else { return }
+        guard node.id.rawValue == number, let payload = reapables.path(of: node.id),
+            ZnodeTree.isReapable(
+                node, ReapableRow(payload: payload), now: meta.ttlClock?.time ?? meta.lastTime.rawValue)
+        else { return }
         guard let doomed = try doomed(path, index) else { return }
         delete([doomed], zxid: takeZxid(output), commandIndex, output)
         settleOwners()
@@ -101,31 +104,33 @@ extension ZnodeTree {
     /// Scans `placeCount` positions of the table of containers and TTL znodes, starting at `place`. Returns the znodes
     /// that are eligible for deletion, and the position at which to resume, which is nil at the end of the table.
     ///
+    /// - Parameter now: the time of the `TTLClock`, or before command version 6 a timestamp.
     /// - Complexity: O(positions). Each znode is looked up without being copied into the delta.
     package mutating func reapCandidates(
-        now: WallClockTime, from place: Int, placeCount: Int
-    ) -> (found: [(node: NodeID, path: [UInt8])], next: Int?) {
+        now: Int64, from place: Int, placeCount: Int
+    ) -> (found: [(node: NodeID, path: [UInt8])], ttlMillisecondsMin: Int64?, next: Int?) {
+        var shortest: Int64?
         var found: [(node: NodeID, path: [UInt8])] = []
-        let next = reapables.forEach(from: place, placeCount: placeCount) { node, path in
+        let next = reapables.forEach(from: place, placeCount: placeCount) { node, payload in
+            let row = ReapableRow(payload: payload)
+            let path = row.path
             if unsafe large.count?.isReached(through: path.span.bytes) == true { return }
             // Ignore storage faults in this scan. The next read or write of the znode reports them.
-            if let there = unsafe try? find(path.span.bytes), there.node.id == node,
-                ZnodeTree.isReapable(there.node, now: now)
-            {
-                found.append((node, path))
-            }
+            guard let there = unsafe try? find(path.span.bytes), there.node.id == node else { return }
+            if let ttl = there.node.owner.ttlMilliseconds { shortest = min(shortest ?? ttl, ttl) }
+            if ZnodeTree.isReapable(there.node, row, now: now) { found.append((node, path)) }
         }
-        return (found, next)
+        return (found, shortest, next)
     }
 
     // MARK: Parts
 
     /// Whether a znode is childless and is either a container that once had children or a TTL znode that has expired.
-    private static func isReapable(_ node: Znode, now: WallClockTime) -> Bool {
+    private static func isReapable(_ node: Znode, _ row: ReapableRow, now: Int64) -> Bool {
         guard node.childCount == 0 else { return false }
         if node.owner.isContainer { return node.createCount > 0 }
         guard let ttl = node.owner.ttlMilliseconds else { return false }
-        return now.rawValue &- node.mtime.rawValue > ttl
+        return now &- (row.writtenAt ?? node.mtime.rawValue) > ttl
     }
 
     /// A znode that is about to be deleted, with its position in the active delta.

@@ -104,6 +104,8 @@ package struct ZnodeTree: ~Copyable {
     package var lastZxid: Zxid { meta.lastZxid }
     /// The highest timestamp of any applied proposal.
     package var lastTime: WallClockTime { meta.lastTime }
+    /// Nil before command version 6.
+    package var ttlClock: TTLClock? { meta.ttlClock }
     /// The active state machine version: the highest version of any applied proposal.
     package var commandVersion: UInt16 { meta.commandVersion }
     /// The number of znodes, including the root.

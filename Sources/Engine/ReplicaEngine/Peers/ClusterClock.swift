@@ -1,13 +1,19 @@
 internal import Consensus
 internal import CoreTypes
 internal import PeerWire
+internal import ZnodeTree
 
-/// The source of proposal timestamps, which never decrease. It exchanges wall-clock readings with the peers; see
+/// The source of proposal timestamps, which never decrease, and of proposal trailers. It exchanges wall-clock readings with the peers; see
 /// `PeerClocks`.
 final class ClusterClock {
     let wallClock: @Sendable () -> WallClockTime
     @safe @exclusivity(unchecked) private var lastStamp: WallClockTime
     @safe @exclusivity(unchecked) private var peers = PeerClocks()
+    /// The term in which this replica last led.
+    @safe @exclusivity(unchecked) private var term = Term(firstSlot: .none, ballot: .none)
+    /// When the last proposal of that term was stamped; nil before the first.
+    @safe @exclusivity(unchecked) private(set) var stampTick: Tick?
+    private var watch = ClockWatch()
     private var reportTick = Tick(rawValue: 0)
 
     /// The lowest possible session ID, because the highest byte is the nonzero number of the replica that opened the
@@ -18,20 +24,42 @@ final class ClusterClock {
         (self.lastStamp, self.wallClock) = (lastStamp, wallClock)
     }
 
-    /// The time that the replicas roughly agree on, or the last timestamp if that is later.
-    func time(_ engine: ReplicaEngine) -> WallClockTime {
+    /// The wall clock that the replicas roughly agree on.
+    private func agreedWallClock(at now: Tick, _ engine: ReplicaEngine) -> WallClockTime {
         // A new leader may not have received its peers' clocks yet, and its own could be far ahead. So it briefly uses
-        // no time later than the last proposal's timestamp. At worst, replicated time pauses during that wait.
+        // no time later than the last proposal's timestamp. At worst, timestamps stand still during that wait.
         let isWaiting =
             peers.isAlone && engine.now < engine.leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds)
             && lastStamp > .zero && engine.newestMembership.quorumCount > 1
-        return isWaiting ? lastStamp : max(lastStamp, peers.time(own: wallClock(), now: engine.now))
+        return isWaiting ? lastStamp : peers.time(own: wallClock(), now: now)
     }
 
-    /// Returns the timestamp of the next proposal.
-    func stamp(_ engine: ReplicaEngine) -> WallClockTime {
-        lastStamp = time(engine)
-        return lastStamp
+    /// The time by which TTLs would be judged in the next proposal.
+    func ttlTime(_ engine: ReplicaEngine) -> Int64 {
+        guard engine.versions.next(engine) >= CommandVersion.sixth else {
+            return max(lastStamp, agreedWallClock(at: engine.now, engine)).rawValue
+        }
+        return engine.shared.withLock { $0.ttlClock?.time(in: term, at: engine.now) ?? $0.lastTime.rawValue }
+    }
+
+    /// Returns the timestamp of the next proposal, and the trailer that it has from command version 6 on.
+    func stamp(_ engine: ReplicaEngine) -> (time: WallClockTime, trailer: ProposalTrailer) {
+        let now = engine.readClock()
+        let wall = agreedWallClock(at: now, engine)
+        (lastStamp, stampTick) = (max(lastStamp, wall), now)
+        // Without the trailer, a recovery to a point in time could not tell that this timestamp is wrong.
+        if lastStamp.rawValue - wall.rawValue > ClockWatch.toleranceMilliseconds {
+            engine.versions.want(CommandVersion.sixth)
+        }
+        return (lastStamp, ProposalTrailer(term: term, tick: now, wallClock: wall))
+    }
+
+    /// Called when this replica begins to serve as the leader.
+    func beginTerm(_ ballot: Ballot, _ engine: ReplicaEngine) {
+        let (lastTime, last) = engine.shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
+        advance(to: lastTime)
+        term = Term(firstSlot: max(engine.appliedSlot, last?.firstSlot ?? .none).next, ballot: ballot)
+        stampTick = nil
     }
 
     /// Notes a timestamp that another leader has used.
@@ -41,11 +69,21 @@ final class ClusterClock {
         peers.heard(time, of: peer, own: wallClock(), now: now)
     }
 
-    /// Sends the wall clock to all members, once a second.
+    /// Checks the wall clock and sends it to all members, once a second.
     func tick(_ engine: ReplicaEngine) {
         guard engine.now >= reportTick else { return }
         reportTick = engine.now.adding(milliseconds: PeerClocks.periodMilliseconds)
-        peers.compare(own: wallClock(), now: engine.now)
+        let (lastTime, lastTerm) = engine.shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
+        // A leader that recovers slots after a reconfiguration can apply a later term than its own. Its decisions would
+        // then be void.
+        if engine.isProposing, let lastTerm, lastTerm > term { engine.beginTerm(term.ballot) }
+        let (now, wall) = (engine.readClock(), wallClock())
+        peers.compare(own: wall, now: now)
+        // A pause between the two readings would look like a step.
+        if engine.readClock() < now.adding(milliseconds: 100) {
+            watch.check(
+                wall: wall, now: now, lastStamp: lastTime, farthest: peers.farthest(from: wall, now: now), engine)
+        }
         for member in engine.members where member.identity.replica != engine.options.replica {
             report(to: member.identity.replica, engine)
         }

@@ -144,7 +144,7 @@ final class ConsensusSender {
             slot = slot.next
         }
         guard byteCount >= Self.largeByteCountMin else { return }
-        let until = max(engine.now, engine.options.clock()).adding(
+        let until = engine.readClock().adding(
             milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
         largeResponses[receiver] = (request.slots.first, until)
     }

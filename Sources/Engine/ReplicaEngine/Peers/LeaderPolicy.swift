@@ -38,8 +38,7 @@ final class LeaderPolicy {
             case .corruptValue: (5_000, 5_000, "a committed write is corrupt in the transaction log")
             case .losesVote: (0, 1_000, "this server is losing its vote")
             case .hasNoVote: (500, 1_000, "this server no longer has a vote")
-            // Retry rarely, because writes pause during each leadership transfer, and two servers with different
-            // configurations may each prefer the other.
+            // Retry rarely, because writes pause during each leadership transfer.
             case .preferred(let id): (0, 10_000, "server \(id) is preferred")
             }
         }
@@ -52,6 +51,10 @@ final class LeaderPolicy {
     /// The last time at which the cluster either had a leader, or had too few connected voters to elect one. Tracked
     /// only on a replica that is configured never to lead.
     private var lastLed: Tick?
+    /// When this replica last offered the leadership to a preferred server, until the leadership returns.
+    private var preferredAt: Tick?
+    /// How often in a row it has returned soon. Servers with different configurations may each prefer another.
+    private var returnCount = 0
 
     /// A preferred server must have been up to date for this long, so that one that flaps does not get the leadership.
     private static let probationMilliseconds: UInt64 = 2_000
@@ -59,6 +62,13 @@ final class LeaderPolicy {
     /// election anyway. It is long enough for two normal elections, and short enough that every healthy quorum serves
     /// within three seconds.
     private static let leaderlessMillisecondsMax: UInt64 = 1_500
+
+    /// After this many returns, each within `returnMillisecondsMax`, a configured preference is suspended.
+    private static let returnCountMax = 2
+    private static let returnMillisecondsMax: UInt64 = 60_000
+
+    /// Called when a peer connects, which may have restarted with another configuration.
+    func resumePreference() { (preferredAt, returnCount) = (nil, 0) }
 
     /// Tells consensus which replicas should not start an election.
     ///
@@ -82,6 +92,7 @@ final class LeaderPolicy {
     }
 
     func stepDownIfUnfit(_ engine: ReplicaEngine) {
+        noteReturn(engine)
         guard engine.isLeading, engine.voters != [engine.options.replica], let reason = reason(engine) else {
             (unfitSince, loggedReason) = (nil, nil)
             return
@@ -101,9 +112,24 @@ final class LeaderPolicy {
         // Resign instead of transferring leadership. A transfer requires bringing the successor up to date, and this
         // leader lacks values itself.
         case .cannotCatchUp: engine.step { $0.resign(into: &$1) }
-        case .preferred(let id): engine.transferLeadership(to: id.replica)
+        case .preferred(let id):
+            preferredAt = now
+            engine.transferLeadership(to: id.replica)
         default: engine.transferLeadership()
         }
+    }
+
+    private func noteReturn(_ engine: ReplicaEngine) {
+        // All servers have the same preference once the cluster stores a server list.
+        guard engine.listedServers == nil else { return resumePreference() }
+        guard let offered = preferredAt, engine.leadingSince > offered else { return }
+        preferredAt = nil
+        let isSoon = engine.leadingSince < offered.adding(milliseconds: Self.returnMillisecondsMax)
+        returnCount = isSoon ? returnCount + 1 : 0
+        guard returnCount == Self.returnCountMax else { return }
+        engine.notices.append(
+            "leader preference suspended: the leadership keeps returning to this server; give all servers the same "
+                + "aviary.leaders and aviary.neverLead, or use aviaryctl cluster set")
     }
 
     private func reason(_ engine: ReplicaEngine) -> Reason? {
@@ -126,7 +152,8 @@ final class LeaderPolicy {
     private func preferredLeader(_ engine: ReplicaEngine) -> ServerID? {
         let policy = engine.policy
         guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, engine.isProposing,
-            engine.consensus.memberships.count == 1
+            engine.consensus.memberships.count == 1, returnCount < Self.returnCountMax,
+            !engine.handover.isExpected(engine)
         else { return nil }
         let eligible = engine.voters.filter { replica in
             guard engine.health(of: replica) == .current, let since = engine.reports[replica]?.currentSince else {

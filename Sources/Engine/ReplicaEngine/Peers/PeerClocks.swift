@@ -2,8 +2,8 @@ internal import CoreTypes
 
 /// Computes the cluster's time: the leader's clock, unless it is far from the median of all clocks.
 ///
-/// Proposal timestamps never decrease. So if a leader's clock jumped a year ahead even briefly, replicated time would
-/// stand still for that year, and no TTL znode would expire. To prevent that, every replica sends its clock to its
+/// Proposal timestamps never decrease. So if a leader's clock jumped a year ahead even briefly, `ctime` and `mtime` would
+/// stand still for that year. To prevent that, every replica sends its clock to its
 /// peers once a second. With an even number of clocks, the lower median is used, because time that lags can still catch
 /// up.
 struct PeerClocks {
@@ -43,6 +43,12 @@ struct PeerClocks {
         readings = readings.filter { now < $0.value.tick.adding(milliseconds: Self.readingMillisecondsMax) }
         let times = (readings.values.map { $0.time(at: now) } + [own]).sorted()
         common = readings.isEmpty ? nil : Reading(time: times[(times.count - 1) / 2], tick: now)
+    }
+
+    /// The peer whose clock differs most from `own`, and by how much it is ahead.
+    func farthest(from own: WallClockTime, now: Tick) -> (peer: ReplicaID, milliseconds: Int64)? {
+        readings.map { (peer: $0.key, milliseconds: $0.value.time(at: now).rawValue &- own.rawValue) }
+            .max { ($0.milliseconds.magnitude, $0.peer) < ($1.milliseconds.magnitude, $1.peer) }
     }
 
     /// The time to stamp a proposal with.

@@ -34,6 +34,11 @@ final class PeerLinks {
         versions[replica]?.messages ?? 0 >= PeerWire.versionWithHistoryChecks
     }
 
+    /// Whether the peer is connected, and does not understand `PeerMessage.sessions`.
+    func predatesConfirmations(_ replica: ReplicaID) -> Bool {
+        versions[replica].map { $0.messages < PeerWire.versionWithConfirmations } ?? false
+    }
+
     func send(_ message: PeerMessage, to replica: ReplicaID) { send(message, payload: RawSpan(), to: replica) }
 
     func send(_ message: PeerMessage, payload: RawSpan, to replica: ReplicaID, _ urgency: Urgency = .now) {

@@ -61,7 +61,7 @@ final class Forwarder {
         let bytes = batch.bytes
         engine.links.send(
             .forward(commandCount: UInt32(batch.commandCount)),
-            payload: bytes.bytes.extracting(ProposalHeader.encodedByteCount...), to: leader)
+            payload: bytes.bytes.extracting(batch.commandRange), to: leader)
     }
 
     /// Queues a peer's commands at the leader. Any other replica drops them, and the peer resends them to the next leader.

@@ -10,6 +10,7 @@ final class ProposalBatch {
     /// The proposal: header, then commands. Its time is stamped when it is proposed.
     let bytes = ByteBuilder(capacity: 64 * 1024)
     private(set) var commandCount = 0
+    @safe @exclusivity(unchecked) private var trailerByteCount = 0
 
     /// Increases with each batch of this replica; 0 for a batch from a peer.
     var number: UInt64 = 0
@@ -34,8 +35,9 @@ final class ProposalBatch {
 
     var isEmpty: Bool { commandCount == 0 }
 
-    /// Bytes of the commands, without the header before them.
-    var commandByteCount: Int { bytes.count - ProposalHeader.encodedByteCount }
+    /// The position of the commands in `bytes`, between the header and the trailer that `stamp` has added.
+    var commandRange: Range<Int> { ProposalHeader.encodedByteCount..<bytes.count - trailerByteCount }
+    var commandByteCount: Int { commandRange.count }
 
     init() { removeAll() }
 
@@ -66,15 +68,19 @@ final class ProposalBatch {
                 && bytes.count + commandByteCount <= Limits.proposalByteCountSoftMax
     }
 
-    /// Stamps the header.
+    /// Stamps the header, and replaces the trailer. No command may be appended afterwards.
     func stamp(
-        _ time: WallClockTime, commandVersion: UInt16 = 1, enforcesQuotas: Bool = false, aclSetting: ACLSetting? = nil
+        _ time: WallClockTime, commandVersion: UInt16 = 1, enforcesQuotas: Bool = false, aclSetting: ACLSetting? = nil,
+        trailer: ProposalTrailer? = nil
     ) {
         invariant(!isSealed, "a proposal is stamped twice")
-        ProposalHeader(
+        let header = ProposalHeader(
             commandCount: UInt32(commandCount), time: time, version: commandVersion, enforcesQuotas: enforcesQuotas,
-            aclSetting: aclSetting
-        ).overwrite(bytes)
+            aclSetting: aclSetting, trailer: trailer)
+        header.overwrite(bytes)
+        bytes.truncate(to: commandRange.upperBound)
+        trailer?.append(to: bytes)
+        trailerByteCount = header.trailerByteCount
     }
 
     /// The command version in the header.
@@ -115,7 +121,7 @@ final class ProposalBatch {
     /// The same commands in a batch that may be proposed.
     func copy() -> ProposalBatch {
         let (copy, bytes) = (ProposalBatch(), bytes)
-        copy.append(commands: bytes.bytes.extracting(ProposalHeader.encodedByteCount...), count: commandCount)
+        copy.append(commands: bytes.bytes.extracting(commandRange), count: commandCount)
         return copy
     }
 
@@ -153,6 +159,7 @@ final class ProposalBatch {
     func removeAll() {
         bytes.removeAll()
         commandCount = 0
+        trailerByteCount = 0
         lookedUpCount = 0
         leftCount = 0
         lookedUpEnd = ProposalHeader.encodedByteCount

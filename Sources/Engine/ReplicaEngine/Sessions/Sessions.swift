@@ -1,10 +1,8 @@
 internal import CoreTypes
-internal import PeerWire
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Manages sessions on this replica: it opens and attaches them, reports their activity to the leader and, on the
-/// leader, expires them. The sessions themselves are replicated state in the tree.
+/// Opens and attaches sessions on this replica. The sessions themselves are replicated state in the tree.
 final class Sessions {
     /// A connection's request to open or attach a session, kept until the resulting command is applied.
     private enum Request {
@@ -22,33 +20,21 @@ final class Sessions {
         }
     }
 
-    /// Leader only: tracks the sessions' timeouts.
-    @safe @exclusivity(unchecked) private(set) var tracker: SessionTracker
     private var nextNumber: UInt64
     private var requests: [AttachmentID: Request] = [:]
-    /// Follower only: the sessions that were active since the last report to the leader.
-    private var touched: Set<SessionID> = []
-    private var reportTick = Tick(rawValue: 0)
     /// Caches the replicas that hold sessions.
     private var hosts: Set<ReplicaID>?
 
-    private static let reportPeriodMilliseconds: UInt64 = 200
     /// With more sessions than this, the session table is not scanned for the replicas that hold them, and every
     /// replica is assumed to have clients.
     private static let hostSessionCountMax = 64
-    /// How many sessions `expire` may check per unit of its `stepCount` work budget. Checking a session that is still
-    /// active is cheaper than expiring one.
-    private static let lookCountPerStep = 4
 
-    init(nextNumber: UInt64, periodMilliseconds: UInt64, now: Tick) {
-        self.nextNumber = nextNumber
-        tracker = SessionTracker(periodMilliseconds: periodMilliseconds, now: now)
-    }
+    init(nextNumber: UInt64) { self.nextNumber = nextNumber }
 
     /// Called after a snapshot has replaced the tree. All clients were disconnected before.
     func reset(highest: SessionID) {
         nextNumber = max(nextNumber, highest.rawValue + 1)
-        (requests, touched, hosts) = ([:], [], nil)
+        (requests, hosts) = ([:], nil)
     }
 
     // MARK: Opening and attaching
@@ -94,19 +80,13 @@ final class Sessions {
 
     func detach(_ attachment: AttachmentID) { requests[attachment] = nil }
 
-    /// Updates the tracker after a session command was applied, and notifies the gateway.
+    /// Notifies the gateway after a session command was applied.
     func follow(_ event: SessionEvent, _ engine: ReplicaEngine) {
         hosts = nil
-        switch event.kind {
-        case .opened, .attached:
-            guard !event.isHidden, engine.isProposing else { break }
-            tracker.add(event.session, timeoutMilliseconds: UInt64(event.timeoutMilliseconds), now: engine.now)
-        case .closed: tracker.remove(event.session)
-        case .expired:
-            tracker.remove(event.session)
+        engine.expiry.follow(event, engine)
+        if event.kind == .expired {
             engine.counters.expiredSessions += 1
             for gateway in engine.gateways.all { gateway.sessionExpired(event) }
-        case .refused, .moved: break
         }
         guard let gateway = engine.gateways[event.attachment] else { return }
         var event = event
@@ -145,23 +125,7 @@ final class Sessions {
         }
     }
 
-    // MARK: Activity
-
-    func touch(_ session: SessionID, at tick: Tick, isLeading: Bool) {
-        if isLeading { tracker.touch(session, now: tick) } else { touched.insert(session) }
-    }
-
-    /// Tells the leader which sessions were active.
-    func reportTouches(_ engine: ReplicaEngine) {
-        guard engine.now >= reportTick else { return }
-        reportTick = engine.now.adding(milliseconds: Self.reportPeriodMilliseconds)
-        defer { touched.removeAll(keepingCapacity: true) }
-        guard !touched.isEmpty, !engine.isLeading, engine.forwarder.leader != .none else { return }
-        let list = engine.scratch
-        list.removeAll()
-        for session in touched.sorted() { list.append(littleEndian: session.rawValue) }
-        engine.links.send(.touches(count: UInt32(touched.count)), payload: list.bytes, to: engine.forwarder.leader)
-    }
+    // MARK: Hosts
 
     /// Whether a replica holds a session, according to the applied state.
     func mayHaveClients(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
@@ -181,46 +145,4 @@ final class Sessions {
         return hosts
     }
 
-    // MARK: Expiry
-
-    /// Restarts session tracking when this replica becomes the leader. It does not know when the sessions were last
-    /// active, so each gets its full timeout.
-    func beginLeading(_ engine: ReplicaEngine) {
-        tracker = SessionTracker(periodMilliseconds: engine.options.sessionPeriodMilliseconds, now: engine.now)
-    }
-
-    /// Proposes the expiry of sessions whose timeout has passed. The command carries the session's current attachment,
-    /// so it has no effect if the client reconnects before it is applied.
-    ///
-    /// - Parameter stepCount: the work budget of this call. It limits the number of sessions checked, and the number of
-    ///   ephemerals that the expiries delete. The last session expired may exceed the budget.
-    func expire(stepCount: Int, _ engine: ReplicaEngine) {
-        invariant(engine.isProposing, "a replica that does not lead expires sessions")
-        let (shared, now) = (engine.shared, engine.now)
-        if let place = tracker.unseenPlace {
-            // Start tracking the next portion of the sessions that existed before this replica became the leader. Newer
-            // sessions are added when they are opened or attached.
-            let (found, next) = shared.withLock { $0.openSessions(from: place, placeCount: stepCount) }
-            for session in found where !session.isHidden { track(session, now: now) }
-            tracker.unseenPlace = next
-        }
-        var leftCount = stepCount
-        let expired = tracker.takeExpired(now: now, lookCount: stepCount * Self.lookCountPerStep) { session in
-            leftCount -= 1 + shared.withLock { $0.ephemeralCount(of: session) }
-            return leftCount <= 0
-        }
-        guard !expired.isEmpty else { return }
-        for session in shared.withLock({ tree in expired.compactMap { tree.session($0) } }) {
-            let result = engine.submitInternal(.expireSession, session: session.id, attachment: session.attachment) {
-                _ in
-            }
-            // If the expiry could not be submitted, track the session again, so that the expiry is retried after
-            // another session timeout.
-            if result != .accepted { track(session, now: now) }
-        }
-    }
-
-    private func track(_ session: Session, now: Tick) {
-        tracker.add(session.id, timeoutMilliseconds: UInt64(session.timeoutMilliseconds), now: now)
-    }
 }

@@ -98,6 +98,9 @@ extension EngineStatus {
             ("refused_admissions", "\(counters.refusedAdmissions)"),
             ("stale_sessions_expired", "\(counters.expiredSessions)"),
             ("reaped_znodes", "\(counters.reapedNodes)"),
+            ("clock_steps", "\(counters.clockSteps)"),
+            ("clock_behind_ms", "\(counters.clockBehindMilliseconds)"),
+            ("clock_skew_ms", "\(counters.clockSkewMilliseconds)"),
         ] + logMetrics + archiveMetrics + journal.figures + storeMetrics
     }
 

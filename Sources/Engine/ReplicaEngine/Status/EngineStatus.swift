@@ -124,6 +124,11 @@ package struct EngineCounters: Sendable {
     /// The number of readmission requests that this leader has refused.
     package var refusedAdmissions: UInt64 = 0
     package var reapedNodes: UInt64 = 0
+    /// The steps of the wall clock; see `ClockWatch`.
+    package var clockSteps: UInt64 = 0
+    /// How far the wall clock lags the last timestamp, and its largest difference from a peer's.
+    package var clockBehindMilliseconds: UInt64 = 0
+    package var clockSkewMilliseconds: UInt64 = 0
     /// How often input had to wait for a checkpoint or for the log.
     package var congestions: UInt64 = 0
     /// The last failure of background work; empty after a successful checkpoint.

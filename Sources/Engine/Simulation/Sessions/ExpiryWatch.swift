@@ -33,7 +33,9 @@ final class ExpiryWatch {
 
     func noteContact(of session: SessionID) { contacts[session] = world.now }
 
-    func noteDrift(partsPerMillion: Int64) { driftPartsPerMillion = max(driftPartsPerMillion, partsPerMillion.magnitude) }
+    func noteDrift(partsPerMillion: Int64) {
+        driftPartsPerMillion = max(driftPartsPerMillion, partsPerMillion.magnitude)
+    }
 
     /// Activity reports may be late until `end`, and the leader counts from their arrival.
     func noteDelay(until end: SimulatedTime) { restart = max(restart, end) }
@@ -50,6 +52,7 @@ final class ExpiryWatch {
     /// Called when the first replica applies a session's expiry.
     func expired(_ session: SessionID) {
         contacts[session] = nil
+        guard world.service != nil else { return }
         for client in world.clients where client.session == session && reliesOnSession(client) {
             world.fail(
                 .safety,

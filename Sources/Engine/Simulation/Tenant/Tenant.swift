@@ -169,7 +169,9 @@ final class Tenant {
     /// order.
     func check(_ applied: AppliedSlot) {
         for result in applied.results where result.outcome == .executed && result.sequence > 0 {
-            guard case (let request?, let time)? = requests[result.attachment]?[Int(result.sequence) - 1] else { continue }
+            guard case (let request?, let time)? = requests[result.attachment]?[Int(result.sequence) - 1] else {
+                continue
+            }
             guard model.execute(request, result: result.error) else {
                 return world.fail(.safety, "slot \(applied.slot.rawValue): \(request) has the result \(result.error)")
             }
@@ -179,7 +181,7 @@ final class Tenant {
             world.counters.ttlZnodes += 1
             ttlZnodes[number] = TTLZnode(
                 path: "/t/ttl-\(number)", slot: applied.slot, requested: time, created: world.now,
-                isTimed: applied.version >= 5)
+                isTimed: applied.version >= CommandVersion.sixth)
         }
     }
 

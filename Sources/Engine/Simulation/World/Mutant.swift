@@ -110,8 +110,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     case activityUnconfirmed
     /// Injected bug: watch events are sent to a client whose session may be about to expire.
     case eventsUnconfirmed
-    /// Injected bug: a leader that resumes from a long pause expires the sessions that it has not heard from, and
-    /// nothing voids that decision.
+    /// Injected bug: a leader that resumes from a long pause expires the sessions that it has not heard from.
     case expiryAfterPause
     /// Injected bug: a leadership transfer restarts all session timeouts.
     case deadlinesRestarted

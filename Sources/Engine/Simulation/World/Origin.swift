@@ -37,7 +37,8 @@ struct Origin: Sendable {
         // Half of the eligible clusters start from a snapshot at about slot 2^40. This exposes any code whose time or
         // memory grows in proportion to a slot number.
         restoredSlot = kind != .given && generator.oneIn(2) ? Slot(rawValue: 1 << 40 + generator.next() % 1_000) : .none
-        hasTenant = options.runsTransactions || options.mutant == .ttlByWallClock || options.mutant == nil && generator.oneIn(2)
+        hasTenant =
+            options.runsTransactions || options.mutant == .ttlByWallClock || options.mutant == nil && generator.oneIn(2)
     }
 
     /// Leaves a directory as `aviaryctl restore` does, with a tree that has only ZooKeeper's own znodes.

@@ -143,6 +143,10 @@ final class ProcessStart {
         options.log.randomSeed = world.generator.next()
         options.runsMaintenanceThreads = false
         options.clock = { face.tick }
+        if world.options.mutant == .ttlByWallClock {
+            let offset = face.wall.rawValue - Int64(face.tick.rawValue)
+            options.clock = { Tick(rawValue: UInt64(clamping: face.wall.rawValue - offset)) }
+        }
         options.applyClock = { 0 }
         options.scrub = nil
         options.journal = world.feed?.journalOptions
@@ -160,7 +164,9 @@ final class ProcessStart {
         options.logByteCountPerSnapshot = plan.logByteCountPerSnapshot
         options.logByteCountForPeers = plan.logTailByteCount
         if world.hardship.isFlooded { options.undurableByteCountMax = Hardship.undurableByteCountMax }
-        options.commandVersionMax = replica.commandVersionMax
+        // Version 6 voids the decision, which the leases must not depend on.
+        options.commandVersionMax =
+            world.options.mutant == .expiryAfterPause ? CommandVersion.fifth : replica.commandVersionMax
         options.cluster = cluster
         options.cluster?.seed = world.generator.next()
         options.cluster?.snapshotPieceByteCount = plan.snapshotPieceByteCount

@@ -1,4 +1,5 @@
 import CoreTypes
+import ReplicaEngine
 import ZooKeeperWire
 
 /// The replica's side of a simulated client connection. It uses the server's ordering rules, but no wire encoding.
@@ -16,6 +17,11 @@ final class SimulatedConnection {
     /// The index of the replica.
     let replica: Int
     var machine = ConnectionStateMachine()
+    var lease: SessionLease?
+    /// The replica's clock when it took the connect request.
+    var connectedAt = Tick(rawValue: 0)
+    /// The messages that wait until the lease allows sending.
+    var withheld: [ReplicaMessage] = []
     /// When the replica last took a request.
     var takenAt = SimulatedTime.zero
     /// The client's messages are lost.

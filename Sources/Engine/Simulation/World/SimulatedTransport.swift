@@ -45,10 +45,11 @@ final class SimulatedTransport: PeerNetwork {
         links[Int(peer.id.rawValue)] = Link(process: peer, identity: peer.identity)
         world.duplicate?.noteConnection(of: peer, at: own)
         own.removals.connected(peer.identity)
-        // In runs with an injected bug, use the oldest peer protocol version, which lacks the check for outdated disk
+        // In most runs with an injected bug, use the oldest peer protocol version, which lacks the check for outdated disk
         // images. That check would stop many faulty replicas before the bug reaches the checker that it is meant to
         // test.
-        let messageVersion = world.options.mutant == nil ? PeerWire.version : PeerWire.versionMin
+        let messageVersion =
+            world.options.mutant == nil || world.sessionPlan != .ordinary ? PeerWire.version : PeerWire.versionMin
         let refusal = member.peerConnected(
             peer.identity, commandVersion: peer.commandVersionMax, messageVersion: messageVersion)
         if let refusal { world.fail(.safety, refusal) }

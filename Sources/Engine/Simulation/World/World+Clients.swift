@@ -240,7 +240,9 @@ extension World {
     }
 
     private func continueRecipe(_ action: Action, _ result: ActionResult, _ index: Int) {
-        guard let recipe = clients[index].recipe, let number = clients[index].connection, phase == .safety else { return }
+        guard let recipe = clients[index].recipe, let number = clients[index].connection, phase == .safety else {
+            return
+        }
         guard action.kind == .children else { return clients[index].recipe?.answered(action.kind, result.error) ?? () }
         let (session, until) = (clients[index].session, now.adding(microseconds: generator.around(timeoutMicroseconds)))
         clients[index].recipe?.listed(connections[number].listing, session: session, until: until)

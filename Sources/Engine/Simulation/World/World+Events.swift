@@ -121,6 +121,7 @@ extension World {
         default: break
         }
         logEvent(body, "\(replica) to \(receiver.rawValue)")
+        if options.mutant == .activityUnconfirmed { confirmEarly(body, at: replica, to: receiver) }
         guard tamperWithChanges(body, from: replica, to: receiver) else { return }
         for frame in tampered(damaged(body), from: replica) {
             transmit(frame, from: replica, to: receiver)
@@ -179,7 +180,7 @@ extension World {
         noteTransfers(replica, engine)
         engine.tick(now: replica.face.tick)
         replica.removals.tick(engine, now: replica.face.tick)
-        cutOffUnconfirmed(replica, engine)
+        reviewConnections(of: replica, engine)
         noteReadmission(of: replica)
         noteStoreRecovery(of: replica, engine)
         engine.endOfInput()

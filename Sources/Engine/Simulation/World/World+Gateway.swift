@@ -10,6 +10,24 @@ extension World {
     /// Sends a message from a replica to a client. Messages normally arrive in order, after a random delay. With a
     /// nonzero `delay`, the message arrives after that many microseconds, regardless of the order.
     func sendToClient(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
+        if case .end = message { return transmit(message, on: connection) }
+        if case .event = message, options.mutant == .eventsUnconfirmed { return transmit(message, on: connection) }
+        guard sendWithheld(on: connection) == .send else {
+            counters.withheldMessages += 1
+            return connection.withheld.append(message)
+        }
+        transmit(message, on: connection, after: delay)
+    }
+
+    /// Sends the withheld messages if the lease allows that.
+    private func sendWithheld(on connection: SimulatedConnection) -> SessionLease.Verdict {
+        let verdict = connection.lease?.verdict(at: replicas[connection.replica].clock.tick(at: now)) ?? .send
+        guard verdict == .send else { return verdict }
+        for message in exchange(&connection.withheld, with: []) { transmit(message, on: connection) }
+        return verdict
+    }
+
+    private func transmit(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
         let arrival = now.adding(microseconds: 20 + generator.next() % 400)
         connection.lastArrivalAtClient = max(connection.lastArrivalAtClient, arrival)
         let time = delay == 0 ? connection.lastArrivalAtClient : now.adding(microseconds: delay)
@@ -25,8 +43,8 @@ extension World {
             return
         }
         replica.setClocks(now)
-        if connection.session != .none {
-            engine.touch(connection.session)
+        if let lease = connection.lease {
+            engine.touch(lease, at: replica.face.tick)
             expiries.noteContact(of: connection.session)
         }
         connection.postponed.append(message)
@@ -70,6 +88,8 @@ extension World {
         _ message: ClientMessage, on connection: SimulatedConnection, at replica: SimulatedReplica,
         _ engine: ReplicaEngine
     ) {
+        let clock = options.mutant == .readBeforeClock ? nil : replica.face.tick
+        if isTooStale(engine, for: connection, at: clock) { return cutOff(connection) }
         connection.takenAt = now
         switch message {
         case .connect(let session, let password, let timeout):
@@ -97,15 +117,30 @@ extension World {
         sendToClient(.end, on: connection)
     }
 
-    /// Closes connections when the replica has had no quorum contact for a third of their session timeout, before the
-    /// other replicas can expire the sessions (article *Design*, Reads are local).
-    func cutOffUnconfirmed(_ replica: SimulatedReplica, _ engine: ReplicaEngine) {
-        let unconfirmed = engine.unconfirmedMilliseconds ?? 0
-        for connection in replica.connections
-        where connection.session != .none && unconfirmed > UInt64(connection.timeoutMilliseconds) / 3 {
-            counters.cutOffs += 1
-            close(connection)
+    /// Called on each tick. Sends withheld messages, and closes the connections that the replica may no longer serve.
+    func reviewConnections(of replica: SimulatedReplica, _ engine: ReplicaEngine) {
+        for connection in replica.connections {
+            if options.mutant == .backlogAsContact, connection.isFrozen, let lease = connection.lease {
+                engine.touch(lease, at: replica.face.tick)
+            }
+            if isTooStale(engine, for: connection, at: replica.face.tick)
+                || !connection.withheld.isEmpty && sendWithheld(on: connection) == .close
+            {
+                cutOff(connection)
+            }
         }
+    }
+
+    /// - Parameter clock: nil for the time of the engine's last tick.
+    private func isTooStale(_ engine: ReplicaEngine, for connection: SimulatedConnection, at clock: Tick?) -> Bool {
+        guard connection.lease != nil else { return false }
+        guard let clock else { return engine.unconfirmedMilliseconds ?? 0 > connection.timeoutMilliseconds / 3 }
+        return engine.isTooStale(forTimeoutMilliseconds: connection.timeoutMilliseconds, at: clock)
+    }
+
+    private func cutOff(_ connection: SimulatedConnection) {
+        counters.cutOffs += 1
+        close(connection)
     }
 
     // MARK: Sessions
@@ -121,6 +156,7 @@ extension World {
         }
         submitted.insert(hash: hash, key: attachment, value: [])
         replica.connections.append(connection)
+        connection.connectedAt = replica.face.tick
         let request = ConnectRequest(
             timeoutMilliseconds: Int32(clamping: timeout), session: session, password: password)
         let result: SubmitResult
@@ -142,6 +178,8 @@ extension World {
 
     private func serve(_ connection: SimulatedConnection, _ session: SessionID, _ timeoutMilliseconds: UInt32) {
         _ = connection.machine.connected(session: session, timeoutMilliseconds: timeoutMilliseconds)
+        connection.lease = SessionLease(
+            session, timeoutMilliseconds: timeoutMilliseconds, requestedAt: connection.connectedAt)
         sendToClient(.connected(session), on: connection)
     }
 
@@ -258,6 +296,7 @@ extension World {
                 .safety, "command \(result.sequence) of client \(connection.client) is answered out of order")
         }
         if request.operation == .closeSession {
+            connection.lease = nil
             sendToClient(.closed, on: connection)
             return close(connection)
         }

@@ -3,6 +3,7 @@ import CoreTypes
 import DurableLog
 import PeerWire
 import ReplicaEngine
+import ZnodeTree
 import ZooKeeperWire
 
 /// Injected bugs (`Mutant`) that alter the messages between replicas, so that peers receive what a buggy engine would
@@ -64,8 +65,28 @@ extension World {
             let shifted = shifted(payload)
             guard shifted.count < payload.count else { return [body] }
             return [encode(.forward(commandCount: count - 1), payload: shifted)]
+        case (.deadlinesRestarted, .sessions(.deadlines)): return []
         default: return [body]
         }
+    }
+
+    /// Implements the injected bug `activityUnconfirmed`: the replica's report comes back as its own confirmation.
+    func confirmEarly(_ body: [UInt8], at replica: SimulatedReplica, to leader: ReplicaID) {
+        guard case .sessions(.activity(let number, _))? = decode(body)?.message else { return }
+        let confirmation = encode(.sessions(.confirmation(number: number, count: 0)), payload: [])
+        let sender = replicas[Int(leader.rawValue) - 1].identity
+        unsafe try? replica.engine?.receive(confirmation.span.bytes, from: sender)
+    }
+
+    /// Implements the injected bug `expiryAfterPause`.
+    func expireAll(at replica: SimulatedReplica) {
+        guard let engine = replica.engine, engine.mode == .leader,
+            engine.unconfirmedMilliseconds(at: replica.clock.tick(at: now)) ?? 0 > plan.sessionTimeoutMilliseconds
+        else { return }
+        replica.setClocks(now)
+        for session in engine.read({ $0.openSessions }) { engine.requestExpiry(of: session) }
+        engine.endOfInput()
+        scheduleLogWrite(replica)
     }
 
     /// Implements the injected bug `acceptedEarly`: replies to a Paxos accept message before the replica has processed

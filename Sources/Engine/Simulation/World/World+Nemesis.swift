@@ -103,6 +103,7 @@ extension World {
         replica.heldFrames.removeAll()
         replica.held.removeAll()
         if replica === leader { expiries.noteDelay(until: now) }
+        if options.mutant == .expiryAfterPause { expireAll(at: replica) }
         // A process may first read from its peers, first run its timers, or first read from its clients.
         let order = generator.index(3)
         let first = order == 0 ? [] : held.filter { ($0.replica == nil) == (order == 2) }

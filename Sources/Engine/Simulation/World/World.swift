@@ -164,7 +164,8 @@ package final class World {
         for process in processes { abandon(process) }
         return WorldReport(
             options: options, plan: plan, failure: failure, traceHash: trace.value, counters: counters,
-            network: network.counters, hardship: hardship, origin: origin, stepCount: stepCount, time: now,
+            network: network.counters, hardship: hardship, sessionPlan: sessionPlan, origin: origin,
+            stepCount: stepCount, time: now,
             operationCount: history.operations.count, undecidedCount: undecidedCount)
     }
 

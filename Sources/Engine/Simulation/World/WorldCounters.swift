@@ -105,6 +105,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var compactions = 0
     package var cutOffs = 0
     package var locksTaken = 0
+    package var withheldMessages = 0
     package var aclRefusals = 0
     package var quotaRefusals = 0
     package var ttlZnodes = 0
@@ -171,6 +172,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.writesAnswered, "writes answered"), (\.readsAnswered, "reads answered"),
             (\.syncedReadsAnswered, "synced reads answered"), (\.unanswered, "unanswered"),
             (\.refusals, "refused requests"), (\.events, "watch events"), (\.cutOffs, "connections cut off"),
+            (\.withheldMessages, "messages that waited for a confirmation"),
             (\.locksTaken, "locks taken"), (\.sessionFaults, "faults as long as a session timeout"),
             (\.feedTransactions, "transactions in the change feed"),
             (\.changesAsked, "changes of servers asked for"), (\.votersChanged, "changes of voters"),

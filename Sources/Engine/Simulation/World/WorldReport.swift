@@ -9,6 +9,7 @@ package struct WorldReport: Sendable {
     package var counters: WorldCounters
     package var network: NetworkCounters
     package var hardship: Hardship
+    var sessionPlan: SessionPlan
     var origin: Origin
     package var stepCount: UInt64
     package var time: SimulatedTime
@@ -24,7 +25,7 @@ extension WorldReport: CustomStringConvertible {
         return """
             seed \(options.seed): \(options)
             \(plan)
-            \(hardship); \(origin)
+            \(hardship); \(origin); sessions: \(sessionPlan)
             \(counts); \(network)
             \(stepCount) steps, \(time.rawValue) us, \(operationCount) operations, trace \
             \(String(traceHash, radix: 16))

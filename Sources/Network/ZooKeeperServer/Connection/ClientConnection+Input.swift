@@ -67,7 +67,7 @@ extension ClientConnection {
             if bytes.capacity > 1 << 20, bytes.readableBytes < 1 << 16 {
                 // Do not keep a large request's buffer for a small remainder.
                 bytes = ByteBuffer(bytes: bytes.readableBytesView)
-            } else if bytes.readerIndex > 1 << 16 {
+            } else if bytes.readerIndex > max(1 << 16, bytes.readableBytes / 2) {
                 bytes.discardReadBytes()
             }
             unread = bytes
@@ -103,6 +103,8 @@ extension ClientConnection {
             case .answered: return bytes.byteCount
             }
         }
+        // The last tick may precede a pause of this process. A closed connection only gets its last writes in.
+        if engine.isClustered, lifecycle.state != .closed { closeIfStale() }
         // Check once whether the client has too many unread replies. That cannot change during the loop, which writes
         // nothing to the channel.
         let isBehind = isBehindInReading
@@ -167,10 +169,9 @@ extension ClientConnection {
 
     /// - Parameter isSingle: the input was one request, or one run of `getData` requests.
     private func noteContact(isSingle: Bool, hadWrites: Bool) {
-        lastContactAt = server.now
         // Writers keep their fast paths while the only other requests are polls.
-        if isSingle, largeReads.last?.isPoll == true, machine.session != .none { return engine.touch(machine.session) }
-        server.heard(from: machine.session, attachment)
+        if isSingle, largeReads.last?.isPoll == true { return heardFromClient(isTraffic: false) }
+        heardFromClient()
         if isSingle, submittedCount <= 1 {
             server.heavyClients.share.noteSingleRequest(from: attachment, at: server.now)
             if submittedCount == 1, !hadWrites { server.heavyClients.noteSingleWrite(of: self) }
@@ -425,6 +426,7 @@ extension ClientConnection {
     /// Handles the connect request. If the client has seen a later zxid than this replica has applied, this is called
     /// again once the replica has caught up.
     func connect(_ request: ConnectRequest) {
+        (connectedAt, lastContactAt) = (server.nowTick, server.now)
         var random = SystemRandomNumberGenerator()
         let action = machine.received(
             connect: request, newPassword: SessionPassword(using: &random), appliedZxid: engine.appliedWireZxid,

@@ -161,6 +161,8 @@ extension ClientConnection {
         switch event.kind {
         case .opened, .attached:
             guard machine.phase == .connecting else { return }
+            lease = SessionLease(
+                event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: connectedAt)
             answer(
                 connect: machine.connected(
                     session: event.session, timeoutMilliseconds: event.timeoutMilliseconds))
@@ -173,7 +175,7 @@ extension ClientConnection {
         case .closed:
             // After a `closeSession` request, the reply follows this event. For any other cause, close the connection
             // now.
-            if machine.phase != .closing { end(because: "session closed") }
+            if machine.phase == .closing { lease = nil } else { end(because: "session closed") }
         case .expired:
             end(because: "session expired")
         case .moved:
@@ -193,7 +195,9 @@ extension ClientConnection {
 
     /// Writes the pending output, and closes the channel if the connection is finished.
     func flush() {
-        guard let context, !isOutputHeld, largeReads.isEmpty || flushLargeReads(context) else { return }
+        guard let context, !isOutputHeld, output.count == 0 && largeReads.isEmpty || mayWrite(),
+            largeReads.isEmpty || flushLargeReads(context)
+        else { return }
         if output.count > 0 {
             server.statistics.sentByteCount += UInt64(output.count)
             let isChannelEmpty = isChannelEmpty()
@@ -268,7 +272,7 @@ extension ClientConnection {
         let output = output
         let byteCount = output.count
         guard byteCount > 0, byteCount <= WideWrite<ClientConnection>.outputByteCountMax, machine.phase == .served,
-            context != nil, !isOutputHeld, largeReads.isEmpty, let descriptor, isChannelEmpty()
+            context != nil, !isOutputHeld, largeReads.isEmpty, let descriptor, isChannelEmpty(), mayWrite()
         else { return false }
         wide.add(output.bytes, of: self, to: descriptor)
         server.statistics.sentByteCount += UInt64(byteCount)

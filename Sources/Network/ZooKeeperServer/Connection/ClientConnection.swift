@@ -49,6 +49,12 @@ final class ClientConnection: ChannelDuplexHandler {
     /// When the client last sent a request or read its responses, in nanoseconds of the monotonic clock. It determines
     /// when a read-only session expires.
     @exclusivity(unchecked) var lastContactAt: Int64 = 0
+    /// Nil without a session, and for a read-only session, which no leader can expire.
+    @exclusivity(unchecked) var lease: SessionLease?
+    /// Whether the connection is in the server's list `withheld`.
+    var isWithheld = false
+    /// When the server took the connect request, before it submitted the command for the session.
+    var connectedAt = Tick(rawValue: 0)
 
     var context: ChannelHandlerContext?
     /// The channel was given output and may not have written all of it.
@@ -182,8 +188,7 @@ final class ClientConnection: ChannelDuplexHandler {
         // Process the paused input later, because this callback can run during a write whose bytes are still in use.
         if lifecycle.isPaused { server.heavyClients.add(self, server) }
         // A client that reads its replies is alive, even if its pings are waiting unread.
-        server.heard(from: machine.session, attachment)
-        lastContactAt = server.now
+        heardFromClient()
         resumeReading()
     }
 

@@ -8,6 +8,9 @@ import ZooKeeperWire
 /// A request over a limit stays in the input buffer, as if it had arrived later. It takes its tokens at once, so the
 /// connections that share an allowance proceed in turn. The server keeps reading meanwhile, and answers the pings that
 /// follow the request early. Clients match the reply to a ping by its xid, not by its position.
+///
+/// A request counts as contact with the client when it arrives, not when it runs. The backlog can hold more than the
+/// socket buffers do, so the server soon reaches the end of a stopped client's input.
 final class ConnectionThrottle {
     enum Verdict {
         case proceed, wait
@@ -30,7 +33,17 @@ final class ConnectionThrottle {
     /// Whether so much input waits that the server must stop reading.
     private(set) var isFull = false
 
-    private static let backlogByteCountMax = 1 << 20
+    /// The size of the buffer when the first request last had to wait. `RateLimits` has the sum for all connections.
+    private var backlogByteCount = 0 {
+        didSet { limits.backlogByteCount += backlogByteCount - oldValue }
+    }
+
+    /// Every connection may have this much waiting input.
+    private static let backlogByteCountMin = 1 << 20
+    /// It may have this much while the total allows. The server then reads again once three quarters of it have run,
+    /// because a smaller read could come from the socket buffers of a client that has long stopped.
+    private static let backlogByteCountMax = 16 << 20
+    private static let totalBacklogByteCountMax = 256 << 20
     private static let headerByteCount = FrameLength.byteCount + RequestHeader.byteCount
 
     init(_ limits: RateLimits) { self.limits = limits }
@@ -48,15 +61,17 @@ final class ConnectionThrottle {
                 if waiting == nil { waitingSince = connection.server.now }
                 waiting = (until, byteCount)
                 // A request that fits the backlog must not use up the memory that other clients' large requests need.
-                if byteCount <= Self.backlogByteCountMax { connection.expectNothing() }
+                if byteCount <= Self.backlogByteCountMin { connection.expectNothing() }
                 wait(until: until, input, connection)
                 return .wait
             }
         }
         timer.take()?.cancel()
-        (waiting, isFull) = (nil, false)
-        defer { scannedByteCount = max(scannedByteCount - byteCount, 0) }
-        return operation == .ping && scannedByteCount > 0 ? .skip : .proceed
+        waiting = nil
+        let wasScanned = scannedByteCount > 0
+        scannedByteCount = max(scannedByteCount - byteCount, 0)
+        noteBacklog(byteCount: scannedByteCount > 0 ? input.byteCount - byteCount : 0)
+        return operation == .ping && wasScanned ? .skip : .proceed
     }
 
     /// Charges the bytes of a reply, which delays later requests.
@@ -66,7 +81,7 @@ final class ConnectionThrottle {
 
     /// Returns the tokens of a request that will never run, and releases the allowances.
     func close(at now: Int64) {
-        isClosed = true
+        (isClosed, backlogByteCount) = (true, 0)
         timer.take()?.cancel()
         for allowance in exchange(&allowances, with: []) {
             if let waiting {
@@ -115,12 +130,7 @@ final class ConnectionThrottle {
         let (server, period) = (connection.server, Int64(connection.machine.timeoutMilliseconds) * 1_000_000 / 12)
         if lastPingReplyAt == 0 { lastPingReplyAt = server.now }
         answerPings(in: input, connection)
-        isFull = input.byteCount >= Self.backlogByteCountMax
-        if isFull {
-            // The client's pings cannot arrive now, so assume one.
-            server.heard(from: connection.machine.session, connection.attachment)
-            connection.lastContactAt = server.now
-        }
+        noteBacklog(byteCount: input.byteCount)
         // A client that keeps sending requests sends no pings, but gives up on a silent server. The zxid -1 marks the
         // reply as unsolicited.
         let dueAt = isFull ? lastPingReplyAt + period : max(lastPingReplyAt, waitingSince) + 5 * period
@@ -132,6 +142,15 @@ final class ConnectionThrottle {
             server.noteTime()
             server.noteInput(of: connection)
         }
+    }
+
+    private func noteBacklog(byteCount: Int) {
+        guard byteCount != backlogByteCount || isFull else { return }
+        backlogByteCount = byteCount
+        let isCrowded = limits.backlogByteCount >= Self.totalBacklogByteCountMax
+        let most = isCrowded ? Self.backlogByteCountMin : Self.backlogByteCountMax
+        // The first request must be complete, or the connection would wait for its rest forever.
+        isFull = scannedByteCount > 0 && byteCount >= (isFull ? most / 4 : most)
     }
 
     private func answerPings(in input: RawSpan, _ connection: ClientConnection) {
@@ -148,8 +167,7 @@ final class ConnectionThrottle {
             scannedByteCount += byteCount
         }
         guard scannedByteCount > start else { return }
-        server.heard(from: connection.machine.session, connection.attachment)
-        connection.lastContactAt = server.now
+        connection.heardFromClient()
     }
 
     private func replyToPing(zxid: Int64, _ connection: ClientConnection) {

@@ -44,7 +44,6 @@ extension ZooKeeperServer {
         }
         let session = request.session == .none ? engine.makeLocalSessionID() : request.session
         name(connection)
-        connection.lastContactAt = now
         connection.machine.readsAreLinearizable = connection.readsAreLinearizable
         let response = connection.machine.connected(
             session: session, timeoutMilliseconds: timeoutMilliseconds, isReadOnly: true)

@@ -1,0 +1,74 @@
+internal import CoreTypes
+internal import PeerWire
+
+/// Reports the contacts with this replica's clients to the leader, and repeats them until the leader confirms them. A
+/// leader reports to itself.
+final class ActivityReports {
+    /// The leases with an unconfirmed contact, oldest first.
+    private var leases: [SessionLease] = []
+    /// The numbers of this process run's reports. The run number in their high bits tells them from an earlier run's.
+    private var numbers: ClosedRange<UInt64>
+    /// When the last report was due. A serving leader has recorded all earlier contacts with its own clients.
+    private(set) var lastTick = Tick(rawValue: 0)
+    private let payload = ByteBuilder()
+
+    private static let periodMilliseconds: UInt64 = 100
+
+    init(runNumber: UInt64) { numbers = (runNumber << 40)...(runNumber << 40) }
+
+    func list(_ lease: SessionLease) {
+        lease.isListed = true
+        leases.append(lease)
+    }
+
+    func tick(_ engine: ReplicaEngine) {
+        guard engine.now >= lastTick.adding(milliseconds: Self.periodMilliseconds) else { return }
+        lastTick = engine.now
+        let leader = engine.forwarder.leader
+        guard !leases.isEmpty, leader != .none else { return }
+        let (number, payload) = (numbers.upperBound + 1, payload)
+        numbers = numbers.lowerBound...number
+        let isLegacy = engine.links.predatesConfirmations(leader)
+        let reported = leases.prefix(Limits.sessionCountMax)
+        payload.removeAll()
+        for lease in reported {
+            if lease.reported == nil { lease.reported = (number, lease.contact) }
+            payload.append(littleEndian: lease.session.rawValue)
+            if !isLegacy { payload.append(littleEndian: engine.now.idleMilliseconds(since: lease.contact)) }
+        }
+        let count = UInt32(reported.count)
+        if leader == engine.options.replica {
+            engine.expiry.receive(report: number, payload.bytes, from: leader, engine)
+        } else if isLegacy {
+            // Such a leader confirms nothing. But the connection keeps its order, so the leader has the report once it
+            // has a later heartbeat reply.
+            engine.links.send(.touches(count: count), payload: payload.bytes, to: leader)
+            engine.expiry.confirmAfterQuorum(number, refused: [], to: engine.options.replica, engine)
+        } else {
+            engine.links.send(.sessions(.activity(number: number, count: count)), payload: payload.bytes, to: leader)
+        }
+    }
+
+    /// Renews the leases that a report held, and stops reporting those without a newer contact.
+    func confirm(_ number: UInt64, refused: Set<SessionID>, _ engine: ReplicaEngine) {
+        guard numbers.contains(number) else { return }
+        let now = engine.readClock()
+        leases.removeAll { lease in
+            guard let reported = lease.reported, reported.number <= number else { return false }
+            if !refused.contains(lease.session) { lease.confirm(reported.contact, at: now) }
+            lease.reported = nil
+            lease.isListed = lease.contact > reported.contact
+            return !lease.isListed
+        }
+    }
+}
+
+extension Tick {
+    /// The time since a contact, as a peer message holds it.
+    func idleMilliseconds(since contact: Tick) -> UInt32 { UInt32(clamping: rawValue - min(contact, self).rawValue) }
+
+    /// The time of the contact that a message, which has arrived at this tick, describes. It is never too early.
+    func contact(idleMilliseconds: UInt32) -> Tick {
+        Tick(rawValue: rawValue - min(UInt64(idleMilliseconds), rawValue))
+    }
+}

@@ -1,0 +1,162 @@
+internal import Consensus
+internal import CoreTypes
+internal import DequeModule
+internal import PeerWire
+internal import ZnodeTree
+
+/// The leader's side of expiry: it records the replicas' activity reports, confirms them, and expires silent sessions.
+/// The article *Expiry* has the safety argument.
+final class SessionExpiry {
+    private struct Confirmation {
+        var number: UInt64
+        var refused: [SessionID]
+        var receiver: ReplicaID
+        /// When the report was recorded.
+        var tick: Tick
+    }
+
+    /// The deadlines, while this replica serves as the leader of the ballot.
+    private var term: (ballot: Ballot, tracker: SessionTracker)?
+    /// A new leader adds the existing sessions to the tracker incrementally. This is the position in the tree's session
+    /// table at which that scan continues; nil once all sessions are tracked.
+    private var unseenPlace: Int?
+    /// The confirmations that wait for a quorum to confirm the leader, oldest first.
+    private var confirmations: Deque<Confirmation> = []
+
+    /// How many sessions `expire` may check per unit of its `stepCount` work budget. Checking a session that is still
+    /// active is cheaper than expiring one.
+    private static let lookCountPerStep = 4
+    /// Ten reports a second from each of 64 replicas, for longer than a leader stays in office without a quorum.
+    private static let confirmationCountMax = 2_048
+
+    /// Called when this replica begins to serve as the leader. Each session gets its full timeout, until a former leader
+    /// hands over its deadline.
+    func beginLeading(_ ballot: Ballot, _ engine: ReplicaEngine) {
+        term = (ballot, SessionTracker(periodMilliseconds: engine.options.sessionPeriodMilliseconds, now: engine.now))
+        unseenPlace = 0
+    }
+
+    /// Called when the role or the leader has changed. A later quorum would confirm another leader.
+    ///
+    /// - Returns: the deadlines, if this replica was the leader.
+    func endTerm() -> (ballot: Ballot, tracker: SessionTracker)? {
+        confirmations.removeAll()
+        return term.take()
+    }
+
+    /// Updates the tracker after a session command was applied.
+    func follow(_ event: SessionEvent, _ engine: ReplicaEngine) {
+        switch event.kind {
+        case .opened, .attached:
+            guard !event.isHidden, let tracker = term?.tracker else { return }
+            let timeout = event.timeoutMilliseconds
+            tracker.add(event.session, event.attachment, timeoutMilliseconds: timeout, heard: engine.readClock())
+        case .closed, .expired: term?.tracker.remove(event.session)
+        case .refused, .moved: break
+        }
+    }
+
+    // MARK: Activity
+
+    /// Records the entries of a `SessionMessage.activity`. The sender repeats a report that no serving leader receives.
+    func receive(report number: UInt64, _ entries: RawSpan, from sender: ReplicaID, _ engine: ReplicaEngine) {
+        guard term != nil else { return }
+        let now = engine.readClock()
+        var refused: [SessionID] = []
+        for offset in stride(from: 0, to: entries.byteCount, by: 12) {
+            let session = SessionID(rawValue: entries.integer(at: offset, UInt64.self))
+            let contact = now.contact(idleMilliseconds: entries.integer(at: offset + 8, UInt32.self))
+            if !record(contact, with: session, engine) { refused.append(session) }
+        }
+        confirmAfterQuorum(number, refused: refused, to: sender, engine)
+    }
+
+    /// - Returns: whether the session is certain to last for its timeout after the contact.
+    @discardableResult
+    func record(_ contact: Tick, with session: SessionID, _ engine: ReplicaEngine) -> Bool {
+        guard let tracker = term?.tracker else { return false }
+        if let isAlive = tracker.touch(session, at: contact) { return isAlive }
+        if track(session, engine) { return tracker.touch(session, at: contact) ?? true }
+        // The reporter may have applied the session's opening first. The session is then tracked from a later time.
+        return engine.shared.withLock { $0.highestSessions.allows(session) }
+    }
+
+    /// Starts tracking a session that the scan has not reached. Returns whether the session is open.
+    private func track(_ id: SessionID, _ engine: ReplicaEngine) -> Bool {
+        guard let session = engine.shared.withLock({ $0.session(id) }) else { return false }
+        term?.tracker.adopt(session, now: engine.readClock())
+        return true
+    }
+
+    /// Takes over a former leader's last contact with a session.
+    func inherit(_ contact: Tick, with session: SessionID, _ attachment: AttachmentID, _ engine: ReplicaEngine) {
+        if track(session, engine) { term?.tracker.inherit(session, attachment, heard: contact) }
+    }
+
+    func confirmAfterQuorum(_ number: UInt64, refused: [SessionID], to receiver: ReplicaID, _ engine: ReplicaEngine) {
+        if confirmations.count == Self.confirmationCountMax { confirmations.removeFirst() }
+        confirmations.append(
+            Confirmation(number: number, refused: refused, receiver: receiver, tick: engine.readClock()))
+    }
+
+    /// Sends the confirmations of the reports after which a quorum has confirmed the leader. Every later leader begins
+    /// after that, and so after the reported contacts.
+    func confirm(_ engine: ReplicaEngine) {
+        while let next = confirmations.first, let confirmed = engine.consensus.confirmedTick, next.tick < confirmed {
+            confirmations.removeFirst()
+            guard next.receiver != engine.options.replica else {
+                engine.activity.confirm(next.number, refused: Set(next.refused), engine)
+                continue
+            }
+            let payload = engine.scratch
+            payload.removeAll()
+            for session in next.refused { payload.append(littleEndian: session.rawValue) }
+            let message = SessionMessage.confirmation(number: next.number, count: UInt32(next.refused.count))
+            engine.links.send(.sessions(message), payload: payload.bytes, to: next.receiver)
+        }
+    }
+
+    // MARK: Expiry
+
+    /// Proposes the expiry of the sessions whose deadline had passed when a quorum last confirmed this leader. The
+    /// leader's own clock is not enough, because another replica may have taken over during a pause.
+    ///
+    /// - Parameter stepCount: the work budget of this call. It limits the number of sessions checked, and the number of
+    ///   ephemerals that the expiries delete. The last session expired may exceed the budget.
+    func expire(stepCount: Int, _ engine: ReplicaEngine) {
+        guard let tracker = term?.tracker else { return }
+        let shared = engine.shared
+        if let place = unseenPlace {
+            let (found, next) = shared.withLock { $0.openSessions(from: place, placeCount: stepCount) }
+            let now = engine.readClock()
+            for session in found { tracker.adopt(session, now: now) }
+            unseenPlace = next
+        }
+        guard let confirmed = engine.consensus.confirmedTick else { return }
+        var leftCount = stepCount
+        let horizon = min(confirmed, engine.activity.lastTick)
+        let expired = tracker.takeExpired(now: horizon, lookCount: stepCount * Self.lookCountPerStep) { session in
+            leftCount -= 1 + shared.withLock { $0.ephemeralCount(of: session) }
+            return leftCount <= 0
+        }
+        for (session, attachment) in expired {
+            // The command has no effect if the client reconnects before it is applied.
+            let result = engine.submitInternal(.expireSession, session: session, attachment: attachment) { _ in }
+            if result != .accepted { tracker.retry(session, at: engine.now.adding(milliseconds: 1_000)) }
+        }
+    }
+}
+
+extension ReplicaEngine {
+    func receive(_ message: SessionMessage, _ entries: RawSpan, from sender: ReplicaIdentity) {
+        switch message {
+        case .activity(let number, count: _): expiry.receive(report: number, entries, from: sender.replica, self)
+        case .confirmation(let number, let count):
+            var refused: Set<SessionID> = []
+            for index in 0..<Int(count) { refused.insert(SessionID(rawValue: entries.integer(at: 8 * index))) }
+            activity.confirm(number, refused: refused, self)
+        case .succession(let ballot, let previous): handover.note(sender, promised: ballot, after: previous)
+        case .deadlines(let ballot, let former, count: _): handover.receive(entries, of: former, for: ballot, self)
+        }
+    }
+}
