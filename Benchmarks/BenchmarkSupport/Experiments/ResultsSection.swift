@@ -1,4 +1,4 @@
-/// A section of the manual's results page.
+/// A section of the results page.
 package enum ResultsSection: Sendable, CaseIterable {
     case operations, ycsb, applications, latency, standalone, hotKeys
 

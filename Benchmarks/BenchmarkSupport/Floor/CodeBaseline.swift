@@ -7,7 +7,7 @@ internal import CBenchmark
 /// out like those of an embedded write: in runs of two or three, with seven per page.
 package enum CodeBaseline {
     /// The approximate number of cache lines that a set executes in the tree, LMDB and the log, and in the whole
-    /// embedded store (article *Benchmarks*).
+    /// embedded store.
     package static let lineCounts = [600, 100 * Int(BENCHMARK_EMPTY_BLOCK_COUNT)]
 
     /// - Returns: for each of `lineCounts`, the ratio of the median write time with the empty code to the median

@@ -1,0 +1,285 @@
+"""Writes the manual's performance page and its chart from the medians in results.json.
+
+    page.py [HISTORY]
+
+HISTORY is a file of `aviary-bench --history`. Its last `results` run first replaces the entry `results`. The other
+entries are copied by hand from the output of their commands. Times are in nanoseconds, and sizes in bytes.
+"""
+
+import json
+import re
+import statistics
+import string
+import sys
+import textwrap
+from collections.abc import Sequence
+from html import escape
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+RECORD = HERE / "results.json"
+PAGE = HERE.parents[1] / "docs" / "concepts" / "performance.md"
+CHART = PAGE.with_suffix(".svg")
+ABSENT = "n/a"
+
+Run = dict[str, Any]
+
+WORKLOADS = {
+    "one server, get/16x8": "One server, reads",
+    "one server, set/16x8": "One server, writes",
+    "one server, set/1x1": "One server, single writer",
+    "three servers, get/16x8": "Three servers, reads",
+    "three servers, mixed/16x8": "Three servers, 90% reads",
+    "three servers, set/16x8": "Three servers, writes",
+    "three servers, clickhouse/16x8": "Three servers, ClickHouse mix",
+    "three servers, service-discovery/128x1": "Three servers, service discovery",
+}
+YCSB = {
+    "three servers, ycsb-a/16x8": "YCSB A",
+    "three servers, ycsb-b/16x8": "YCSB B",
+    "three servers, ycsb-c/16x8": "YCSB C",
+    "three servers, ycsb-d/16x8": "YCSB D",
+}
+LARGE_OPERATIONS = {
+    "list": "Lists a million children",
+    "multi": "Sends a multi of 15,000 creates",
+    "big-gets": "Pipelines 1 MB reads",
+    "session": "Closes a session with a million ephemerals",
+}
+EMBEDDED = {"one writer": "Single writer", "64 writers": "64 writers", "gets": "Reads", "load": "Bulk load"}
+
+
+def summary(record: Run) -> Run:
+    """Reduces one line of a history to its medians and the conditions that the page states."""
+    findings = record["findings"]
+    medians: dict[str, dict[str, float]] = {}
+    for figure in findings["figures"]:
+        if figure["rounds"]:
+            row = medians.setdefault(f"{figure['subject']} | {figure['server']}", {})
+            row[figure["name"]] = round(statistics.median(figure["rounds"]), 4)
+    words = [part for word in record["arguments"] for part in word.split("=", 1)]
+    options = dict(zip(words, words[1:], strict=False))
+    warnings = "\n".join(findings.get("warnings") or [])
+    sync = re.search(r"synced 4 KiB write.*?p50 (\S+ \w+)", "\n".join(record["machine"]))
+    return {
+        "command": "results",
+        "label": record.get("label") or "",
+        "machine": record["machine"][0].partition(", clock")[0],
+        "sync": sync[1] if sync else ABSENT,
+        "tree": findings["trees"]["one server, set/16x8"].partition(", ")[0],
+        "rounds": options.get("--rounds", "3"),
+        "seconds": options.get("--seconds", "2"),
+        "value_bytes": options.get("--value-bytes", "100"),
+        "versions": dict(re.findall(r"^(\S+): version (\S+)", "\n".join(findings["notes"]), re.MULTILINE)),
+        "noisy": "noisy machine" in warnings,
+        "unsteady": re.findall(r"^(\S+) was not steady", warnings, re.MULTILINE),
+        "medians": medians,
+    }
+
+
+def serialized(runs: dict[str, Run]) -> str:
+    """JSON with one line for each case and server."""
+    return re.sub(r"\{[^{}]*\}", lambda row: json.dumps(json.loads(row[0])), json.dumps(runs, indent=2)) + "\n"
+
+
+def median(run: Run, case: str, server: str, name: str) -> float | None:
+    value: float | None = run["medians"].get(f"{case} | {server}", {}).get(name)
+    return value
+
+
+def variant(run: Run, program: str) -> str:
+    """The name under which the run measured a program, preferably the tuned one."""
+    servers = [key.rpartition(" | ")[2] for key in run["medians"]]
+    names = [name for name in servers if name.startswith(program)]
+    return f"{program}-tuned" if f"{program}-tuned" in names or not names else names[0]
+
+
+def number(value: float | None, unit: str, scale: float = 1) -> str:
+    """Two significant digits, or three from 100,000 up."""
+    if value is None:
+        return ABSENT
+    scaled = value / scale
+    rounded = float(f"{scaled:.{3 if scaled >= 100_000 else 2}g}")
+    return f"{rounded:,.0f}{unit}" if rounded >= 10 else f"{rounded:g}{unit}"
+
+
+def duration(nanoseconds: float | None) -> str:
+    is_long = nanoseconds is not None and nanoseconds >= 1e9
+    return number(nanoseconds, " s", 1e9) if is_long else number(nanoseconds, " ms", 1e6)
+
+
+def mebibytes(count: float | None) -> str:
+    return ABSENT if count is None else f"{count / 2**20:,.0f} MiB"
+
+
+def table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    rule = ["---"] + ["---:"] * (len(header) - 1)
+    return "\n".join(f"| {' | '.join(row)} |" for row in [header, rule, *rows])
+
+
+def ratios(run: Run, name: str) -> dict[str, float]:
+    """Aviary's median divided by ZooKeeper's, for each workload that both ran."""
+    servers = [variant(run, "aviaryd"), variant(run, "zookeeper")]
+    found = {}
+    for case, title in (WORKLOADS | YCSB).items():
+        own, other = (median(run, case, server, name) for server in servers)
+        if own is not None and other:
+            found[title] = own / other
+    return found
+
+
+def chart(run: Run) -> str:
+    bars = ratios(run, "rate")
+    left, step, bottom = 230, 26, 44 + 26 * len(bars)
+    scale = 380 / max([1, *bars.values()])
+    parts = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="680" height="{bottom + 28}" font-family="sans-serif" '
+        'font-size="13" fill="#1f2328">',
+        '<rect width="100%" height="100%" fill="#fff"/>',
+        '<text x="16" y="24" font-weight="bold">Aviary’s throughput as a multiple of ZooKeeper’s</text>',
+    ]
+    for index, (title, ratio) in enumerate(bars.items()):
+        top, width = 42 + step * index, round(ratio * scale)
+        parts += [
+            f'<text x="{left - 8}" y="{top + 14}" text-anchor="end">{escape(title)}</text>',
+            f'<rect x="{left}" y="{top}" width="{width}" height="18" fill="#4c8fd6"/>',
+            f'<text x="{left + width + 6}" y="{top + 14}">{ratio:.1f}×</text>',
+        ]
+    parity = left + round(scale)
+    parts += [
+        f'<path d="M{parity} 36V{bottom}" stroke="#1f2328" stroke-dasharray="4 3"/>',
+        f'<text x="{parity}" y="{bottom + 16}" text-anchor="middle">ZooKeeper</text>',
+        "</svg>",
+    ]
+    return "\n".join(parts) + "\n"
+
+
+def listed(titles: Sequence[str]) -> str:
+    return ", ".join(f"“{title}”" for title in titles) or "no workload"
+
+
+def comparison(run: Run) -> dict[str, str]:
+    """The template's values that come from `aviary-bench results`."""
+    aviary, zookeeper, etcd = (variant(run, program) for program in ("aviaryd", "zookeeper", "etcd"))
+
+    def rows(cases: dict[str, str], servers: Sequence[str]) -> list[list[str]]:
+        def cell(case: str, server: str) -> str:
+            rate, p99 = (median(run, case, server, name) for name in ("rate", "p99"))
+            return ABSENT if rate is None else f"{number(rate, '/s')} ({duration(p99)})"
+
+        return [[title, *(cell(case, server) for server in servers)] for case, title in cases.items()]
+
+    def version(server: str) -> str:
+        return f"`{server}` {run['versions'].get(server, '(not measured)')}"
+
+    doubts = ["Other load disturbed some rounds."] if run["noisy"] else []
+    doubts += [f"`{name}` was not always steady after its warm-up, so it may appear slow." for name in run["unsteady"]]
+    return {
+        **{name: run[name] for name in ("machine", "tree", "rounds", "seconds", "value_bytes")},
+        "sync": run["sync"].replace("us", "µs"),
+        "peers": f"{version(zookeeper)} and {version(etcd)}",
+        "doubts": " ".join([*doubts, run.get("note", "")]),
+        "throughput": table(["Workload", "Aviary", "ZooKeeper"], rows(WORKLOADS, [aviary, zookeeper])),
+        "ycsb": table(["Three servers", "Aviary", "ZooKeeper", "etcd"], rows(YCSB, [aviary, zookeeper, etcd])),
+        "similar_p99": listed([title for title, ratio in ratios(run, "p99").items() if ratio > 0.8]),
+        "written": number(median(run, "three servers, set/16x8", aviary, "written each"), " bytes"),
+        "written_zookeeper": number(median(run, "three servers, set/16x8", zookeeper, "written each"), " bytes"),
+        "stale": number(median(run, "set, then get elsewhere", aviary, "old values"), "%", 0.01),
+        "stale_zookeeper": number(median(run, "set, then get elsewhere", zookeeper, "old values"), "%", 0.01),
+        "delayed": duration(median(run, "1 ms links and syncs, set/1x1", aviary, "p50")),
+    }
+
+
+def others(runs: dict[str, Run]) -> dict[str, str]:
+    """The template's values that come from the other commands."""
+
+    def own(run: str, case: str, name: str) -> float | None:
+        return median(runs[run], case, "aviaryd", name)
+
+    def start(title: str, run: str, case: str) -> list[str]:
+        return [title, mebibytes(own(run, case, "memory")), duration(own(run, case, "start"))]
+
+    def waits(row: str, server: str) -> str:
+        found = [median(runs["bystander"], f"standalone, {row}", server, f"longest {kind}") for kind in ("get", "set")]
+        return duration(max((wait for wait in found if wait is not None), default=None))
+
+    def shares(title: str, run: str, server: str) -> list[str]:
+        found = [median(runs[run], f"{kind}/16x8", server, "share") for kind in ("get", "mixed", "set")]
+        return [title, *(number(share, "%", 0.01) for share in found)]
+
+    def embedded(case: str, name: str) -> list[float | None]:
+        return [median(runs["embedded"], case, store, name) for store in ("aviary", "sqlite")]
+
+    starts = [
+        start("A million persistent znodes", "start", "persistent"),
+        start("A million containers", "start", "containers"),
+        start("A million 16-byte znodes, under load", "huge-tree", "1000000 znodes"),
+        start("100 million of them, under load", "huge-tree", "100000000 znodes"),
+    ]
+    events = [
+        ("Writes resume after the leader is killed (10,000 znodes)", "timeline", "leader killed"),
+        ("A wiped server catches up (2.6 GiB)", "rejoin", "2000000 znodes"),
+        ("10,000 clients reconnect after a restart", "crowd", "re-attach"),
+        ("A change reaches 10,000 watchers", "crowd", "fan-out"),
+    ]
+    options = [
+        shares("Linearizable reads", "reads", "read-index"),
+        shares("Linearizable reads with leases", "reads", "lease"),
+        shares("Mutual TLS", "tls", "aviaryd-tls"),
+    ]
+    isolation = [[title, waits(row, "aviaryd"), waits(row, "zookeeper")] for row, title in LARGE_OPERATIONS.items()]
+    stores = [[title, *(number(rate, "/s") for rate in embedded(case, "rate"))] for case, title in EMBEDDED.items()]
+    stores.append(["Disk use after closing", *map(mebibytes, embedded("closed", "disk"))])
+    return {
+        "memory": table(["Tree", "Memory", "Start"], starts),
+        "events": table(["Event", "Time"], [[title, duration(own(run, case, "time"))] for title, run, case in events]),
+        "isolation": table(["Another client", "Aviary", "ZooKeeper, default settings"], isolation),
+        "options": table(["Option", "Reads", "90% reads", "Writes"], options),
+        "embedded": table(["200,000 rows", "Aviary", "SQLite 3.40"], stores),
+        "feed_one": number(own("feed", "one writer", "slowdown"), "%", 0.01),
+        "feed_many": number(own("feed", "64 writers", "slowdown"), "%", 0.01),
+        "cold_gets": number(own("cold-store", "one CPU", "gets"), ""),
+        "cold_sets": number(own("cold-store", "one CPU", "sets"), ""),
+    }
+
+
+def page(runs: dict[str, Run]) -> str:
+    """Fills in the template, which has one line for each paragraph, and wraps the paragraphs."""
+    template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
+    lines = template.substitute(comparison(runs["results"]) | others(runs)).splitlines()
+
+    def wrapped(line: str) -> str:
+        indent = "  " if line.startswith("- ") else ""
+        return textwrap.fill(line, 120, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+
+    return "".join(f"{line if line.startswith(('|', '<!--')) else wrapped(line)}\n" for line in lines)
+
+
+def last_results(history: Path) -> Run:
+    records = [json.loads(line) for line in history.read_text(encoding="utf-8").splitlines() if line.strip()]
+    found = [record for record in records if record["title"] == "results"]
+    if not found:
+        raise ValueError("it has no run of 'aviary-bench results'")
+    return summary(found[-1])
+
+
+def main(arguments: list[str]) -> int:
+    if len(arguments) > 1:
+        print("usage: Tools/results --recorded [HISTORY]", file=sys.stderr)
+        return 64
+    runs = json.loads(RECORD.read_text(encoding="utf-8"))
+    for history in arguments:
+        try:
+            runs["results"] = last_results(Path(history))
+        except (OSError, ValueError, LookupError, TypeError) as error:
+            print(f"cannot use {history}: {error}; pass a file from 'aviary-bench results --history'", file=sys.stderr)
+            return 1
+    for path, text in {RECORD: serialized(runs), PAGE: page(runs), CHART: chart(runs["results"])}.items():
+        path.write_text(text, encoding="utf-8")
+    print(f"wrote {PAGE.relative_to(HERE.parents[1])}", file=sys.stderr)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
