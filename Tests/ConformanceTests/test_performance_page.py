@@ -70,3 +70,28 @@ def test_an_unusable_history_changes_nothing(checkout: Path, text: str) -> None:
     assert "cannot use history" in generate(checkout, "history", status=1)
     assert not (checkout / PAGE).exists()
     assert (checkout / OUTPUTS[2]).read_text() == (CHECKOUT / OUTPUTS[2]).read_text()
+
+
+@pytest.mark.parametrize(
+    "arguments, status, history",
+    [
+        ([], 0, ".build/results.jsonl"),
+        (["--history", "my runs"], 0, "my runs"),
+        (["--history=mine"], 0, "mine"),
+        (["--page", "elsewhere.md"], 0, None),
+        ([], 64, None),
+    ],
+)
+def test_only_a_successful_run_updates_the_manual(
+    checkout: Path, arguments: list[str], status: int, history: str | None
+) -> None:
+    """The build, the benchmark and the generator are stubs."""
+    stubs = "".join(f"{name}() {{ :; }}\n" for name in ("need_swift", "need_packages", "need_newer_peers", "swift"))
+    (checkout / "Tools/prepare.sh").write_text(stubs)
+    (checkout / "Tools/performance/page.py").write_text("import sys; print(sys.argv[1], end='')")
+    bench = checkout / ".build/release/aviary-bench"
+    bench.parent.mkdir(parents=True)
+    bench.write_text(f"#!/bin/sh\nexit {status}\n")
+    bench.chmod(0o755)
+    done = subprocess.run([str(checkout / "Tools/results"), *arguments], capture_output=True, text=True, timeout=60)
+    assert (done.returncode, done.stdout) == (status, history or "")

@@ -88,10 +88,14 @@ def median(run: Run, case: str, server: str, name: str) -> float | None:
     return value
 
 
+def measured(run: Run) -> list[str]:
+    """The server of each row. The first is the aviaryd under test."""
+    return [key.rpartition(" | ")[2] for key in run["medians"]]
+
+
 def variant(run: Run, program: str) -> str:
     """The name under which the run measured a program, preferably the tuned one."""
-    servers = [key.rpartition(" | ")[2] for key in run["medians"]]
-    names = [name for name in servers if name.startswith(program)]
+    names = [name for name in measured(run) if name.startswith(program)]
     return f"{program}-tuned" if f"{program}-tuned" in names or not names else names[0]
 
 
@@ -120,7 +124,7 @@ def table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 def ratios(run: Run, name: str) -> dict[str, float]:
     """Aviary's median divided by ZooKeeper's, for each workload that both ran."""
-    servers = [variant(run, "aviaryd"), variant(run, "zookeeper")]
+    servers = [measured(run)[0], variant(run, "zookeeper")]
     found = {}
     for case, title in (WORKLOADS | YCSB).items():
         own, other = (median(run, case, server, name) for server in servers)
@@ -161,7 +165,7 @@ def listed(titles: Sequence[str]) -> str:
 
 def comparison(run: Run) -> dict[str, str]:
     """The template's values that come from `aviary-bench results`."""
-    aviary, zookeeper, etcd = (variant(run, program) for program in ("aviaryd", "zookeeper", "etcd"))
+    aviary, zookeeper, etcd = measured(run)[0], variant(run, "zookeeper"), variant(run, "etcd")
 
     def rows(cases: dict[str, str], servers: Sequence[str]) -> list[list[str]]:
         def cell(case: str, server: str) -> str:
