@@ -3,7 +3,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// The example in docs/getting-started/embedding.md. The lint checks that the two are identical.
+/// The examples in README.md and docs/getting-started/embedding.md. The lint checks that they are identical.
 @Suite("README")
 struct ReadmeExample {
     private func example(in directory: String, print: @escaping @Sendable (String) -> Void) async throws {
@@ -35,6 +35,29 @@ struct ReadmeExample {
         }
         try await store.close()
         // README: end
+    }
+
+    private func shortExample(in directory: String, print: @escaping @Sendable (String) -> Void) async throws {
+        // short: begin
+        let store = try await MetadataStore.open(directory)
+        let changes = try await store.watch("/config", .subtree)
+        try await store.put("/config/db", "10.0.0.7")
+        for try await change in changes {
+            print("\(change.kind) \(change.path)")
+            if change.path == "/config/db" { break }
+        }
+        try await ZnodeLock(store, "/locks/report").withLock { _ in print("locked") }
+        try await store.close()
+        // short: end
+    }
+
+    @Test("the README's short example prints the expected output")
+    func shortRuns() async throws {
+        try await withScratchDirectory { directory in
+            let lines = Mutex<[String]>([])
+            try await shortExample(in: directory) { line in lines.withLock { $0.append(line) } }
+            #expect(lines.withLock { $0 } == ["created /config", "created /config/db", "locked"])
+        }
     }
 
     @Test("the embedding example prints the expected output on every run")

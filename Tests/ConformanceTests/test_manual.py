@@ -270,3 +270,12 @@ def test_every_tested_difference_from_zookeeper_is_listed():
     page = (DOCS / "reference" / "zookeeper-compatibility.md").read_text()
     scenarios = {difference.scenario for difference in DIFFERENCES + IN_RANDOM_SEQUENCES}
     assert set(re.findall(r"<!-- (\w+) -->", page)) == scenarios
+
+
+# README
+
+
+def test_the_readme_images_exist() -> None:
+    """The lint reads only text files, so it cannot check a link to a PNG."""
+    images = re.findall(r'<img src="([^"]+)"', (CHECKOUT / "README.md").read_text())
+    assert images and all((CHECKOUT / image).is_file() for image in images)
