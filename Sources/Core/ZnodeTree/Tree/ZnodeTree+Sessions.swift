@@ -1,4 +1,4 @@
-package import CoreTypes
+internal import CoreTypes
 internal import ZooKeeperWire
 
 /// Opening, attaching and ending sessions. These are replicated commands and are validated at apply time.
