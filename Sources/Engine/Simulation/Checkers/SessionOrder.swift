@@ -187,6 +187,13 @@ private struct Removals {
                 let isAnswered = operation.outcome == .answered
                 let path = isAnswered ? history.results[place].created : history.actions[place].path
                 if path != .none { isUncertain[path.index] = true }
+                guard !isAnswered, history.actions[place].isSequential else { continue }
+                // The name that the create got is unknown.
+                let prefix = history.paths.text(of: path)
+                for other in isUncertain.indices
+                where history.paths.text(of: PathID(rawValue: UInt32(other))).hasPrefix(prefix) {
+                    isUncertain[other] = true
+                }
             }
         }
     }

@@ -25,6 +25,9 @@ final class SessionFaults {
     /// The fault that repeats until its end.
     private var series: (kind: Kind, replica: SimulatedReplica, end: SimulatedTime)?
 
+    /// Whether a flapping replica still receives its peers' messages, and so does not notice the outages.
+    private var losesOnlyOutput = false
+
     init(_ world: World) {
         self.world = world
         generator = SplitMix64(seed: world.options.seed ^ 0xFA17)
@@ -55,6 +58,7 @@ final class SessionFaults {
         case .longPartition: isolate(drawn, microseconds: duration)
         case .flapping, .transfers:
             series = (kind, drawn, world.now.adding(microseconds: 2 * timeout + duration))
+            losesOnlyOutput = generator.oneIn(2)
             if kind == .transfers { world.freeze(generator.index(world.clients.count)) }
             return 1
         case .frozenClient: world.freeze(generator.index(world.clients.count))
@@ -74,7 +78,14 @@ final class SessionFaults {
         guard kind == .transfers else {
             // Each outage is too short to make the replica stale, but it can swallow the report of a ping.
             let outage = timeout / 8 + generator.next() % (timeout / 8)
-            isolate(replica, microseconds: outage)
+            if losesOnlyOutput {
+                for peer in world.replicas where peer !== replica {
+                    world.network.setBlocked(true, from: replica.id, to: peer.id)
+                }
+                world.schedule(.partitionEnds(0), after: outage)
+            } else {
+                isolate(replica, microseconds: outage)
+            }
             return outage + 50_000 + generator.next() % 100_000
         }
         if let leader = world.leader, !leader.isPaused { world.transferLeadership(from: leader) }

@@ -25,6 +25,9 @@ enum SessionPlan: String, Sendable {
     /// The recipe of each idle client.
     var recipes: [Recipe.Kind] { self == .ordinary ? [] : [.lock, .lock, .lock, .election, .election] }
 
+    /// The factor by which the safety phase is lengthened, so that it spans several long faults.
+    var stepCountFactor: Int { self == .quiet ? 2 : 1 }
+
     func adjust(_ plan: inout WorldPlan) {
         guard self == .quiet else { return }
         plan.nemesisMicroseconds *= 20

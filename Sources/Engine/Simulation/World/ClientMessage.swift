@@ -26,6 +26,8 @@ enum ReplicaMessage {
     case refusal(Int)
     case event(PathID, WatchEventType, Zxid)
     case pong
+    /// An event of a persistent watch. The history does not have these.
+    case notification
     /// The session was closed at the client's request.
     case closed
     /// The connection breaks.

@@ -195,6 +195,12 @@ final class ProcessStart {
         if engine.appliedSlot > .none { world.noteDigest(of: engine, at: replica) }
         engine.register(replica)
         engine.observer = replica
+        if world.options.hasCrowdedWatches {
+            let root = Array("/".utf8)
+            for _ in 0..<4 {
+                unsafe engine.watches.add(engine.makeAttachment(for: replica), .persistentRecursive, path: root.span.bytes)
+            }
+        }
         replica.setClocks(world.now)
         engine.tick(now: replica.face.tick)
         world.schedule(.tick(replica.place, runCount: replica.runCount), after: world.generator.next() % 20_000)

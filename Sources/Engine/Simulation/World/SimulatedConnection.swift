@@ -24,7 +24,7 @@ final class SimulatedConnection {
     var withheld: [ReplicaMessage] = []
     /// When the replica last took a request.
     var takenAt = SimulatedTime.zero
-    /// The client's messages are lost.
+    /// The client's messages are lost, while a persistent watch keeps sending it events.
     var isMuted = false
     /// The client has stopped without closing the connection.
     var isFrozen = false

@@ -171,7 +171,7 @@ extension World {
         clients[index].lastHeardAt = now
         defer { expiries.expectExclusion(of: clients[index]) }
         switch message {
-        case .pong: break
+        case .pong, .notification: break
         case .connected(let session): served(index, session)
         case .refused:
             counters.sessionsRefused += 1

@@ -235,7 +235,8 @@ extension World {
         replica.isCompletionDue = false
         guard let engine = replica.engine else { return }
         replica.setClocks(now)
-        engine.processCompletions()
+        // A driver with many sockets takes a while to return to a paused delivery.
+        engine.processCompletions(resumes: !engine.isDeliveryPaused || generator.oneIn(3))
         noteRole(of: replica)
         scheduleIterationEnd(replica)
     }

@@ -11,7 +11,7 @@ extension World {
     /// nonzero `delay`, the message arrives after that many microseconds, regardless of the order.
     func sendToClient(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
         if case .end = message { return transmit(message, on: connection) }
-        if case .event = message, options.mutant == .eventsUnconfirmed { return transmit(message, on: connection) }
+        if case .notification = message, options.mutant == .eventsUnconfirmed { return transmit(message, on: connection) }
         guard sendWithheld(on: connection) == .send else {
             counters.withheldMessages += 1
             return connection.withheld.append(message)
@@ -120,6 +120,9 @@ extension World {
     /// Called on each tick. Sends withheld messages, and closes the connections that the replica may no longer serve.
     func reviewConnections(of replica: SimulatedReplica, _ engine: ReplicaEngine) {
         for connection in replica.connections {
+            if connection.isMuted, connection.phase == .served, generator.oneIn(20) {
+                sendToClient(.notification, on: connection)
+            }
             if options.mutant == .backlogAsContact, connection.isFrozen, let lease = connection.lease {
                 engine.touch(lease, at: replica.face.tick)
             }

@@ -224,7 +224,8 @@ package final class World {
     private func advancePhase() {
         switch phase {
         case .safety:
-            if stepCount >= UInt64(options.stepCount * max(hardship.stepCountFactor, options.isChanging ? 3 : 1)) {
+            let factor = max(hardship.stepCountFactor, sessionPlan.stepCountFactor, options.isChanging ? 3 : 1)
+            if stepCount >= UInt64(options.stepCount * factor) {
                 phase = .quorum
                 service?.endRest()
                 if service != nil { trial = QuorumTrial(self) }

@@ -137,7 +137,10 @@ package struct WorldOptions: Hashable, Sendable {
 
     /// In a third of the seeds, steps are so small that ordinary slots and deliveries are split, and connections often
     /// yield.
-    var hasSmallSteps: Bool { seed % 3 == 0 }
+    var hasSmallSteps: Bool { seed % 3 == 0 || mutant == .readBeforeEvents }
+
+    /// In half of those seeds, every change has so many watchers that its delivery pauses.
+    var hasCrowdedWatches: Bool { hasSmallSteps && (seed % 12 < 6 || mutant == .readBeforeEvents) }
 
     /// Whether there may be fewer than three voters, in which case every voter is indispensable.
     var mayHaveSoleVoter: Bool { isGrowing || isChanging && (voterCount < 3 || seed % 4 < 2) }
