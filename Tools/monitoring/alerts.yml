@@ -35,6 +35,11 @@ groups:
         for: 1m
         annotations:
           summary: "The data on {{ $labels.instance }} is {{ $value }} ms stale, so it disconnects clients: check its disk and network"
+      - alert: AviaryClock
+        expr: clock_skew_ms{job="aviary"} > 2000 or clock_behind_ms{job="aviary"} > 2000
+        for: 5m
+        annotations:
+          summary: "The wall clock of {{ $labels.instance }} differs from a peer's or from the last write by {{ $value }} ms: check the time synchronization"
       - alert: AviaryArchiveBehind
         # Keep the threshold well above aviary.archiveIntervalSeconds.
         expr: archive_lag_ms{job="aviary"} > 300000
