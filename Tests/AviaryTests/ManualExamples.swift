@@ -97,10 +97,10 @@ struct ManualExamples {
 
         // recipes: begin
         let lock = ZnodeLock(store, "/locks/report")
-        let number = try await lock.withLock { holding in holding.fencingToken }
+        try await lock.withLock { holding in print("locked with the token \(holding.fencingToken)") }
 
         let election = LeaderElection(store, "/leader", name: "host-7")
-        try await election.run { term in print("\(term) is a later term than \(number)") }
+        try await election.run { term in print("leading in term \(term), until this closure returns") }
 
         let queue = ZnodeQueue(store, "/queue")
         try await queue.add(Array("resize".utf8))

@@ -105,14 +105,14 @@ struct ExpiryTests {
         scene.cluster.wait("the confirmation", milliseconds: 300) { scene.verdict == .send }
     }
 
-    @Test("a lease that has lapsed is not renewed, even if a new leader keeps the session")
+    @Test("an outage restarts a session's timeout, but its lapsed lease is not renewed")
     func lapsed() throws {
         let scene = try Scene()
         scene.cluster.isolated = Set(scene.cluster.replicas.map(\.identity.replica))
         scene.cluster.pass(milliseconds: 11_000)
         scene.cluster.isolated = []
-        scene.lose { if case .sessions(.deadlines) = $0 { true } else { false } }
-        scene.cluster.wait("a leader") { scene.cluster.leader != nil }
+        scene.cluster[2].engine?.campaign()
+        scene.cluster.wait("a leader") { scene.cluster[2].isServing }
         scene.pingIdly(count: 1)
         #expect(scene.isOpen && scene.verdict == .close)
     }
@@ -154,15 +154,23 @@ struct ExpiryTests {
     func outdatedDeadlines() throws {
         let scene = try Scene()
         let cluster = scene.cluster
+        cluster.pass(milliseconds: 9_000)
         cluster.isolated = [cluster[1].identity.replica]
         cluster[2].engine?.campaign()
-        scene.pingIdly(count: 4)
+        cluster.wait("the second leader") { cluster[2].isServing }
+        scene.ping()
+        cluster.wait("the confirmation", milliseconds: 300) { scene.verdict == .send }
         cluster[2].crash()
-        cluster.isolated = []
+        var deadlineCount = 0
+        scene.lose { message in
+            if case .sessions(.deadlines) = message { deadlineCount += 1 }
+            return false
+        }
         scene.host.engine?.campaign()
+        cluster.isolated = []
         cluster.wait("the third leader") { scene.host.isServing }
-        cluster.pass(milliseconds: 2_000)
-        #expect(scene.isOpen)
+        cluster.pass(milliseconds: 3_000)
+        #expect(deadlineCount == 1 && scene.isOpen)
     }
 
     @Test("two servers that prefer each other stop swapping the leadership")

@@ -153,7 +153,7 @@ def chart(run: Run) -> str:
     parity = left + round(scale)
     parts += [
         f'<path d="M{parity} 36V{bottom}" stroke="#1f2328" stroke-dasharray="4 3"/>',
-        f'<text x="{parity}" y="{bottom + 16}" text-anchor="middle">ZooKeeper</text>',
+        f'<text x="{parity}" y="{bottom + 16}" text-anchor="middle">ZooKeeper (1×)</text>',
         "</svg>",
     ]
     return "\n".join(parts) + "\n"

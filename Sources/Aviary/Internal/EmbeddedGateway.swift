@@ -187,8 +187,10 @@ final class EmbeddedGateway: ClientGateway {
         opening.done?(.failure(.refusedSession(code)))
     }
 
-    /// Keeps this process's sessions alive. They expire only if the process dies or loses contact with the cluster.
+    /// Keeps this process's sessions alive. They expire only if the process dies or loses contact with the cluster. Also
+    /// repeats the postponed requests for sessions.
     func touchAll(_ engine: ReplicaEngine, at tick: Tick) {
+        for opening in exchange(&postponed, with: []) { ask(opening, engine) }
         let unconfirmed = member == nil ? 0 : engine.unconfirmedMilliseconds(at: tick) ?? 0
         for session in sessions.values where !session.isAbandoned {
             guard let lease = session.lease else { continue }
@@ -256,16 +258,20 @@ final class EmbeddedGateway: ClientGateway {
         switch event.kind {
         case .opened, .attached:
             guard let opening = openings.removeValue(forKey: event.attachment) else { return }
+            let lease = SessionLease(
+                event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: opening.requestedAt)
+            // After a long wait for a quorum, this session may be about to expire. Leave it to that, and open another.
+            let confirmationTick = MonotonicClock.tick.adding(milliseconds: UInt64(event.timeoutMilliseconds) / 6)
+            if member != nil, !event.isHidden, lease.isInDoubt(at: confirmationTick) {
+                return postponed.append(opening)
+            }
             let session =
                 opening.renewed
                 ?? LocalSession(
                     id: event.session, attachment: event.attachment, timeoutMilliseconds: opening.timeoutMilliseconds,
                     renewalMilliseconds: opening.renewalMilliseconds)
             if opening.renewed != nil { session.renew(id: event.session, attachment: event.attachment) }
-            if !event.isHidden {
-                session.lease = SessionLease(
-                    event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: opening.requestedAt)
-            }
+            session.lease = event.isHidden ? nil : lease
             sessions[event.attachment] = session
             opening.done?(.success(session))
         case .refused:

@@ -108,8 +108,8 @@ extension PointInTimeSnapshot.Written {
         let log = tree.source as? OwnLog
         (slot, zxid, time) = (tree.tree.appliedSlot, tree.tree.lastZxid, tree.tree.lastTime)
         (znodeCount, byteCount) = (tree.tree.nodeCount, 0)
-        lostSlots = log?.lostSlots ?? []
-        let doubt = state.isLossy && log?.isEndDoubtful == true ? "the end of the log is corrupt" : nil
+        lostSlots = tree.loss.slots
+        let doubt = state.isLossy && tree.loss.isEndDoubtful ? "the end of the log is corrupt" : nil
         lostLog = tree.lostLog.map { "\($0)" } ?? doubt
         if state.moment == .end { laterSlotCount = log?.laterSlotCount ?? 0 }
     }

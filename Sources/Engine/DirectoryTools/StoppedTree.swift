@@ -48,6 +48,13 @@ package final class StoppedTree {
     package var slotToRead: Slot { nextSlot }
     /// The time of the slot before which `advance` stopped because it was too late.
     private(set) var nextTime: WallClockTime?
+    /// The corrupt slots that the replay has skipped, and whether records after the end of the log may be lost.
+    var loss: (slots: [Slot], isEndDoubtful: Bool) {
+        let log = source as? OwnLog
+        return lossAtPointInTime ?? (log?.lostSlots ?? [], log?.isEndDoubtful == true)
+    }
+    /// Set before later slots are read, whose damage does not affect the tree.
+    private var lossAtPointInTime: (slots: [Slot], isEndDoubtful: Bool)?
     /// The last zxid and its time, for messages.
     var position: String { "zxid 0x\(String(tree.lastZxid.rawValue, radix: 16)), \(tree.lastTime.utcText)" }
     private let proposal = ByteBuilder(capacity: 64 * 1_024)
@@ -240,6 +247,7 @@ package final class StoppedTree {
     /// Reads the rest of the log after `advance`, and returns the earliest wall clock of a leader that found its clock
     /// behind the last timestamp. Nil if no leader did. The tree cannot advance afterwards.
     func earliestClockAfterSetback() -> WallClockTime? {
+        lossAtPointInTime = loss
         var earliest: WallClockTime?
         // A recovery must not depend on slots after its point in time, so an unreadable one ends the search.
         repeat {

@@ -226,7 +226,11 @@ package final class ZooKeeperServer {
         let writesLog = mayWriteLog
         if writesLog { writeOutput() }
         takenByteCount = 0
-        if engine.endOfInput(writesLog: writesLog) { engine.processCompletions(resumes: false) }
+        if engine.endOfInput(writesLog: writesLog) {
+            // The sync may have stalled for longer than a session's lease.
+            noteTime()
+            engine.processCompletions(resumes: false)
+        }
         writeOutput()
         engine.reads.loadPending(engine)
     }

@@ -23,6 +23,8 @@ final class DeadlineHandover {
     private var untoldPrevious: Ballot?
     /// Former leader only: its deadlines, and the position in the tree's session table from which they are unsent.
     private var outgoing: (ballot: Ballot, tracker: SessionTracker, place: Int)?
+    /// Former leader only: when a quorum last confirmed it.
+    private var lastServed = Tick(rawValue: 0)
     /// New leader only: the ballot that each replica had promised before this leader's.
     private var previousBallots: [ReplicaIdentity: Ballot] = [:]
     private var pieces: Deque<Piece> = []
@@ -32,6 +34,9 @@ final class DeadlineHandover {
     /// The first deadlines normally arrive this soon after the election.
     private static let arrivalMilliseconds: UInt64 = 200
 
+    /// After a longer time without a leader, the clients need their full timeout to reconnect.
+    private static let gapMillisecondsMax: UInt64 = 1_000
+
     init(promised: Ballot) { self.promised = promised }
 
     var isSending: Bool { outgoing != nil }
@@ -40,7 +45,10 @@ final class DeadlineHandover {
     ///
     /// - Parameter ended: the deadlines of this replica's leadership, if that has just ended.
     func roleChanged(ended: (ballot: Ballot, tracker: SessionTracker)?, _ engine: ReplicaEngine) {
-        if let ended, ended.tracker.count > 0 { outgoing = (ended.ballot, ended.tracker, 0) }
+        if let ended, ended.tracker.count > 0 {
+            outgoing = (ended.ballot, ended.tracker, 0)
+            lastServed = engine.consensus.confirmedTick ?? engine.leadingSince
+        }
         guard engine.consensus.promised != promised else { return }
         untoldPrevious = exchange(&promised, with: engine.consensus.promised)
         (previousBallots, pieces) = ([:], [])
@@ -48,6 +56,9 @@ final class DeadlineHandover {
     }
 
     func tick(_ engine: ReplicaEngine) {
+        if outgoing?.place == 0, engine.now > lastServed.adding(milliseconds: Self.gapMillisecondsMax) {
+            outgoing = nil
+        }
         let leader = engine.forwarder.leader
         guard leader != .none else { return }
         if leader == engine.options.replica { return takeOver(engine) }

@@ -45,7 +45,7 @@ final class ServiceWatch {
 
     /// In a quiet run, a write also stands for the next seconds, so that the watch's own sessions do not end the quiet.
     func noteWrite() {
-        let isQuiet = world.sessionPlan == .quiet && world.phase == .safety
+        let isQuiet = world.sessionPlan.isQuiet && world.phase == .safety
         lastWrite = world.now.adding(microseconds: isQuiet ? Self.restMicroseconds : 0)
     }
 

@@ -9,6 +9,10 @@ enum SessionPlan: String, Sendable {
     case recipes
     /// The same, but the ordinary clients only ping, and other faults are rare. Seconds pass without a write.
     case quiet
+    /// The same without the lock recipe, and no client uses the first replica. Even its failure causes no write.
+    case idle
+
+    var isQuiet: Bool { self == .quiet || self == .idle }
 
     init(_ options: WorldOptions, _ hardship: Hardship) {
         var generator = SplitMix64(seed: options.seed ^ 0x5E55)
@@ -18,18 +22,24 @@ enum SessionPlan: String, Sendable {
             // These runs confine their faults to one replica, or have none.
             self = .ordinary
         } else {
-            self = [.ordinary, .recipes, .quiet][generator.index(3)]
+            self = [.ordinary, .ordinary, .recipes, .recipes, .quiet, .idle][generator.index(6)]
         }
     }
 
     /// The recipe of each idle client.
-    var recipes: [Recipe.Kind] { self == .ordinary ? [] : [.lock, .lock, .lock, .election, .election] }
+    var recipes: [Recipe.Kind] {
+        switch self {
+        case .ordinary: []
+        case .recipes, .quiet: [.lock, .lock, .lock, .election, .election]
+        case .idle: [.election, .election]
+        }
+    }
 
     /// The factor by which the safety phase is lengthened, so that it spans several long faults.
-    var stepCountFactor: Int { self == .quiet ? 2 : 1 }
+    var stepCountFactor: Int { isQuiet ? 2 : 1 }
 
     func adjust(_ plan: inout WorldPlan) {
-        guard self == .quiet else { return }
+        guard isQuiet else { return }
         plan.nemesisMicroseconds *= 20
         plan.clientMicroseconds = 100_000
     }

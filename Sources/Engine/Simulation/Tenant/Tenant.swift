@@ -53,7 +53,7 @@ final class Tenant {
 
     func act() {
         guard world.phase == .safety else { return }
-        let rests = world.sessionPlan == .quiet && generator.oneIn(30)
+        let rests = world.sessionPlan.isQuiet && generator.oneIn(30)
         world.schedule(.tenantActs, after: 1 + generator.around(rests ? 4_000_000 : 30_000))
         guard let connection, world.now < connection.end else { return connect() }
         let replica = connection.replica

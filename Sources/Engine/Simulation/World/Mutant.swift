@@ -153,7 +153,13 @@ package enum Mutant: String, CaseIterable, Sendable {
         }
     }
 
-    var sessionPlan: SessionPlan { sessionFaults == nil ? .ordinary : self == .readBeforeClock ? .recipes : .quiet }
+    var sessionPlan: SessionPlan {
+        switch self {
+        case .readBeforeClock: .recipes
+        case .expiryAfterPause: .idle
+        default: sessionFaults == nil ? .ordinary : .quiet
+        }
+    }
 
     /// Whether the bug is visible only in runs with membership changes.
     var needsChanges: Bool { self == .learnerVotes || self == .leaseUnnoted }

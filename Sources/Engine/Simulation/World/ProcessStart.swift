@@ -198,7 +198,8 @@ final class ProcessStart {
         if world.options.hasCrowdedWatches {
             let root = Array("/".utf8)
             for _ in 0..<4 {
-                unsafe engine.watches.add(engine.makeAttachment(for: replica), .persistentRecursive, path: root.span.bytes)
+                unsafe engine.watches.add(
+                    engine.makeAttachment(for: replica), .persistentRecursive, path: root.span.bytes)
             }
         }
         replica.setClocks(world.now)

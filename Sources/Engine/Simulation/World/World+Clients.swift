@@ -47,7 +47,7 @@ extension World {
                 let next = clients[index].recipe?.takeRequest(at: now)
             else { return }
             request([next.action(of: kind, content: workload.content(), paths: &history.paths)], index)
-        case .safety where sessionPlan == .quiet:
+        case .safety where sessionPlan.isQuiet:
             // The tenant's root must be in the history.
             if tenant != nil, index == 0, history.paths.find(Tenant.root) == nil || generator.oneIn(100) {
                 request([Action(.create, history.paths.number(of: Tenant.root), content: workload.content())], index)
@@ -121,7 +121,8 @@ extension World {
 
     private func connect(_ index: Int) {
         let place = workload.place(among: replicas.count)
-        guard replicas[place].engine != nil else { return }
+        let isUnlisted = sessionPlan == .idle && phase == .safety && place == 0 && replicas.count > 1
+        guard replicas[place].engine != nil, !isUnlisted else { return }
         let connection = SimulatedConnection(number: connections.count, client: index, replica: place)
         connections.append(connection)
         clients[index].connection = connection.number

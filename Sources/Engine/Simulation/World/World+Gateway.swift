@@ -11,7 +11,9 @@ extension World {
     /// nonzero `delay`, the message arrives after that many microseconds, regardless of the order.
     func sendToClient(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
         if case .end = message { return transmit(message, on: connection) }
-        if case .notification = message, options.mutant == .eventsUnconfirmed { return transmit(message, on: connection) }
+        if case .notification = message, options.mutant == .eventsUnconfirmed {
+            return transmit(message, on: connection)
+        }
         guard sendWithheld(on: connection) == .send else {
             counters.withheldMessages += 1
             return connection.withheld.append(message)
@@ -183,6 +185,9 @@ extension World {
         _ = connection.machine.connected(session: session, timeoutMilliseconds: timeoutMilliseconds)
         connection.lease = SessionLease(
             session, timeoutMilliseconds: timeoutMilliseconds, requestedAt: connection.connectedAt)
+        let replica = replicas[connection.replica]
+        if let lease = connection.lease { replica.engine?.touch(lease, at: replica.face.tick) }
+        expiries.noteContact(of: session)
         sendToClient(.connected(session), on: connection)
     }
 

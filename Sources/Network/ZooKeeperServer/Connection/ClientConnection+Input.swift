@@ -64,7 +64,7 @@ extension ClientConnection {
         unread = ByteBuffer()
         consume(&bytes)
         if bytes.readableBytes > 0, machine.phase != .closed {
-            if bytes.capacity > 1 << 20, bytes.readableBytes < 1 << 16 {
+            if bytes.capacity > 1 << 20, bytes.readableBytes < bytes.capacity / 16 {
                 // Do not keep a large request's buffer for a small remainder.
                 bytes = ByteBuffer(bytes: bytes.readableBytesView)
             } else if bytes.readerIndex > max(1 << 16, bytes.readableBytes / 2) {

@@ -33,6 +33,7 @@ extension ClientConnection {
 
     func retryWithheldOutput() {
         isWithheld = false
+        checkUnreadReplies()
         guard lease?.verdict(at: server.nowTick) == .close else { return server.mark(self) }
         cutOff("the session may expire, because the client is silent or no leader confirms its activity")
     }

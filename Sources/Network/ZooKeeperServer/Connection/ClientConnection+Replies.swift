@@ -163,6 +163,8 @@ extension ClientConnection {
             guard machine.phase == .connecting else { return }
             lease = SessionLease(
                 event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: connectedAt)
+            // The client cannot ping before it has this response, however long the command took.
+            heardFromClient(isTraffic: false)
             answer(
                 connect: machine.connected(
                     session: event.session, timeoutMilliseconds: event.timeoutMilliseconds))
@@ -294,8 +296,8 @@ extension ClientConnection {
         return (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
     }
 
-    private func checkUnreadReplies() {
-        let unreadByteCount = unreadByteCount
+    func checkUnreadReplies() {
+        let unreadByteCount = unreadByteCount + output.count
         // Only watch events count against the limit. Replies are bounded, because a slow reader's requests are paused.
         if unreadByteCount - answerByteCount > server.configuration.unreadReplyByteCountMax {
             cutOff("the client is reading too slowly: \(unreadByteCount) bytes are unread")

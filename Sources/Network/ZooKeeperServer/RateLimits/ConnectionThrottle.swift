@@ -33,17 +33,16 @@ final class ConnectionThrottle {
     /// Whether so much input waits that the server must stop reading.
     private(set) var isFull = false
 
-    /// The size of the buffer when the first request last had to wait. `RateLimits` has the sum for all connections.
-    private var backlogByteCount = 0 {
-        didSet { limits.backlogByteCount += backlogByteCount - oldValue }
+    /// Whether complete requests wait. `RateLimits` counts such connections.
+    private var hasBacklog = false {
+        didSet { if hasBacklog != oldValue { limits.backlogCount += hasBacklog ? 1 : -1 } }
     }
 
-    /// Every connection may have this much waiting input.
+    /// The connections with a backlog share a total, within these bounds for each. The server reads again once three
+    /// quarters of a share have run, because a smaller read could come from the socket buffers of a stopped client.
     private static let backlogByteCountMin = 1 << 20
-    /// It may have this much while the total allows. The server then reads again once three quarters of it have run,
-    /// because a smaller read could come from the socket buffers of a client that has long stopped.
     private static let backlogByteCountMax = 16 << 20
-    private static let totalBacklogByteCountMax = 256 << 20
+    private static let totalBacklogByteCount = 256 << 20
     private static let headerByteCount = FrameLength.byteCount + RequestHeader.byteCount
 
     init(_ limits: RateLimits) { self.limits = limits }
@@ -70,7 +69,7 @@ final class ConnectionThrottle {
         waiting = nil
         let wasScanned = scannedByteCount > 0
         scannedByteCount = max(scannedByteCount - byteCount, 0)
-        noteBacklog(byteCount: scannedByteCount > 0 ? input.byteCount - byteCount : 0)
+        noteBacklog(byteCount: input.byteCount - byteCount)
         return operation == .ping && wasScanned ? .skip : .proceed
     }
 
@@ -81,7 +80,7 @@ final class ConnectionThrottle {
 
     /// Returns the tokens of a request that will never run, and releases the allowances.
     func close(at now: Int64) {
-        (isClosed, backlogByteCount) = (true, 0)
+        (isClosed, hasBacklog) = (true, false)
         timer.take()?.cancel()
         for allowance in exchange(&allowances, with: []) {
             if let waiting {
@@ -145,12 +144,11 @@ final class ConnectionThrottle {
     }
 
     private func noteBacklog(byteCount: Int) {
-        guard byteCount != backlogByteCount || isFull else { return }
-        backlogByteCount = byteCount
-        let isCrowded = limits.backlogByteCount >= Self.totalBacklogByteCountMax
-        let most = isCrowded ? Self.backlogByteCountMin : Self.backlogByteCountMax
-        // The first request must be complete, or the connection would wait for its rest forever.
-        isFull = scannedByteCount > 0 && byteCount >= (isFull ? most / 4 : most)
+        hasBacklog = scannedByteCount > 0 && !isClosed
+        guard hasBacklog else { return isFull = false }
+        let share = Self.totalBacklogByteCount / limits.backlogCount
+        let most = min(max(share, Self.backlogByteCountMin), Self.backlogByteCountMax)
+        isFull = byteCount >= (isFull ? most / 4 : most)
     }
 
     private func answerPings(in input: RawSpan, _ connection: ClientConnection) {

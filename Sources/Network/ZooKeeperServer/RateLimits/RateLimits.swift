@@ -26,8 +26,8 @@ final class RateLimits {
     private let settings: RateLimitSettings
     private let eventLoop: any EventLoop
     private var allowances: [Key: Allowance] = [:]
-    /// The input of all connections that waits for a rate limit.
-    var backlogByteCount = 0
+    /// The number of connections whose input waits for a rate limit.
+    var backlogCount = 0
 
     /// With more allowances than this, one is forgotten as soon as its last connection closes.
     private static let countMax = 100_000
