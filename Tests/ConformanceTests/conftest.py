@@ -44,6 +44,7 @@ def pytest_configure(config):
 def pytest_ignore_collect(collection_path, config):
     """These files need something that only `Tools/test upgrade` or `Tools/test lmdb` builds."""
     needs = {"test_upgrade.py": "--former", "test_upgrade_from_0_2.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
+    needs["test_upgrade_from_0_3.py"] = "--former"
     option = needs.get(collection_path.name)
     return True if option and not config.getoption(option) else None
 

@@ -1,5 +1,7 @@
 """The SASL user `super` matches every `sasl` ACL entry, and gets nothing else."""
 
+import re
+
 import pytest
 
 from support.cluster import Cluster
@@ -32,8 +34,9 @@ def connect(server, user: str) -> Wire:
     return wire
 
 
-def is_at_version_5(server) -> bool:
-    return "commands 5" in (server.data / "identity").read_text()
+def has_version_5(server) -> bool:
+    version = re.search(r"commands (\d+)", (server.data / "identity").read_text())
+    return version is not None and int(version[1]) >= 5
 
 
 def test_permissions_are_zookeepers(settings, tmp_path):
@@ -68,16 +71,16 @@ def test_only_a_write_of_super_ends_a_standalone_servers_rollback(settings, tmp_
         with connect(server.start(), "other") as other, connect(server, "super") as reader:
             assert other.create("/all", acl=ACLS["/all"]).error == reader.get("/all").error == 0
             reader.close_session()
-        assert not is_at_version_5(server)
+        assert not has_version_5(server)
         with connect(server, "super") as writer:
             assert writer.set("/all", b"by super").error == 0
-        assert is_at_version_5(server)
+        assert has_version_5(server)
 
 
 def test_super_writes_through_a_follower(settings, tmp_path):
     with Cluster(tmp_path, 3, settings=settings) as cluster:
         follower = cluster.start().followers()[0]
-        wait_until(lambda: all(is_at_version_5(replica) for replica in cluster), 10, "version 5 is active")
+        wait_until(lambda: all(has_version_5(replica) for replica in cluster), 10, "version 5 is active")
         with connect(follower, "other") as other, connect(follower, "super") as writer:
             assert other.create("/all", acl=ACLS["/all"]).error == writer.set("/all", b"by super").error == 0
         cluster.check_no_crash()

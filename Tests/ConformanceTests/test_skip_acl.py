@@ -110,7 +110,7 @@ def test_a_tree_that_started_with_checks_needs_the_opt_in(server, tmp_path):
     aviaryctl("restore", snapshot, tmp_path / "restored")
     assert not is_open(restart(server, SKIP)) and metrics(server) == (0, 1)
     server.wait_for_output("warning .*skipACL=yes is ignored.*aviary.allowSkipACL=true")
-    assert "commands 5" not in (server.data / "identity").read_text(), "a rollback is still possible"
+    assert "commands" not in (server.data / "identity").read_text(), "a rollback is still possible"
     assert not is_open(restart(server, OPT_IN))
     assert is_open(restart(server, SKIP | OPT_IN))
     assert not is_open(restart(server, SKIP))

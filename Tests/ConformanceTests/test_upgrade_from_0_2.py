@@ -112,7 +112,7 @@ def test_one_static_line_survives_upgrade_and_rollback(former, tmp_path, begins_
         if not begins_with_former:
             # Every member of this cluster of one was upgraded, which ends the option of a rollback.
             server.program = former
-            assert "holds commands of version 5" in server.refuse()
+            assert "holds commands of version" in server.refuse()
 
 
 @pytest.mark.parametrize("line", ["4=127.0.0.1:1:2:observer;;3", "4=0.0.0.0:1:2:observer;3"])
