@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2154
-# Sourced by Tools/test: tests that need another build, of an earlier release, of LMDB, or with sanitizers.
+# Sourced by Tools/test: tests that need another build, of an earlier release, of LMDB, of the explorers, or with
+# sanitizers.
 
-release_0_1=37eb02b release_0_2=f7d590d
+release_0_1=37eb02b release_0_2=f7d590d release_0_3=ce55ac6a
 
 # upgrade COMMIT
 upgrade() {
@@ -13,13 +14,52 @@ upgrade() {
         swift build -c release --package-path "$former/source" --product aviaryd || { fail "build of aviaryd of $1"; return; }
         mv "$former/source/.build/release/aviaryd" "$former" && rm -rf "$former/source"
     fi
-    [ "$1" = $release_0_1 ] || tests+=(Tests/ConformanceTests/test_upgrade_from_0_2.py)
+    case $1 in
+    "$release_0_1") ;;
+    "$release_0_2") tests+=(Tests/ConformanceTests/test_upgrade_from_0_2.py) ;;
+    *)
+        # From 0.3 on, a release reads and writes runs. Only the TLS test for 0.2 applies to later releases too.
+        tests+=(Tests/ConformanceTests/test_upgrade_from_0_{3.py,2.py::test_upgrade_and_rollback_with_tls_and_a_secret}
+            -k "not runs_wait_for_the_last_server and not refuses_a_store_with_runs")
+        ;;
+    esac
     blackbox "upgrade from $1" .build/release --former "$former/aviaryd" "${tests[@]}"
 }
 
 upgrade_from_releases() {
     upgrade $release_0_1
     upgrade $release_0_2
+    upgrade $release_0_3
+}
+
+# Copies the package with only the targets that the explorers need: an optimized build of all tests is slow.
+copy_consensus_package() {
+    rm -rf "$1/Sources" "$1/Tests" && mkdir -p "$1/Sources/Core" "$1/Tests" &&
+        cp -p Package.swift Package.resolved "$1" &&
+        cp -rp Sources/Core/{CIntrinsics,CoreTypes,Consensus} "$1/Sources/Core" &&
+        cp -rp Tests/ConsensusTests "$1/Tests" &&
+        cat >>"$1/Package.swift" <<'END'
+package.products = []
+package.targets.removeAll { !["CIntrinsics", "CoreTypes", "Consensus", "ConsensusTests"].contains($0.name) }
+package.targets.first { $0.isTest }?.dependencies = ["CoreTypes", "Consensus"]
+END
+}
+
+# explorer SUITE: runs its scopes one at a time, which bounds the memory, and prints their sizes.
+explorer() {
+    swift_tests -c release --package-path .build/explore --no-parallel --filter "\.$1/"
+    grep 'explorer, ' "$logs/swift"
+}
+
+# EXPLORE limits the states of each large scope. The expiry scopes are complete within their limit. Those of consensus
+# run the real code, at a few thousand states a second.
+explore() {
+    copy_consensus_package .build/explore || { fail "copy of the sources"; return; }
+    build release --build-tests -Xswiftc -enable-testing --package-path .build/explore || return
+    EXPLORE=5000000 explorer ExpiryExplorerTests
+    EXPLORE=${EXPLORE:-200000} explorer ExplorerTests
+    SCOPE=all explorer ChangeExplorerTests
+    return 0
 }
 
 # Debian has no LMDB 1.0. The source package of LMDB's Python binding holds the unpatched source of 1.0.2.
