@@ -215,6 +215,14 @@ struct ClusterBootstrapTests {
                 == [.refuse(.votersMismatch(configured: configured, founded: founded))])
     }
 
+    @Test("a new voter may have the ID of an initial observer", arguments: [[1, 2, 3], [1, 2, 3, 4]] as [[UInt8]])
+    func observersID(current: [UInt8]) throws {
+        let record = try Self.record(
+            [Self.identity(1), Self.identity(2), Self.identity(3)], observers: [Self.identity(4, 9)])
+        var newcomer = try make(4, voters: [1, 2, 3, 4, 5])
+        #expect(meet(&newcomer, Self.identity(1), facts(current, record)) == [.adopt(record)])
+    }
+
     @Test("the cluster's server list overrides the configuration")
     func list() throws {
         let record = try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])

@@ -240,14 +240,13 @@ package struct ClusterBootstrap: Hashable, Sendable {
     ///
     /// The membership may have changed since the bootstrap, so `voters` holds the sender's current voters. This
     /// replica's configured voters must match the record or `voters`, unless it is a new server, whose configuration
-    /// lists itself in addition. A new server is either absent from the record, or reuses the ID of an initial member
-    /// that has since lost its vote.
+    /// lists itself in addition. An ID may have been used before, so every server counts as new unless both the record
+    /// and `voters` give it a vote.
     private mutating func take(
         _ record: BootstrapRecord, toldWith voters: [ReplicaID], _ effects: inout [BootstrapEffect]
     ) {
         if case .alone = phase { return stop(.standaloneOutsideCluster(cluster: record.cluster), &effects) }
-        let isNewcomer =
-            record.membership.index(of: own.replica) == nil || record.voters != voters && !voters.contains(own.replica)
+        let isNewcomer = !record.voters.contains(own.replica) || !voters.contains(own.replica)
         guard isNewcomer || record.fits(configured) || voters == configured.voters else {
             return stop(.votersMismatch(configured: configured.voters, founded: voters), &effects)
         }
