@@ -53,6 +53,14 @@ import Testing
                 case .free: #expect(chosen == nil, "\(voters)")
                 case .propose(let value, _): #expect(chosen.map { values[Int($0) - 1] == value } ?? true, "\(voters)")
                 }
+                // The torn records really were never durable, so the operator's assertion needs no absent voter.
+                switch RecoveryDecision.make(
+                    slot: 5, replies: replies, membership: membership, discardsTorn: true, waivesAbsent: true)
+                {
+                case .wait: Issue.record("the leader waits despite the waiver: \(voters)")
+                case .free: #expect(chosen == nil, "\(voters)")
+                case .propose(let value, _): #expect(chosen.map { values[Int($0) - 1] == value } ?? true, "\(voters)")
+                }
                 if decision != RecoveryDecision.make(slot: 5, replies: replies, membership: membership) {
                     #expect(replies.count == voterCount)
                     discardCount += 1

@@ -44,6 +44,32 @@ struct TornLogTests {
         #expect(!absent.has("/torn"))
     }
 
+    @Test("an operator can discard a torn slot without the absent voter, but no corrupt one", arguments: [true, false])
+    func discardedByOperator(isTorn: Bool) throws {
+        let cluster = try TestCluster.serving()
+        let (holders, other) = try crashDuringWrite(cluster, "/lost")
+        let (damaged, absent) = (holders[0], holders[1])
+        if !isTorn {
+            // A start proves that the last group was intact.
+            try damaged.start(now: cluster.now)
+            damaged.crash()
+        }
+        #expect(damaged.damageLog(at: "/lost"))
+        for replica in [damaged, other] { try replica.start(now: cluster.now) }
+        cluster.pass(milliseconds: 3_000)
+        let leader = try #require(cluster.replicas.compactMap(\.engine).first { $0.consensus.undecidedSlot != nil })
+        #expect(leader.tornWrites?.missingServers == (isTorn ? [ServerID(absent.identity.replica)] : nil))
+        #expect(leader.outage(ageMax: 1_000)?.description.contains("discard-torn-writes") == isTorn)
+        leader.discardTornWrites()
+        cluster.pass(milliseconds: 500)
+        #expect((cluster.leader != nil) == isTorn)
+        // The absent voter has accepted the value, and must follow the decision.
+        try absent.start(now: cluster.now)
+        cluster.wait("a leader") { cluster.leader != nil }
+        cluster.expectAgreement()
+        #expect(absent.has("/lost") == !isTorn)
+    }
+
     @Test("a value that was chosen survives when every later copy of it is torn")
     func tornAboveChosen() throws {
         let cluster = try TestCluster.serving()

@@ -27,6 +27,7 @@ struct ClusterCommand: AsyncParsableCommand {
             """,
         subcommands: [
             Status.self, Add.self, Remove.self, Replace.self, Promote.self, Demote.self, Policy.self, Leader.self,
+            DiscardTornWritesCommand.self,
         ])
 
     private static let serverHelp: ArgumentHelp = "N=host:peerPort[:observer][;clientPort]"
@@ -182,20 +183,12 @@ struct ChangeOptions: ParsableArguments {
         let steps = plan.values("step")
         for step in steps { if json { printError(step) } else { print(step) } }
         if !dryRun {
-            try confirm()
+            if !yes, isatty(STDIN_FILENO) == 1 { try confirm() }
             _ = try await ask(ControlMessage(fields + [("version", plan["version"] ?? "0")]), directory, waiting: wait)
             view = try await completion()
         }
         if json { return print(jsonObject([("steps", .list(steps.map { .text($0) }))] + view.members)) }
         print(dryRun ? "nothing was changed" : "\n" + view.text)
-    }
-
-    private func confirm() throws {
-        guard !yes, isatty(STDIN_FILENO) == 1 else { return }
-        printError("Continue? [y/N]")
-        if ["y", "yes"].contains(readLine()?.lowercased()) { return }
-        printError("aviaryctl: nothing was changed")
-        throw ExitCode(1)
     }
 
     private func completion() async throws -> ClusterView {
@@ -220,6 +213,14 @@ struct ChangeOptions: ParsableArguments {
             try await Task.sleep(for: .milliseconds(50))
         }
     }
+}
+
+/// Asks the operator for confirmation, and throws unless the answer is yes.
+func confirm() throws {
+    printError("Continue? [y/N]")
+    if ["y", "yes"].contains(readLine()?.lowercased()) { return }
+    printError("aviaryctl: nothing was changed")
+    throw ExitCode(1)
 }
 
 /// The state of a cluster, as one of its servers reports it.

@@ -1,4 +1,4 @@
-internal import CoreTypes
+package import CoreTypes
 
 /// Recovery by a new leader: it finds the values that may have been chosen, and proposes them again before it serves.
 extension ConsensusReplica {
@@ -114,6 +114,33 @@ extension ConsensusReplica {
         return UndecidedSlot(slot: slot, missingVoters: missing.map(\.identity.replica))
     }
 
+    /// The slots that this leader could decide by discarding torn records, if it did not wait for the absent voters.
+    /// Empty unless `undecidedSlot` is one of them. A slot that some replica has reported as chosen never is.
+    package var tornSlots: [Slot] {
+        guard let first = undecidedSlot?.slot, first > announcedThrough else { return [] }
+        var slots: [Slot] = []
+        for number in first.rawValue...leadership.inheritedThrough.rawValue {
+            let slot = Slot(rawValue: number)
+            let (replies, membership) = (leadership.replies, memberships[ruleIndex(at: slot)].membership)
+            let waived = RecoveryDecision.make(
+                slot: slot, replies: replies, membership: membership, discardsTorn: true, waivesAbsent: true)
+            if waived == .wait { break }
+            if RecoveryDecision.make(slot: slot, replies: replies, membership: membership, discardsTorn: true) == .wait
+            {
+                slots.append(slot)
+            }
+        }
+        return slots.first == first ? slots : []
+    }
+
+    /// Stops waiting for the absent voters in `tornSlots`, at an operator's request; see rule 6 of `RecoveryDecision`.
+    /// The request ends with this ballot.
+    package mutating func discardTornSlots(into effects: inout Effects) {
+        guard let last = tornSlots.last else { return }
+        leadership.waivedThrough = last
+        recover(into: &effects)
+    }
+
     /// Whether the non-voting replicas have had time to answer the leader's request for the value of a slot. They send
     /// no promises, and stay silent if they lack the value, so the leader cannot tell that case from one that is down.
     /// It waits for two election timeouts instead.
@@ -141,7 +168,8 @@ extension ConsensusReplica {
         let (replies, membership) = (leadership.replies, memberships[ruleIndex(at: slot)].membership)
         let decision = RecoveryDecision.make(
             slot: slot, replies: replies, membership: membership,
-            discardsTorn: hasHeardNonVoters(about: slot, membership))
+            discardsTorn: hasHeardNonVoters(about: slot, membership),
+            waivesAbsent: slot <= leadership.waivedThrough && slot > announcedThrough)
         guard case .propose(_, let holder) = decision, leadership.silentHolders.contains(holder) else {
             return decision
         }

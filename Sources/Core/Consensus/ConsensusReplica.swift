@@ -192,6 +192,7 @@ package struct ConsensusReplica: Hashable, Sendable {
             peerReportedChosen(through: slot, from: replica, into: &effects)
         case .transferLeadership(let target): transferLeadership(to: target, into: &effects)
         case .campaign: campaign(into: &effects)
+        case .discardTornSlots: discardTornSlots(into: &effects)
         case .peerDisconnected(let replica): peerDisconnected(replica, into: &effects)
         case .peerConnected(let replica): peerConnected(replica, into: &effects)
         case .transferProgressed(let direction, let replica): transferProgressed(direction, with: replica)

@@ -33,6 +33,8 @@ package enum Input: Hashable, Sendable {
     case transferLeadership(ReplicaID)
     /// Starts phase 1 immediately, without a timeout or a pre-vote.
     case campaign
+    /// An operator lets the leader discard torn records without waiting for the absent voters.
+    case discardTornSlots
     /// The connection to this replica broke.
     case peerDisconnected(ReplicaID)
     /// This replica connected or reconnected. Messages in flight on the previous connection are lost.

@@ -51,6 +51,8 @@ struct Leadership: Hashable, Sendable {
     /// The replicas whose promises reported a value as intact, but that did not send it in time when asked. They are
     /// presumably down or disconnected.
     var silentHolders: [ReplicaIdentity] = []
+    /// The last slot in which an operator has allowed torn records to be discarded without the absent voters.
+    var waivedThrough = Slot.none
 
     // MARK: Heartbeats and reads
 

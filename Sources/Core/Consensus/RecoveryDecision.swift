@@ -28,6 +28,10 @@ enum RecoveryDecision: Hashable, Sendable {
     /// 5. If rule 3 says to wait although every voter has answered informatively, reports of torn records are left out. A value
     ///    that was chosen is durable at a quorum, and a crash tears no durable record. So unless that whole quorum's copies are
     ///    corrupt, one voter reports the value intact, and every report of that ballot or a higher one is of the same value.
+    /// 6. If an operator asserts that the torn records were never durable, rule 5 does not wait for the voters that have not
+    ///    answered. A record that was never durable was never counted as a vote, so its acceptor has not accepted the value,
+    ///    and rules 1 to 4 are exact without that report. The assertion is false only if a record was corrupted after it was
+    ///    synced, in the last group before a crash.
     ///
     /// Without corruption only rules 1, 2 and 4 apply. Rule 3 is the `dontHave` majority of *Protocol-Aware Recovery*
     /// (FAST 2018, §3.4.3) in terms of Paxos.
@@ -35,15 +39,17 @@ enum RecoveryDecision: Hashable, Sendable {
     /// - Parameters:
     ///   - silent: voters that reported the bytes but do not send them. The bytes count as lost, which rule 3 always allows.
     ///   - discardsTorn: whether rule 5 applies.
+    ///   - waivesAbsent: whether rule 6 applies too.
     /// - Complexity: O(replies² log entries).
     static func make(
         slot: Slot, replies: [PromiseReply], membership: Membership, silent: [ReplicaIdentity] = [],
-        discardsTorn: Bool = false
+        discardsTorn: Bool = false, waivesAbsent: Bool = false
     ) -> RecoveryDecision {
-        var informative: UInt64 = 0
+        var (answered, informative): (UInt64, UInt64) = (0, 0)
         var reports: [Report] = []
         for reply in replies {
             guard let voter = membership.voterIndex(of: reply.identity) else { continue }
+            answered |= 1 << UInt64(voter)
             guard slot > reply.promise.chosenThrough else { continue }
             if reply.promise.isInformative(about: slot) { informative |= 1 << UInt64(voter) }
             for var entry in reply.promise.entries(at: slot) {
@@ -54,7 +60,8 @@ enum RecoveryDecision: Hashable, Sendable {
         if membership.isQuorum(~informative) { return .wait }
         reports.sort { $0.entry.ballot > $1.entry.ballot }
         let decision = make(reports, informative, membership)
-        guard decision == .wait, discardsTorn, informative == membership.voterMask else { return decision }
+        let awaited = waivesAbsent ? answered : membership.voterMask
+        guard decision == .wait, discardsTorn, informative == awaited else { return decision }
         return make(reports.filter { $0.entry.value != .torn }, informative, membership)
     }
 

@@ -16,6 +16,7 @@ extension ZooKeeperServer {
         case "status": return eventLoop.makeSucceededFuture(status())
         case "cluster": return eventLoop.makeSucceededFuture(describeCluster())
         case "change-cluster": return changeCluster(request)
+        case "discard-torn-writes": return eventLoop.makeSucceededFuture(discardTornWrites(request))
         case "move-lead": return moveLead(to: request["to"])
         default: return eventLoop.makeSucceededFuture(administration.answer(request, from: "control socket", self))
         }
@@ -59,6 +60,29 @@ extension ZooKeeperServer {
             let leader = engine.leader
             return leader == .none ? ControlMessage() : ControlMessage(("leader", "\(engine.serverID(of: leader))"))
         }.nonisolated()
+    }
+
+    /// Lists the torn writes that keep this leader from serving. Discards them if the request has the same list.
+    private func discardTornWrites(_ request: ControlMessage) -> ControlMessage {
+        noteTime()
+        guard let torn = engine.tornWrites else {
+            guard let outage = engine.outage(ageMax: 1_000) else {
+                return .failure("there is nothing to discard: this server is not waiting for a torn write")
+            }
+            let leader = engine.electedLeader
+            guard leader != .none, leader != engine.options.replica else {
+                return .failure("discarding torn writes would not help: \(outage)")
+            }
+            return .failure("this server is not the leader: run the command on server \(engine.serverID(of: leader))")
+        }
+        let slots = torn.slots.map { ("slot", "\($0.rawValue)") }
+        let listing = ControlMessage(slots + torn.missingServers.map { ("missing", "\($0)") })
+        guard request["slot"] != nil else { return listing }
+        guard ["slot", "missing"].allSatisfy({ request.values($0) == listing.values($0) }) else {
+            return .failure("the torn writes or the missing servers have changed: repeat the command")
+        }
+        asOneTurn { engine.discardTornWrites() }
+        return listing
     }
 
     private func compact() -> EventLoopFuture<ControlMessage> {

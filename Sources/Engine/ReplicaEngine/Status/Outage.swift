@@ -75,6 +75,7 @@ extension ReplicaEngine {
     private var undecidedSlot: Outage? {
         guard let undecided = consensus.undecidedSlot else { return nil }
         let missing = undecided.missingVoters
+        let lastResort = consensus.tornSlots.isEmpty ? "recover-quorum" : "cluster discard-torn-writes"
         return Outage(
             .undecidedSlot,
             cause:
@@ -82,7 +83,7 @@ extension ReplicaEngine {
                 + "log of every server that has it and has answered",
             remedy: missing.isEmpty
                 ? "if this lasts, stop the servers and see aviaryctl repair"
-                : "start server \(listed(missing)); if its data is lost, see aviaryctl recover-quorum")
+                : "start server \(listed(missing)); if its data is lost, see aviaryctl \(lastResort)")
     }
 
     private var missingProgress: Outage {
