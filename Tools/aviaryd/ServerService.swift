@@ -34,6 +34,11 @@ struct ServerService {
     private func serveUnlessMember(on eventLoop: any EventLoop) async throws {
         let directory = FilePath(settings.dataDirectory)
         try SecondTreeRecord(in: directory).refuseIfPresent()
+        do {
+            try await awaitOwnHost(on: eventLoop)
+        } catch is CancellationError {
+            return logger.info("stopped before the server's host name resolved")
+        }
         guard let watch = await watchForFormerCluster(on: eventLoop) else {
             return try await serve(on: eventLoop, watch: nil)
         }
@@ -51,17 +56,48 @@ struct ServerService {
         throw StartFailure(.configuration, reason)
     }
 
+    private var mayHaveFormerCluster: Bool {
+        guard settings.onlyServer != nil else { return false }
+        switch try? DataDirectory.state(in: FilePath(settings.dataDirectory), RealFileSystem()) {
+        case .founded, .restored: return false
+        case .awaitingBootstrap, nil: return true
+        }
+    }
+
+    /// Waits until a cluster member's host name resolves to this machine, if the client port, an HTTP port or the watch
+    /// for a former cluster needs it. Otherwise only the peer transport waits, and probes are answered meanwhile.
+    private func awaitOwnHost(on eventLoop: any EventLoop) async throws {
+        guard let cluster = settings.cluster, let host = settings.ownHost,
+            settings.servesOnOwnHost || mayHaveFormerCluster && cluster.members.first?.host == host
+        else { return }
+        let patience = ListenPatience.forName(retryCount: cluster.listenRetryCount)
+        for failedCount in 1... {
+            do {
+                return try await ServerBootstrap(group: eventLoop).bind(host: host, port: 0).get().close().get()
+            } catch {
+                let reason = socketErrorText(error)
+                guard patience.retries(host, after: error, failedCount: failedCount) else {
+                    throw StartFailure(
+                        .unavailable, "cannot listen on \(host): \(reason); correct this server's server.N line")
+                }
+                if failedCount % 60 == 1 {
+                    logger.warning(
+                        "cannot listen yet; retrying every second",
+                        metadata: ["address": "\(host)", "reason": "\(reason)"])
+                }
+            }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+
     /// Starts listening for members of a cluster that this server may have belonged to before it lost its data. Returns
     /// nil unless the data directory is empty, the configuration has a single `server.N` line, and listening succeeds.
     private func watchForFormerCluster(on eventLoop: any EventLoop) async -> FormerClusterWatch? {
-        guard let own = settings.onlyServer else { return nil }
-        switch try? DataDirectory.state(in: FilePath(settings.dataDirectory), RealFileSystem()) {
-        case .founded, .restored: return nil
-        case .awaitingBootstrap, nil: break
-        }
+        guard let own = settings.onlyServer, mayHaveFormerCluster else { return nil }
         do {
             let watch = try await FormerClusterWatch.start(
-                own.member, secret: own.secret, protection: settings.protection, on: eventLoop)
+                settings.cluster?.members.first ?? own.member, secret: own.secret, protection: settings.protection,
+                on: eventLoop)
             logger.info("the data directory is empty: listening briefly for members of an existing cluster")
             return watch
         } catch {

@@ -1,5 +1,6 @@
 import CoreTypes
 import Glibc
+import PeerTransport
 import PosixIO
 import ReplicaEngine
 import SystemPackage
@@ -39,6 +40,8 @@ extension Settings {
                 "--initialize bootstraps a cluster, but no servers are configured: add server.N lines or --server")
         }
         cluster?.isInitializing = options.initialize
+        let retryCount = file?.peerListenRetryCount ?? ListenPatience.defaultRetryCount
+        cluster?.listenRetryCount = retryCount == 0 ? .max : retryCount
         if options.servers.isEmpty { cluster?.listPath = file?.dynamicConfigurationFile }
         if let cluster {
             engine.replica = cluster.ownReplica
@@ -58,6 +61,15 @@ extension Settings {
         {
             throw StartFailure(.configuration, clash)
         }
+    }
+
+    /// The host of this server's `server.N` line; nil for a standalone server.
+    var ownHost: String? { cluster.flatMap { $0.servers?[$0.ownReplica]?.member.host } }
+
+    /// Whether a port for clients or HTTP listens on `ownHost`.
+    var servesOnOwnHost: Bool {
+        let hosts = [server.clientAddress, server.security.secureAddress, server.administration?.address]
+        return ownHost != nil && (hosts + server.metrics.map(\.address)).contains(ownHost)
     }
 
     /// Returns this server's `server.N` entry before the cluster settings are validated. The validation of the TLS

@@ -239,6 +239,8 @@ struct Settings {
                 "the minimum session timeout (\(lowest) ms) is greater than the maximum (\(highest) ms); "
                     + "lower minSessionTimeout or raise maxSessionTimeout")
         }
+        // `ServerService` waits for the server's own host name, which may not resolve yet.
+        guard server.clientAddress != ownHost else { return }
         do {
             _ = try SocketAddress.makeAddressResolvingHost(server.clientAddress, port: server.clientPort)
         } catch {

@@ -164,6 +164,8 @@ extension ClusterConfiguration {
                 listen: own, peers: peers, voters: members.filter { !$0.isObserver }.map(\.id).sorted(),
                 secret: secret?.bytes)
             addresses.serverIDs = serverIDs
+            addresses.listenRetryCount = min(
+                Int(clamping: openTimeoutMilliseconds / 1_000), ListenPatience.defaultRetryCount)
             do {
                 addresses.tls = try tls.map {
                     try PeerTLS(

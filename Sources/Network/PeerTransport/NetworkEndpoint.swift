@@ -20,6 +20,8 @@ package final class NetworkEndpoint: PeerEndpoint {
         package var secret: [UInt8]?
         package var tls: PeerTLS?
         package var serverIDs = ServerIDTable()
+        /// How many seconds `start` waits for the host name of `listen` to resolve to this machine.
+        package var listenRetryCount = 0
 
         package init(listen: PeerAddress, peers: [ReplicaID: PeerAddress], voters: [ReplicaID], secret: [UInt8]?) {
             self.listen = listen
@@ -145,9 +147,12 @@ final class EndpointTransport {
     func start(_ addresses: NetworkEndpoint.Addresses, on eventLoop: any EventLoop, logger: Logger) -> EventLoopFuture<
         Void
     > {
+        var options = PeerTransportOptions()
+        options.listenPatience = .forName(retryCount: addresses.listenRetryCount)
         let transport = PeerTransport(
             eventLoop: eventLoop, ownReplica: facts.identity.replica, listenAddress: addresses.listen,
-            peers: addresses.peers, secret: addresses.secret, tls: addresses.tls, logger: logger, delegate: self)
+            peers: addresses.peers, secret: addresses.secret, tls: addresses.tls, logger: logger, delegate: self,
+            options: options)
         self.transport = transport
         serverIDs = addresses.serverIDs
         return transport.start()

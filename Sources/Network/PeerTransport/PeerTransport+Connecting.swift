@@ -18,7 +18,7 @@ extension PeerTransport {
     /// so the delay keeps both from dialling at once.
     private static let lowerDelayMilliseconds = 1_000
 
-    func listen() -> EventLoopFuture<any Channel> {
+    func listen(on address: SocketAddress) -> EventLoopFuture<any Channel> {
         let transport = NIOLoopBound(self, eventLoop: eventLoop)
         return ServerBootstrap(group: eventLoop)
             .serverChannelOption(.backlog, value: 64)
@@ -43,7 +43,7 @@ extension PeerTransport {
                         PeerConnection(transport: transport.value, target: nil))
                 }
             }
-            .bind(host: listenAddress.host, port: listenAddress.port)
+            .bind(to: address)
     }
 
     /// Starts connecting to a peer. The replica with the higher ID dials first.
@@ -68,11 +68,10 @@ extension PeerTransport {
     }
 
     private func lookUp(_ peer: PeerState, _ place: PeerAddress) {
-        if names == nil { names = NameLookup(nameCount: peers.count, for: eventLoop, options.lookUp) }
-        guard !peer.isBeingLookedUp, let names else { return }
+        guard !peer.isBeingLookedUp else { return }
         peer.isBeingLookedUp = true
         let bound = NIOLoopBound((self, peer), eventLoop: eventLoop)
-        names.addresses(of: place) { result in
+        nameLookup.addresses(of: place) { result in
             let (transport, peer) = bound.value
             transport.lookedUp(peer, place, result)
         }

@@ -45,8 +45,13 @@ package final class PeerTransport {
     var isStarted = false
     private(set) var isStopped = false
     var listener: (any Channel)?
-    /// The DNS resolver. Nil until a peer is dialled by host name.
-    var names: NameLookup?
+    /// The timer for the next attempt to listen.
+    var listenRetry: Scheduled<Void>?
+    /// The result of `start`, until it is complete.
+    private var starting: EventLoopPromise<Void>?
+    private var isDialling = false
+    /// The DNS resolver. Nil until a host name is resolved.
+    private var names: NameLookup?
     private var reloading: RepeatedTask?
     private var notes = DisconnectLogLimiter()
     /// Returns the host of a server that is not in the server list but that a client is trying to add with `reconfig`;
@@ -96,12 +101,18 @@ package final class PeerTransport {
         return place < 0 ? nil : peers[place]
     }
 
+    var nameLookup: NameLookup {
+        let lookup = names ?? NameLookup(nameCount: peers.count + 1, for: eventLoop, options.lookUp)
+        names = lookup
+        return lookup
+    }
+
     // MARK: Life cycle
 
     /// Starts listening and dialling.
     ///
-    /// - Returns: a future that completes once the transport listens. It fails with a `PeerTransportError`, or with the
-    ///   error from binding the port.
+    /// - Returns: a future that completes once the transport listens or, with `ListenPatience.unlimited`, has tried to.
+    ///   It fails with a `PeerTransportError`, or with a `CancellationError` if the transport stops first.
     package func start() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         do {
@@ -110,19 +121,33 @@ package final class PeerTransport {
             return eventLoop.makeFailedFuture(error)
         }
         isStarted = true
-        let listening = listen().flatMapErrorThrowing { [listenAddress] in
-            throw PeerTransportError.cannotListen(address: "\(listenAddress)", reason: socketErrorText($0))
+        let started = eventLoop.makePromise(of: Void.self)
+        starting = started
+        tryToListen()
+        return started.futureResult
+    }
+
+    /// Called after the last attempt to listen.
+    func listenEnded(_ result: Result<any Channel, any Error>) {
+        switch result {
+        case .success(let channel) where isStopped: channel.close(promise: nil)
+        case .success(let channel):
+            listener = channel
+            if listenRetry != nil { logger.info("listening for peers", metadata: ["address": "\(listenAddress)"]) }
+            beginDialling()
+        case .failure(let error):
+            starting.take()?.fail(
+                PeerTransportError.cannotListen(address: "\(listenAddress)", reason: socketErrorText(error)))
         }
-        return listening.assumeIsolated().map { listener in
-            self.listener = listener
-            if self.isStopped {
-                listener.close(promise: nil)
-            } else {
-                for peer in self.peers { self.startDialling(peer) }
-                self.reloading = self.tls?.keys.watch(
-                    on: self.eventLoop, logger: self.logger, onChange: self.endRevoked)
-            }
-        }.nonisolated()
+    }
+
+    /// Completes `start`, unless it is complete.
+    func beginDialling() {
+        guard let started = starting.take() else { return }
+        isDialling = true
+        for peer in peers { startDialling(peer) }
+        reloading = tls?.keys.watch(on: eventLoop, logger: logger, onChange: endRevoked)
+        started.succeed()
     }
 
     private func endRevoked(by keys: TLSKeys) {
@@ -156,6 +181,8 @@ package final class PeerTransport {
         delegate = nil
         onOtherCluster = nil
         names?.stop()
+        listenRetry.take()?.cancel()
+        starting.take()?.fail(CancellationError())
         reloading?.cancel()
         reloading = nil
         var ends: [EventLoopFuture<Void>] = []
@@ -183,7 +210,7 @@ package final class PeerTransport {
         for peer in peers where peer.listed != addresses[peer.replica] {
             peer.move(to: addresses[peer.replica])
             // Dialling begins only after `start`.
-            if listener != nil { redial(peer) }
+            if isDialling { redial(peer) }
         }
     }
 

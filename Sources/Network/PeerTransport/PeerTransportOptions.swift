@@ -27,6 +27,9 @@ package struct PeerTransportOptions: Sendable {
     /// and the timer fires even if it is no longer needed.
     package var laterMicroseconds = 5_000
 
+    /// How long to keep trying to listen.
+    package var listenPatience = ListenPatience.forName(retryCount: 0)
+
     /// Resolves a host name. It blocks.
     package var lookUp: @Sendable (String) throws -> [HostAddress] = { try HostAddress.lookUp($0) }
 

@@ -45,6 +45,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var peerSecretLine = 0
     /// `quorumListenOnAllIPs`.
     package private(set) var listensForPeersEverywhere = false
+    /// `electionPortBindRetry`; 0 for no limit.
+    package private(set) var peerListenRetryCount: Int?
     /// Whether `admin.serverAddress` is set.
     package private(set) var namesAdminAddress = false
     /// The line number of `clientPort`; 0 if it is not set.
@@ -173,7 +175,8 @@ package struct ConfigurationFile: Equatable, Sendable {
         source = property.source
         switch ConfigurationKey(property.name) {
         case .frameByteCount, .outstandingRequests, .fourLetterWords, .directoryCreation, .commandsPerCheckpoint,
-            .connectionCount, .listenBacklog, .quotaEnforcement, .audit, .deferred, .ignored, .unsupported:
+            .connectionCount, .listenBacklog, .quotaEnforcement, .audit, .peerListenRetries, .deferred, .ignored,
+            .unsupported:
             take(PropertiesText.Entry(line: 0, key: property.name, value: property.value))
         default:
             warn(
@@ -234,6 +237,9 @@ package struct ConfigurationFile: Equatable, Sendable {
             peerSecretFile = text(entry, "the path of the peer secret file")
             peerSecretLine = entry.line
         case .peerWildcard: listensForPeersEverywhere = flag(entry)
+        case .peerListenRetries:
+            // As in ZooKeeper, an invalid value selects the default.
+            peerListenRetryCount = Int(entry.value).flatMap { $0 >= 0 ? $0 : nil }
         case .feedRetentionMinutes: feedRetentionMinutes = integer(entry, 0...52_560_000, "a number of minutes")
         case .feedRetentionMegabytes: feedRetentionMegabytes = integer(entry, 1...1_048_576, "a number of megabytes")
         case .peerLogMegabytes:

@@ -22,6 +22,7 @@ enum ConfigurationKey: Sendable {
     case peerLogMegabytes
     case feedRetentionMinutes, feedRetentionMegabytes
     case peerWildcard
+    case peerListenRetries
     case snapshotMegabytes
     case storeGigabytes
     case archiveDirectory

@@ -69,18 +69,24 @@ final class ClusterPeers {
         self.transport = transport
         transport.nominatedHost = { [member] in member.nominatedHost(of: $0) }
         if !member.addresses.isEmpty { transport.follow(member.addresses) }
+        transport.start().assumeIsolated().whenComplete { result in
+            switch result {
+            case .success: self.begin()
+            case .failure(is CancellationError): break
+            case .failure(let error): self.member.fail(error)
+            }
+        }
+        return opened.futureResult
+    }
+
+    /// Begins the bootstrap. The wait for observers starts only now, because they could not connect before.
+    private func begin() {
         observerWait = eventLoop.assumeIsolated().scheduleTask(
             in: .milliseconds(Int64(ClusterMember.observerWaitMilliseconds))
         ) {
             self.member.stopWaitingForObservers()
         }
-        transport.start().assumeIsolated().whenComplete { result in
-            switch result {
-            case .success: self.member.begin()
-            case .failure(let error): self.member.fail(error)
-            }
-        }
-        return opened.futureResult
+        member.begin()
     }
 
     /// Whether the cluster has yet to bootstrap, or this replica has yet to learn of it.
@@ -150,9 +156,11 @@ final class ClusterPeers {
             let address = PeerAddress(host: member.host, port: member.peerPort)
             if member.replica == settings.ownReplica { listen = address } else { peers[member.replica] = address }
         }
+        var options = PeerTransportOptions()
+        options.listenPatience = isBootstrapping ? .forName(retryCount: settings.listenRetryCount) : .unlimited
         return PeerTransport(
             eventLoop: eventLoop, ownReplica: settings.ownReplica, listenAddress: listen, peers: peers,
-            secret: settings.secret?.bytes, tls: tls, logger: logger, delegate: self)
+            secret: settings.secret?.bytes, tls: tls, logger: logger, delegate: self, options: options)
     }
 }
 

@@ -18,6 +18,8 @@ package struct ClusterSettings: Equatable, Sendable {
     package var servers: ServerList?
     /// `dynamicConfigFile`, to which the server writes the cluster's server list.
     package var listPath: String?
+    /// `electionPortBindRetry`: how many seconds a start waits for this server's host name to resolve to this machine.
+    package var listenRetryCount = 0
 
     package var ownID: ServerID { members.first { $0.replica == ownReplica }?.id ?? ServerID(ownReplica) }
 

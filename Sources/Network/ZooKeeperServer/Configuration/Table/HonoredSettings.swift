@@ -32,6 +32,9 @@ enum HonoredSettings {
             "quorumListenOnAllIPs", .peerWildcard,
             "A server whose own host is a loopback address keeps listening on that address."),
         row(
+            "electionPortBindRetry", .peerListenRetries,
+            "The seconds for which a start waits for the server's own host name. The default is 60; 0 is no limit."),
+        row(
             "quorum.auth.serverRequireSasl", .deferred,
             "Servers must authenticate each other, but with `aviary.peerSecretFile` or `sslQuorum` instead of "
                 + "SASL."),

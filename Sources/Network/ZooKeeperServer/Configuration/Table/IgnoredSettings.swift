@@ -5,7 +5,7 @@ enum IgnoredSettings {
             "initLimit syncLimit connectToLearnerMasterLimit",
             "a server may take as long as it needs to catch up, and failure detection does not count ticks"),
         row(
-            "electionAlg cnxTimeout quorumCnxnTimeoutMs electionPortBindRetry "
+            "electionAlg cnxTimeout quorumCnxnTimeoutMs "
                 + "fastleader.minNotificationInterval fastleader.maxNotificationInterval maxTimeToWaitForEpoch "
                 + "leader.maxTimeToWaitForEpoch observer.election.DelayMs",
             "it tunes ZooKeeper's leader election; Aviary elects a leader with Multi-Paxos over the peer port"),
