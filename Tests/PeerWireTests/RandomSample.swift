@@ -65,6 +65,11 @@ struct RandomSample {
         case .fetchSnapshot: return Sample(.fetchSnapshot(after: slot(), name(), offset: number()))
         case .snapshotPiece: return Sample(.snapshotPiece(name(), offset: number()), [1, 2, 3])
         case .admission: return Sample(.admission)
+        case .directory:
+            let incarnation = Incarnation(Identifier128(high: number(), low: number()))
+            let identity = ReplicaIdentity(replica: ballot().replica, incarnation: incarnation)
+            return Sample(.directory(identity, DirectoryFinding.allCases.randomElement(using: &random) ?? .refused))
+        case .removed: return Sample(.removed(asOf: slot()))
         case .standing: return Sample(.standing(durableThrough: slot(), isCurrent: flag()))
         case .synced:
             let incarnation = Incarnation(Identifier128(high: slot().rawValue, low: slot().rawValue))
@@ -103,7 +108,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .standing, .synced, .history:
+            .standing, .synced, .history, .directory, .removed:
             return .readIndexReply(
                 token: ReadToken(rawValue: number()), ballot: ballot(), slot: flag() ? slot() : nil)
         }

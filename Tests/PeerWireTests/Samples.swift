@@ -39,6 +39,9 @@ extension Sample {
     private static let snapshot = SnapshotName(
         slot: slot(22), byteCount: 0x9192_9394, checksum: 0xA1A2_A3A4_A5A6_A7A8)
 
+    private static let directory = ReplicaIdentity(
+        replica: ReplicaID(rawValue: 3), incarnation: Incarnation(Identifier128(high: 1, low: 2)))
+
     private static func slot(_ number: UInt64) -> Slot { Slot(rawValue: 0x3132_3334_3536_3700 + number) }
 
     /// One sample of every message kind and of each of its variants.
@@ -136,6 +139,10 @@ extension Sample {
         ("snapshotPiece", Sample(.snapshotPiece(snapshot, offset: 0x8182), bytes)),
         ("noSnapshot", Sample(.snapshotPiece(.none, offset: 0))),
         ("admission", Sample(.admission)),
+        ("refusedDirectory", Sample(.directory(directory, .refused))),
+        ("duplicateDirectory", Sample(.directory(directory, .duplicate))),
+        ("formerVoter", Sample(.directory(directory, .formerVoter))),
+        ("removed", Sample(.removed(asOf: slot(25)))),
         ("standing", Sample(.standing(durableThrough: slot(24), isCurrent: true))),
         (
             "synced",

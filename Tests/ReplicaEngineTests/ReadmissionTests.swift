@@ -148,7 +148,7 @@ struct ReadmissionTests {
         cluster.expectAgreement()
     }
 
-    @Test("a replica is not readmitted while its predecessor runs, or after it was itself replaced")
+    @Test("a replica is not readmitted while its predecessor runs")
     func refused() throws {
         let (cluster, follower) = try cluster()
         let leader = try #require(cluster.leader)
@@ -167,19 +167,6 @@ struct ReadmissionTests {
         #expect(leader.engine?.membership.firstSlot == Slot.none)
         let notices = try #require(leader.engine).takeNotices()
         #expect(notices.filter { !$0.contains("leader changed") }.count == 1)
-
-        let former = follower.identity
-        try wipe(follower, in: cluster)
-        cluster.wait("the readmission", milliseconds: 10_000) { follower.engine?.isVoting == true }
-        let first = leader.engine?.membership.firstSlot
-        let refusedCount = try #require(leader.engine?.counters.refusedAdmissions)
-        cluster.isolated = [follower.identity.replica]
-        cluster.pass(milliseconds: 1_000)
-        try leader.engine?.receive(message.span.bytes, from: former)
-        cluster.isolated = []
-        cluster.pass(milliseconds: 1_000)
-        #expect(leader.engine?.counters.refusedAdmissions == refusedCount + 1)
-        #expect(leader.engine?.membership.firstSlot == first)
     }
 
     @Test("the membership survives a restart of all replicas", arguments: [false, true])

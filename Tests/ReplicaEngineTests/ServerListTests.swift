@@ -75,6 +75,25 @@ struct ServerListTests {
         #expect(try #require(removed.unconfirmedMilliseconds) >= 1_000)
     }
 
+    @Test("a removed server that cannot catch up learns of its removal, and serves again once it is added")
+    func removedServerLags() throws {
+        let cluster = try TestCluster.changeable()
+        let leader = try #require(cluster.leader?.engine)
+        let removed = try #require(cluster.replicas.first { $0.engine !== leader }?.engine)
+        let own = removed.options.replica
+        cluster.loses = { _, receiver, body in
+            guard case .consensus(let message)? = try? PeerWire.decode(body.span.bytes).message else { return false }
+            return receiver == own && message.carriedValue != nil
+        }
+        leader.submit(try leader.plan(ServerChange(leaving: ["\(own.rawValue)"])))
+        cluster.wait("the report") { removed.outage(ageMax: 1_000)?.kind == .notMember }
+        #expect(removed.listedServers == nil && !removed.isVoting)
+        cluster.loses = { _, _, _ in false }
+        leader.submit(try leader.plan(ServerChange(joining: ["\(own.rawValue)=h:9"])))
+        cluster.wait("its vote", milliseconds: 10_000) { removed.isVoting && removed.outage(ageMax: 1_000) == nil }
+        cluster.expectAgreement()
+    }
+
     @Test("a server in neverLead serves within three seconds if no other server can be elected")
     func barredServerLeads() throws {
         let cluster = try TestCluster.changeable()

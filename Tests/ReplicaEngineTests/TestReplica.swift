@@ -103,6 +103,25 @@ final class TestReplica: ClientGateway, PeerOutbox {
         (disk, base) = (MemoryFileSystem(image: image), earlier.copy())
     }
 
+    /// A data directory that is not in use.
+    struct Directory {
+        var image: DiskImage
+        var base: ModelZnodeBase
+        var identity: ReplicaIdentity
+    }
+
+    /// Crashes, and returns a copy of the data directory.
+    func setAside() -> Directory {
+        crash()
+        return Directory(image: disk.image, base: base.copy(), identity: identity)
+    }
+
+    /// Crashes. The next start uses `directory`.
+    func use(_ directory: Directory) {
+        revert(to: directory.image, directory.base)
+        identity = directory.identity
+    }
+
     /// Ends cleanly, with a checkpoint.
     func close() throws {
         let engine = try #require(engine)

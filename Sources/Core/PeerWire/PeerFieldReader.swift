@@ -108,6 +108,15 @@ extension PeerFieldReader {
             return .fetchSnapshot(after: try slot(), try snapshotName(), offset: try integer())
         case .snapshotPiece: return .snapshotPiece(try snapshotName(), offset: try integer())
         case .admission: return .admission
+        case .directory:
+            let replica = ReplicaID(rawValue: try integer())
+            let incarnation = Incarnation(Identifier128(high: try integer(), low: try integer()))
+            let byte = try integer(UInt8.self)
+            guard let finding = DirectoryFinding(rawValue: byte) else {
+                throw PeerWireError(.badFlag(byte), offset: offset - 1)
+            }
+            return .directory(ReplicaIdentity(replica: replica, incarnation: incarnation), finding)
+        case .removed: return .removed(asOf: try slot())
         case .standing: return .standing(durableThrough: try slot(), isCurrent: try flag())
         case .synced:
             let incarnation = Incarnation(Identifier128(high: try integer(), low: try integer()))
@@ -159,7 +168,7 @@ extension PeerFieldReader {
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced,
-            .history:
+            .history, .directory, .removed:
             invariantBroken("not a consensus message", #fileID, #line)
         }
     }

@@ -31,6 +31,10 @@ package enum PeerMessage: Hashable, Sendable {
     /// Asks the leader to let the sender rejoin as a voter, after its data directory was lost and replaced. The new
     /// incarnation is the one that the transport authenticated. There is no payload.
     case admission
+    /// What the sender has found out about a data directory.
+    case directory(ReplicaIdentity, DirectoryFinding)
+    /// Tells the receiver that it is not a member after `slot`, and that the sender withholds new slots from it.
+    case removed(asOf: Slot)
     /// A progress report. The sender has applied and synced every slot through `durableThrough`. `isCurrent` says
     /// whether it is keeping up with a leader.
     case standing(durableThrough: Slot, isCurrent: Bool)
@@ -39,6 +43,16 @@ package enum PeerMessage: Hashable, Sendable {
     case synced(SyncedPosition)
     /// The running hash of the values that the sender applied in the current digest period, through `slot`.
     case history(slot: Slot, hash: UInt64)
+}
+
+/// The subject of `PeerMessage.directory`.
+package enum DirectoryFinding: UInt8, CaseIterable, Sendable {
+    /// The sender has refused this directory, because the receiver is connected with the same server ID.
+    case refused = 1
+    /// This directory was in use while the voter with the same server ID was running.
+    case duplicate = 2
+    /// This directory has had a vote.
+    case formerVoter = 3
 }
 
 /// How far one incarnation of a replica has synced its log.

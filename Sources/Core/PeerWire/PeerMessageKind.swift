@@ -37,6 +37,9 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case standing = 71
     case synced = 72
     case history = 73
+
+    case directory = 80
+    case removed = 81
 }
 
 extension PeerMessageKind {
@@ -50,6 +53,8 @@ extension PeerMessageKind {
         case .fetchSnapshot: self = .fetchSnapshot
         case .snapshotPiece: self = .snapshotPiece
         case .admission: self = .admission
+        case .directory: self = .directory
+        case .removed: self = .removed
         case .standing: self = .standing
         case .synced: self = .synced
         case .history: self = .history

@@ -1,3 +1,4 @@
+internal import Consensus
 package import CoreTypes
 
 /// The wire format of messages between replicas.
@@ -10,8 +11,10 @@ package import CoreTypes
 package enum PeerWire {
     /// The newest version of the message format that this binary supports; `versionMin` is the oldest. Two replicas use
     /// the newest version that both support.
-    package static let version: UInt16 = 3
+    package static let version: UInt16 = 4
     package static let versionMin: UInt16 = 2
+    /// The version that added `PeerMessage.directory` and `PeerMessage.removed`.
+    package static let versionWithIdentityReports: UInt16 = 4
     /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
     package static let versionWithHistoryChecks: UInt16 = 3
 
@@ -50,6 +53,15 @@ package enum PeerWire {
             expected = nil
         case .admission:
             expected = 0
+        case .directory(let identity, let finding):
+            builder.append(littleEndian: identity.replica.rawValue)
+            builder.append(littleEndian: identity.incarnation.value.high)
+            builder.append(littleEndian: identity.incarnation.value.low)
+            builder.append(littleEndian: finding.rawValue)
+            expected = 0
+        case .removed(let slot):
+            builder.append(littleEndian: slot.rawValue)
+            expected = 0
         case .standing(let slot, let isCurrent):
             builder.append(littleEndian: slot.rawValue)
             builder.append(littleEndian: UInt8(isCurrent ? 1 : 0))
@@ -81,7 +93,7 @@ package enum PeerWire {
             try check(actual, isAtMost: Limits.proposalByteCountMax, at: reader.offset)
         case .touches(let count):
             try check(actual, is: Int(count) * MemoryLayout<UInt64>.size, at: reader.offset)
-        case .digest, .fetchSnapshot, .admission, .standing, .synced, .history:
+        case .digest, .fetchSnapshot, .admission, .standing, .synced, .history, .directory, .removed:
             try check(actual, is: 0, at: reader.offset)
         case .snapshotPiece:
             try check(actual, isAtMost: Limits.snapshotPieceByteCountMax, at: reader.offset)
@@ -114,7 +126,7 @@ package enum PeerWire {
             .readIndexReply, .askLease, .lease, .touches, .standing, .synced:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
-            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history:
+            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .directory, .removed:
             return false
         }
     }

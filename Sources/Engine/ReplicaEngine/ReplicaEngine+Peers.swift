@@ -77,6 +77,8 @@ extension ReplicaEngine {
         case .snapshotPiece(let name, let offset): receiver.receive(payload, of: name, at: offset, from: peer, self)
         case .formation: break
         case .admission: admission.receiveRequest(from: sender, self)
+        case .directory(let directory, let finding): directories.receive(finding, of: directory, self)
+        case .removed(let slot): noteRemoval(asOf: slot, from: peer)
         case .standing(let durable, let isCurrent):
             reports.receive(durableThrough: durable, isCurrent: isCurrent, from: sender, self)
         case .synced(let position): SyncedPositions.check(position, from: peer, self)
@@ -101,6 +103,7 @@ extension ReplicaEngine {
         links.lastKnownIDs[replica] = id
         links.versions[replica] = PeerLinks.Versions(serverID: id, commands: commandVersion, messages: messageVersion)
         peerMemory.positions.remind(replica, self)
+        directories.share(with: replica, self)
         reports.connectionChanged(replica, now: now)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)

@@ -113,6 +113,7 @@ package final class ReplicaEngine {
     let delivery = Delivery()
     let membership: MembershipRecord
     let admission = Admission()
+    let directories = KnownDirectories()
     let reports = ProgressReports()
     let leaderPolicy = LeaderPolicy()
     let links = PeerLinks()

@@ -30,9 +30,8 @@ package final class ClusterMember {
     private let configuredIDs: ServerIDTable
     /// The ID under which each peer last connected.
     private var peerIDs: [ReplicaID: ServerID] = [:]
-    /// The version of the server list against which the server IDs of all connected peers were last checked; nil if a
-    /// check is due.
-    private var checkedListVersion: UInt64?
+    /// The engine's `refusalVersion` when all connected peers were last checked; nil if a check is due.
+    private var checkedVersion: UInt64?
     /// The configured members, or those of the cluster's server list once there is one.
     package private(set) var configured: ConfiguredMembers
     /// The addresses of the other replicas.
@@ -197,7 +196,7 @@ package final class ClusterMember {
             lastError = refusal
             return refusal
         }
-        (peerIDs[peer.replica], checkedListVersion) = (id, nil)
+        (peerIDs[peer.replica], checkedVersion) = (id, nil)
         peerVersions[peer.replica] = (version, messageVersion)
         connected.removeAll { $0.replica == peer.replica }
         connected.append(peer)
@@ -212,6 +211,9 @@ package final class ClusterMember {
         return engine?.peerConnected(
             peer.replica, serverID: id, commandVersion: version, messageVersion: messageVersion)
     }
+
+    /// Called when the transport has refused a peer, because another one is connected with the same server ID.
+    package func peerRefused(asDuplicate peer: ReplicaIdentity) { engine?.peerRefused(asDuplicate: peer) }
 
     /// Called when the connection to a peer has closed.
     package func peerDisconnected(_ replica: ReplicaID) {
@@ -253,12 +255,12 @@ package final class ClusterMember {
         return terms.servers?[peer.replica].flatMap { id.collision(with: $0.member.id) }
     }
 
-    /// Disconnects each peer whose replica number the server list assigns to a different server ID. Such a peer may
-    /// have been accepted while this replica was lagging.
+    /// Disconnects each peer that is a duplicate, or whose replica number the server list assigns to a different server
+    /// ID. Such a peer may have been accepted before this replica knew.
     private func checkPeerIDs() {
-        guard let engine, checkedListVersion != engine.listedVersion, engine.health(of: identity.replica) == .current
+        guard let engine, checkedVersion != engine.refusalVersion, engine.health(of: identity.replica) == .current
         else { return }
-        checkedListVersion = engine.listedVersion
+        checkedVersion = engine.refusalVersion
         for peer in connected {
             guard let id = peerIDs[peer.replica], let reason = engine.refusal(of: peer, as: id) else { continue }
             network?.disconnect(peer.replica, reason: reason)

@@ -57,6 +57,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
             case .disconnected(let replica):
                 connections[Int(replica.rawValue)] = 0
                 member.peerDisconnected(replica)
+            case .refused(let peer): member.peerRefused(asDuplicate: peer)
             case .received(let peer, let place):
                 // A refused peer may have sent something before its connection ended.
                 guard connections[Int(peer.replica.rawValue)] > 0 else { continue }
@@ -136,6 +137,8 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 
     package func disconnected(_ replica: ReplicaID) { inbox.withLock { $0.append(.disconnected(replica)) } }
 
+    package func refused(asDuplicate peer: ReplicaIdentity) { inbox.withLock { $0.append(.refused(peer)) } }
+
     /// Queues an incoming message.
     ///
     /// - Returns: false if the inbox is full. The endpoint must then close the connection, and `queuesHaveRoom` is
@@ -167,6 +170,8 @@ struct IncomingMessages: Sendable {
         /// the peer.
         case connected(ReplicaIdentity, ServerID, connection: UInt64, commandVersion: UInt16, messageVersion: UInt16)
         case disconnected(ReplicaID)
+        /// A peer was refused, because another one is connected with the same server ID.
+        case refused(ReplicaIdentity)
         /// A message, given as its range in `bytes`.
         case received(ReplicaIdentity, Range<Int>)
         /// Part of a large message was sent or received.

@@ -198,6 +198,11 @@ extension EndpointTransport: PeerTransportDelegate {
         return nil
     }
 
+    func peerRefused(asDuplicate identity: ReplicaIdentity) {
+        queues.refused(asDuplicate: identity)
+        queues.announce()
+    }
+
     func peerDisconnected(_ replica: ReplicaID) {
         connections[Int(replica.rawValue)] = 0
         queues.disconnected(replica)

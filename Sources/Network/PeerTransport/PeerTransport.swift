@@ -331,6 +331,7 @@ package final class PeerTransport {
                 !facts.identity.replacesConnection(of: holder.identity, in: delegate.memberships)
             {
                 if let reason = facts.serverID.collision(with: holder.serverID) { return reason }
+                delegate.peerRefused(asDuplicate: facts.identity)
                 return "duplicate server ID \(facts.serverID): it is in use by the server at \(older.endpoint); "
                     + "stop one of the two, or give it another myid"
             }

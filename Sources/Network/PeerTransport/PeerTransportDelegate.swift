@@ -26,6 +26,9 @@ package protocol PeerTransportDelegate: AnyObject {
     /// - Returns: nil to admit the peer. Otherwise the reason for closing the connection, which both servers log.
     func peerConnected(_ facts: PeerInfo) -> String?
 
+    /// Called when an authenticated peer is refused, because another one is connected with the same server ID.
+    func peerRefused(asDuplicate identity: ReplicaIdentity)
+
     /// Called when a connection that `peerConnected` admitted has ended. Messages that the peer has not answered may or
     /// may not have reached it.
     func peerDisconnected(_ replica: ReplicaID)
@@ -46,4 +49,6 @@ package protocol PeerTransportDelegate: AnyObject {
 
 extension PeerTransportDelegate {
     package func serverID(of replica: ReplicaID) -> ServerID { ServerID(replica) }
+
+    package func peerRefused(asDuplicate identity: ReplicaIdentity) {}
 }

@@ -119,7 +119,8 @@ final class SnapshotReceiver {
     /// Repeats a request that was not answered, or turns to another peer.
     func tick(_ engine: ReplicaEngine) {
         guard let installation else { return }
-        if installation.notice.isDue(now: engine.now) {
+        // A removed server gets no snapshot. It keeps asking, because it may be added again.
+        if !engine.isReportedRemoved, installation.notice.isDue(now: engine.now) {
             engine.notices.append("receiving a snapshot from a peer: \(status)")
         }
         guard installation.phase == .receiving else { return }

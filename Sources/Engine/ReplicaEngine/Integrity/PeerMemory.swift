@@ -1,9 +1,11 @@
+internal import Consensus
 internal import CoreTypes
 internal import DurableLog
+internal import PeerWire
 internal import PosixIO
 internal import SystemPackage
 
-/// Keeps `SyncedPositions` and `RemovedServers` across restarts, in a `PeersFile`.
+/// Keeps `SyncedPositions`, `RemovedServers` and `KnownDirectories` across restarts, in a `PeersFile`.
 final class PeerMemory {
     let positions = SyncedPositions()
     /// The contents that were last read from the file or handed to its writer.
@@ -17,11 +19,17 @@ final class PeerMemory {
         }
         saved = file
         for (replica, position) in file.positions { positions.restore(position, of: replica) }
+        positions.earlier = file.earlier
+        for directory in file.formerVoters { engine.directories.record(.formerVoter, of: directory, engine) }
+        for directory in file.duplicates { engine.directories.record(.duplicate, of: directory, engine) }
         // A server may have been added again since the file was written.
         for (replica, cutOff) in file.removed where !engine.isMember(replica) {
             engine.membership.removed.restore(cutOff, of: replica)
         }
     }
+
+    /// Lets the next tick save changes without the usual delay.
+    func saveSoon() { saveTick = Tick(rawValue: 0) }
 
     /// Saves changes in the background, at most once per `peersFileMilliseconds`.
     func tick(_ engine: ReplicaEngine) {
@@ -49,7 +57,10 @@ final class PeerMemory {
     /// cluster could leave every log behind the file.
     private func unsaved(_ engine: ReplicaEngine) -> PeersFile? {
         var file = PeersFile()
-        if engine.options.log.syncMode != .unsafeNoSync { file.positions = positions.all }
+        if engine.options.log.syncMode != .unsafeNoSync {
+            (file.positions, file.earlier) = (positions.all, positions.earlier)
+        }
+        (file.formerVoters, file.duplicates) = (engine.directories.formerVoters, engine.directories.duplicates)
         file.removed = engine.membership.removed.cutOffs
         return file == saved ? nil : file
     }

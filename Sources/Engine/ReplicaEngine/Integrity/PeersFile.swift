@@ -1,28 +1,37 @@
+internal import Consensus
 internal import CoreTypes
 internal import PeerWire
 internal import PosixIO
 internal import SystemPackage
 
-/// The file `peers` of a data directory: how far each peer is known to have synced, and which servers were removed. The article *Replication* has the format.
+/// The file `peers` of a data directory: how far each peer is known to have synced, which servers were removed, and
+/// which directories are duplicates or former voters. The article *Replication* has the format.
 struct PeersFile: Equatable {
     var positions: [ReplicaID: SyncedPosition] = [:]
     var removed: [ReplicaID: RemovedServers.CutOff] = [:]
+    var earlier: [SyncedPositions.Earlier] = []
+    var formerVoters: [ReplicaIdentity] = []
+    var duplicates: [ReplicaIdentity] = []
 
     static let name = "peers"
-    private static let header = "aviary-peers 1\n"
-    /// Enough for two lines for each of the 254 replica numbers.
+    /// Enough for two lines for each of the 254 replica numbers, and for the three lists of directories.
     private static let byteCountMax = 65_536
 
     var text: String {
-        let lines = positions.sorted { $0.key < $1.key }.map { replica, position in
-            "peer \(replica.rawValue) \(position.incarnation.value) \(position.promised.round) "
+        func line(_ kind: String, _ replica: ReplicaID, _ position: SyncedPosition) -> String {
+            "\(kind) \(replica.rawValue) \(position.incarnation.value) \(position.promised.round) "
                 + "\(position.promised.replica.rawValue) \(position.slot.rawValue)\n"
         }
+        let lines = positions.sorted { $0.key < $1.key }.map { line("peer", $0.key, $0.value) }
         let removals = removed.sorted { $0.key < $1.key }.map { replica, cutOff in
             let incarnation = cutOff.incarnation.map { "\($0.value)" } ?? "unknown"
             return "removed \(replica.rawValue) \(incarnation) \(cutOff.firstWithheldSlot.rawValue)\n"
         }
-        let body = Self.header + (lines + removals).joined()
+        var directories = earlier.map { line("earlier", $0.replica, $0.position) }
+        directories += formerVoters.map { "voted \($0.replica.rawValue) \($0.incarnation.value)\n" }
+        directories += duplicates.map { "duplicate \($0.replica.rawValue) \($0.incarnation.value)\n" }
+        // Use version 1 where it suffices, because release 0.3 reads no other.
+        let body = "aviary-peers \(directories.isEmpty ? 1 : 2)\n" + (lines + removals + directories).joined()
         return body + "crc32c \(DirectoryState.checksum(body))\n"
     }
 
@@ -32,16 +41,27 @@ struct PeersFile: Equatable {
     init?(_ text: String) {
         for line in text.split(separator: "\n").dropFirst().dropLast() {
             let words = line.split(separator: " ").map(String.init)
-            guard words.count > 3, let replica = UInt8(words[1]).map(ReplicaID.init(rawValue:)) else { return nil }
-            let (incarnation, numbers) = (
-                Identifier128(words[2]).map(Incarnation.init), words[3...].compactMap { UInt64($0) }
-            )
-            if numbers.count == 1 {
+            guard words.count > 2, let replica = UInt8(words[1]).map(ReplicaID.init(rawValue:)) else { return nil }
+            let incarnation = Identifier128(words[2]).map(Incarnation.init)
+            let numbers = words.dropFirst(3).compactMap { UInt64($0) }
+            switch (words[0], incarnation, numbers.count) {
+            case ("removed", _, 1):
                 removed[replica] = .init(incarnation: incarnation, firstWithheldSlot: Slot(rawValue: numbers[0]))
-            } else if numbers.count == 3, let incarnation, let leader = UInt8(exactly: numbers[1]) {
-                positions[replica] = SyncedPosition(
-                    incarnation: incarnation, promised: Ballot(round: numbers[0], replica: ReplicaID(rawValue: leader)),
+            case ("peer", let incarnation?, 3), ("earlier", let incarnation?, 3):
+                let leader = ReplicaID(rawValue: UInt8(truncatingIfNeeded: numbers[1]))
+                let position = SyncedPosition(
+                    incarnation: incarnation, promised: Ballot(round: numbers[0], replica: leader),
                     slot: Slot(rawValue: numbers[2]))
+                if words[0] == "peer" {
+                    positions[replica] = position
+                } else {
+                    earlier.append(.init(replica: replica, position: position))
+                }
+            case ("voted", let incarnation?, 0):
+                formerVoters.append(ReplicaIdentity(replica: replica, incarnation: incarnation))
+            case ("duplicate", let incarnation?, 0):
+                duplicates.append(ReplicaIdentity(replica: replica, incarnation: incarnation))
+            default: return nil
             }
         }
         guard self.text == text else { return nil }

@@ -14,6 +14,15 @@ final class SyncedPositions {
     /// By replica.
     @safe @exclusivity(unchecked) private var positions = [SyncedPosition?](repeating: nil, count: 256)
 
+    /// The position of a directory after which another one has connected with the same server ID.
+    struct Earlier: Equatable {
+        var replica: ReplicaID
+        var position: SyncedPosition
+    }
+
+    /// Oldest first. These directories may return, and may get a vote again.
+    var earlier: [Earlier] = []
+
     var all: [ReplicaID: SyncedPosition] {
         var all: [ReplicaID: SyncedPosition] = [:]
         for (index, position) in positions.enumerated() { all[ReplicaID(rawValue: UInt8(index))] = position }
@@ -35,20 +44,27 @@ final class SyncedPositions {
         default: return
         }
         let index = Int(sender.replica.rawValue)
-        if let known = positions[index], known.incarnation == sender.incarnation {
+        if positions[index]?.incarnation != sender.incarnation { switchDirectory(to: sender) }
+        if let known = positions[index] {
             (ballot, slot) = (max(ballot, known.promised), max(slot, known.slot))
         }
         positions[index] = SyncedPosition(incarnation: sender.incarnation, promised: ballot, slot: slot)
+    }
+
+    private func switchDirectory(to sender: ReplicaIdentity) {
+        let place = earlier.firstIndex { $0.replica == sender.replica && $0.position.incarnation == sender.incarnation }
+        let returned = place.map { earlier.remove(at: $0).position }
+        guard let left = exchange(&positions[Int(sender.replica.rawValue)], with: returned) else { return }
+        earlier = earlier.suffix(KnownDirectories.countMax - 1) + [Earlier(replica: sender.replica, position: left)]
     }
 
     /// Tells a voter that has just connected the highest slot and ballot that it is known to have synced, so that it
     /// can detect a start from an old disk image. Non-voters are skipped, because their lost state cannot affect a
     /// quorum.
     func remind(_ peer: ReplicaID, _ engine: ReplicaEngine) {
-        guard let position = positions[Int(peer.rawValue)], engine.voters.contains(peer),
-            engine.links.checksHistory(peer)
-        else { return }
-        engine.links.send(.synced(position), to: peer)
+        guard engine.voters.contains(peer), engine.links.checksHistory(peer) else { return }
+        if let position = positions[Int(peer.rawValue)] { engine.links.send(.synced(position), to: peer) }
+        for entry in earlier where entry.replica == peer { engine.links.send(.synced(entry.position), to: peer) }
     }
 
     /// Stops this replica, and marks its directory, if it has lost what a peer knows it to have synced.

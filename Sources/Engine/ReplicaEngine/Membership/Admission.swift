@@ -3,7 +3,7 @@ internal import CoreTypes
 internal import PeerWire
 internal import ZnodeTree
 
-/// Grants votes to two kinds of replica: one whose new data directory replaces a voter's lost directory, and a learner
+/// Grants votes to two kinds of replica: one whose data directory replaces a voter's missing directory, and a learner
 /// that has caught up. On the leader, it also proposes the membership changes that bring the membership in line with
 /// the server list. The article *Replication* has the safety argument.
 final class Admission {
@@ -59,12 +59,12 @@ final class Admission {
             isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
     }
 
-    /// Whether this replica should ask the leader for a vote. It should if its data directory replaces a voter's lost
-    /// directory, unless the directory is itself a former member that was replaced. A learner should ask only once it
-    /// has caught up. If it got its vote earlier, quorums that need it would stall until it had caught up.
+    /// Whether this replica should ask the leader for a vote. It should if another data directory holds the vote of
+    /// its server ID. A learner should ask only once it has caught up. If it got its vote earlier, quorums that need it
+    /// would stall until it had caught up.
     private func needsVote(_ engine: ReplicaEngine) -> Bool {
         let own = engine.consensus.configuration.identity
-        if engine.voters.contains(own.replica) { return replacesVoter(own, engine) && !wasMember(own, engine) }
+        if engine.voters.contains(own.replica) { return replacesVoter(own, engine) }
         return isMeantToVote(engine)
             && engine.appliedSlot.rawValue + Self.lagSlotCountMax >= engine.consensus.announcedThrough.rawValue
     }
@@ -72,13 +72,6 @@ final class Admission {
     /// Whether the newest membership has a voter with the candidate's ID and another incarnation.
     private func replacesVoter(_ candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> Bool {
         engine.members.contains { $0.isVoter && $0.identity.replica == candidate.replica && $0.identity != candidate }
-    }
-
-    /// Whether an incarnation is known to have been a member before the newest membership.
-    private func wasMember(_ candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> Bool {
-        if engine.identity.firstMembership.members.contains(where: { $0.identity == candidate }) { return true }
-        guard let row = engine.shared.withLock({ $0.membership }) else { return false }
-        return MembershipCodec.decode(row.previous)?.voterIndex(of: candidate) != nil
     }
 
     // MARK: Granting a vote
@@ -90,34 +83,27 @@ final class Admission {
     /// Handles a peer's request to become a voter. The request takes effect only if this replica is the leader and no
     /// membership change is in flight. The peer repeats it periodically.
     func receiveRequest(from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
-        guard sender.replica != engine.options.replica else { return }
+        guard sender.replica != engine.options.replica, !engine.isDuplicate(sender) else { return }
         if let id = engine.links.versions[sender.replica]?.serverID, engine.isTaken(for: id) { return }
         guard replacesVoter(sender, engine) else {
             caughtUp[sender.replica] = (sender.incarnation, engine.now)
             return proposeNextStep(engine)
         }
         guard mayChange(engine), let changed = engine.newestMembership.readmitting(sender) else { return }
-        guard let obstacle = obstacle(to: sender, engine) else { return propose(changed, engine) }
+        let contact = max(lastContacts[sender.replica] ?? engine.leadingSince, engine.leadingSince)
+        guard engine.now < contact.adding(milliseconds: engine.consensus.electionTimeoutMilliseconds) else {
+            return propose(changed, engine)
+        }
         engine.counters.refusedAdmissions += 1
         let count = refused.map { $0.candidate == sender ? $0.count + 1 : 1 } ?? 1
         refused = (sender, count)
         // Log only the second refusal in a row. The first is normal, because the replaced server counts as alive for
         // one election timeout after its last message.
         if count == 2 {
-            engine.notices.append("server \(engine.serverID(of: sender.replica)) cannot rejoin as a voter: \(obstacle)")
+            engine.notices.append(
+                "server \(engine.serverID(of: sender.replica)) cannot rejoin as a voter: a server is still running on "
+                    + "the data directory that it would replace")
         }
-    }
-
-    /// Returns the reason why `candidate`, a new incarnation of a voter, cannot take over that voter's vote now; nil if
-    /// it can.
-    private func obstacle(to candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> String? {
-        if wasMember(candidate, engine) {
-            return "incarnation \(candidate.incarnation.value) is a former member that has been replaced; "
-                + "start the server with an empty data directory"
-        }
-        let contact = max(lastContacts[candidate.replica] ?? engine.leadingSince, engine.leadingSince)
-        let isAlive = engine.now < contact.adding(milliseconds: engine.consensus.electionTimeoutMilliseconds)
-        return isAlive ? "a server is still running on the data directory that it would replace" : nil
     }
 
     // MARK: Changing the membership

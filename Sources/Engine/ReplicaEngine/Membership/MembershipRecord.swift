@@ -16,6 +16,8 @@ final class MembershipRecord {
     /// Whether this replica is missing from the server list or, if there is no list, from the membership.
     private(set) var isLeftOut = false
     @safe @exclusivity(unchecked) var removed = RemovedServers()
+    /// The peers' latest report that this replica is not a member after `slot`, and when it arrived.
+    @safe @exclusivity(unchecked) var reportedRemoval: (slot: Slot, received: Tick)?
     /// The encoded newest membership while it still has to be appended to the log; nil afterwards. `isSoleVoter` says
     /// whether this replica is its only voter.
     @safe @exclusivity(unchecked) var unrecorded: (bytes: [UInt8], isSoleVoter: Bool)?
@@ -49,6 +51,7 @@ final class MembershipRecord {
         for former in [engine.identity.firstMembership, previous] {
             followRemovals(newest, after: former, firstWithheldSlot: row.firstSlot, engine)
         }
+        for former in engine.activeMemberships { engine.directories.follow(newest, after: former, engine) }
         if let recovered {
             let isCurrent = row.newest == recovered.membership && !recovered.isMembershipUncertain
             // If the tree lags behind the log's chosen slots, the log may already hold a newer membership, which the
@@ -111,7 +114,10 @@ final class MembershipRecord {
     private func followRemovals(
         _ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?, _ engine: ReplicaEngine
     ) {
-        removed.follow(newest, after: previous, firstWithheldSlot: firstWithheldSlot, now: engine.now)
+        engine.directories.follow(newest, after: previous, engine)
+        removed.follow(
+            newest, after: previous, lastSeen: engine.peerMemory.positions.all.mapValues(\.incarnation),
+            firstWithheldSlot: firstWithheldSlot, now: engine.now)
         removed.heard(from: engine.consensus.configuration.identity)
     }
 

@@ -81,6 +81,9 @@ final class ProgressReports {
         others[sender.replica] = Report(
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
             received: engine.now)
+        if engine.isCutOff(sender.replica) {
+            engine.links.report(.removed(asOf: engine.appliedSlot), to: sender.replica)
+        }
         engine.step { $0.peerReportedChosen(through: slot, from: sender.replica, into: &$1) }
     }
 }

@@ -6,10 +6,13 @@ internal import CoreTypes
 /// A removed server still receives the slots that it needs to learn of its removal and to answer its last clients, but
 /// no later ones. The restriction applies only to the removed incarnation, so a new data directory with the same server
 /// ID can catch up before it is added.
+///
+/// A server that lags may need slots that no log holds any more, and a snapshot would reveal later ones. So its peers
+/// also tell it of its removal directly.
 struct RemovedServers {
     private struct Entry {
         /// The removed server's incarnation. The membership does not record it for some members, such as observers. It
-        /// is then nil until the server sends a message.
+        /// is then the one that was last heard from, or nil until the server sends a message.
         var incarnation: Incarnation?
         /// The end of the grace period, by which the removed server's clients have disconnected.
         var deadline: Tick
@@ -51,9 +54,14 @@ struct RemovedServers {
 
     /// Records the members that a new membership leaves out.
     ///
-    /// - Parameter firstWithheldSlot: the first slot that the removed members may not receive; nil to give them a grace
-    ///   period that starts `now`.
-    mutating func follow(_ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?, now: Tick) {
+    /// - Parameters:
+    ///   - lastSeen: the incarnation in which each replica was last heard from.
+    ///   - firstWithheldSlot: the first slot that the removed members may not receive; nil to give them a grace period
+    ///     that starts `now`.
+    mutating func follow(
+        _ newest: Membership, after previous: Membership, lastSeen: [ReplicaID: Incarnation], firstWithheldSlot: Slot?,
+        now: Tick
+    ) {
         entries = entries.filter { newest.index(of: $0.key) == nil }
         for identity in previous.members.map(\.identity) where newest.index(of: identity.replica) == nil {
             let incarnation = identity.incarnation == ClusterBootstrap.unknownIncarnation ? nil : identity.incarnation
@@ -61,8 +69,8 @@ struct RemovedServers {
                 continue
             }
             entries[identity.replica] = Entry(
-                incarnation: incarnation, deadline: now.adding(milliseconds: Self.graceMilliseconds),
-                firstWithheldSlot: firstWithheldSlot)
+                incarnation: incarnation ?? lastSeen[identity.replica],
+                deadline: now.adding(milliseconds: Self.graceMilliseconds), firstWithheldSlot: firstWithheldSlot)
         }
     }
 
@@ -99,5 +107,23 @@ extension ReplicaEngine {
     func isCutOff(_ replica: ReplicaID) -> Bool { withholds(Slot(rawValue: .max), from: replica) }
 
     /// Whether this replica was a member and is none any more.
-    package var isRemoved: Bool { isLeftOut && membership.removed.contains(options.replica) }
+    package var isRemoved: Bool { isReportedRemoved || isLeftOut && membership.removed.contains(options.replica) }
+
+    /// Whether a peer has reported this replica's removal, and this replica knows nothing newer. Its own tree is newer
+    /// once it has applied the reported slot. So is a leader's later confirmation, which no removed server gets.
+    var isReportedRemoved: Bool {
+        guard let (slot, received) = membership.reportedRemoval else { return false }
+        return appliedSlot < slot && consensus.confirmedTick ?? received <= received
+    }
+
+    /// Handles a peer's report that this replica is not a member after `slot`. Consensus ignores the report.
+    func noteRemoval(asOf slot: Slot, from peer: ReplicaID) {
+        guard slot > appliedSlot else { return }
+        if !isLeftOut {
+            notices.append(
+                "this server was removed from the cluster; it serves no clients until it is added with aviaryctl "
+                    + "cluster add peer=\(serverID(of: peer)) slot=\(slot.rawValue)")
+        }
+        membership.reportedRemoval = (slot, now)
+    }
 }

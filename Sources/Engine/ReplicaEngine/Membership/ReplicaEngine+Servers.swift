@@ -49,14 +49,13 @@ extension ReplicaEngine {
 
     /// Whether this replica's vote counts in the next slot. For a new voter, this becomes true only once it has synced
     /// all earlier slots.
-    package var isVoting: Bool { consensus.mayVote && admission.isVoting != false }
+    package var isVoting: Bool { consensus.mayVote && admission.isVoting != false && !isReportedRemoved }
 
     /// The voters of the newest membership.
     package var voters: [ReplicaID] { newestMembership.voters }
 
-    /// Whether this replica was removed from the cluster or has not been added yet. It then learns chosen values, but
-    /// serves no clients.
-    package var isLeftOut: Bool { membership.isLeftOut }
+    /// Whether this replica was removed from the cluster or has not been added yet. It then serves no clients.
+    package var isLeftOut: Bool { membership.isLeftOut || isReportedRemoved }
 
     // MARK: Reconfiguration
 
@@ -137,7 +136,7 @@ extension ReplicaEngine {
                 .unimplemented, "this server is standalone; restart it once with its own server.1 line and --initialize"
             )
         }
-        guard !isRemoved || isMember(options.replica) else {
+        guard !isReportedRemoved, !isRemoved || isMember(options.replica) else {
             throw ServerChangeRefusal(
                 .badArguments, "this server was removed from the cluster: make the change on a server that is a member")
         }

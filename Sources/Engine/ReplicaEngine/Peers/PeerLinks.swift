@@ -34,6 +34,11 @@ final class PeerLinks {
         versions[replica]?.messages ?? 0 >= PeerWire.versionWithHistoryChecks
     }
 
+    /// Sends the message `directory` or `removed`, if the peer understands it.
+    func report(_ message: PeerMessage, to replica: ReplicaID) {
+        if versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports { send(message, to: replica) }
+    }
+
     func send(_ message: PeerMessage, to replica: ReplicaID) { send(message, payload: RawSpan(), to: replica) }
 
     func send(_ message: PeerMessage, payload: RawSpan, to replica: ReplicaID, _ urgency: Urgency = .now) {

@@ -184,6 +184,8 @@ extension ClusterPeers: PeerTransportDelegate {
         return refusal
     }
 
+    func peerRefused(asDuplicate identity: ReplicaIdentity) { member.peerRefused(asDuplicate: identity) }
+
     func peerDisconnected(_ replica: ReplicaID) {
         member.peerDisconnected(replica)
         onInput()
