@@ -15,6 +15,9 @@ struct ProposalWatch {
 
     init(after base: Slot) { self.base = base }
 
+    /// No later slot has been proposed.
+    var lastSlot: Slot { Slot(rawValue: base.rawValue + UInt64(max(proposals.count, 1) - 1)) }
+
     /// Records a leader's proposal.
     ///
     /// - Returns: true the first time that this ballot re-proposes a value from an earlier ballot.

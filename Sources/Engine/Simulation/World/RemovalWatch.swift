@@ -49,3 +49,12 @@ struct RemovalWatch {
         removals.contains { $0.identity == receiver && slot > $0.lastSlot ?? slot }
     }
 }
+
+extension World {
+    /// Whether `newest` shows the replica as removed, and the replica itself reports that it is not a member. In runs
+    /// with an injected bug, peers use a protocol version that cannot tell a lagging server so.
+    func knowsRemoval(_ replica: SimulatedReplica, by newest: ReplicaEngine) -> Bool {
+        wasRemoved(replica, by: newest)
+            && (options.mutant != nil || replica.engine?.outage(ageMax: 0)?.kind == .notMember)
+    }
+}

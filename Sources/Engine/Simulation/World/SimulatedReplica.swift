@@ -25,6 +25,8 @@ final class SimulatedReplica {
     let initialIdentity: ReplicaIdentity
     /// Whether the replica lost its data directory and has not been readmitted as a voter yet.
     var isWiped = false
+    /// Set while another directory that has run with this replica's ID may still get its vote.
+    var contest: World.Contest?
     /// The identity with which the replica last voted before it was wiped.
     var former: ReplicaIdentity?
     /// A data directory that the replica lost and that the simulator may bring back later. While the replica runs on

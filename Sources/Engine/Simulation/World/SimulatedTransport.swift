@@ -36,22 +36,32 @@ final class SimulatedTransport: PeerNetwork {
         guard peer.transport != nil, peer.id != own.id else { return close(peer) }
         if let older = self[peer.id] {
             guard peer.identity.replacesConnection(of: older.identity, in: member.memberships) else {
-                world.counters.duplicatesRefused += 1
-                return close(peer)
+                member.peerRefused(asDuplicate: peer.identity)
+                return refuseDuplicate(peer)
             }
             if older.process !== peer { close(older.process) }
             member.peerDisconnected(peer.id)
         }
         links[Int(peer.id.rawValue)] = Link(process: peer, identity: peer.identity)
-        world.duplicate?.noteConnection(of: peer, at: own)
-        own.removals.connected(peer.identity)
         // In runs with an injected bug, use the oldest peer protocol version, which lacks the check for outdated disk
         // images. That check would stop many faulty replicas before the bug reaches the checker that it is meant to
         // test.
         let messageVersion = world.options.mutant == nil ? PeerWire.version : PeerWire.versionMin
         let refusal = member.peerConnected(
             peer.identity, commandVersion: peer.commandVersionMax, messageVersion: messageVersion)
-        if let refusal { world.fail(.safety, refusal) }
+        if let refusal {
+            guard own.engine?.isDuplicate(peer.identity) == true else { return world.fail(.safety, refusal) }
+            links[Int(peer.id.rawValue)] = nil
+            return refuseDuplicate(peer)
+        }
+        world.duplicate?.noteConnection(of: peer, at: own)
+        own.removals.connected(peer.identity)
+    }
+
+    private func refuseDuplicate(_ peer: SimulatedReplica) {
+        world.counters.duplicatesRefused += 1
+        world.duplicate?.noteRefusal()
+        close(peer)
     }
 
     func disconnected(_ peer: SimulatedReplica) {

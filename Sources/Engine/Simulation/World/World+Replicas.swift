@@ -124,7 +124,7 @@ extension World {
         takeCounters(of: replica)
         if replica.engine?.isInstalling == true { counters.installationsCut += 1 }
         agreement.stopped(replica.node)
-        duplicate?.noteProcessEnd()
+        duplicate?.noteEnd(of: replica)
         abandon(replica)
         breakConnections(of: replica)
         closeConnections(of: replica)

@@ -23,7 +23,7 @@ extension World {
     }
 
     /// Restarts a replica on the old data directory that it had lost, once its replacement directory has been
-    /// readmitted as a voter. The peers may then readmit the old directory in place of the replacement. As after a disk
+    /// readmitted as a voter. The peers then readmit the old directory in place of the replacement. As after a disk
     /// wipe, no other replica may therefore lose data until the replacement is back and votes.
     func returnDirectory(of replica: SimulatedReplica) {
         guard phase == .safety, replica.shelf != nil, !replica.isOutdated else { return }
@@ -42,6 +42,7 @@ extension World {
         guard replica.isOutdated else { return }
         crash(replica)
         replica.isOutdated = false
+        replica.contest = .open
         exchangeDirectories(of: replica)
         replica.shelf = nil
     }

@@ -60,20 +60,50 @@ extension World {
         guard replica.isWiped, !replica.isOutdated, duplicate?.original !== replica, let engine = replica.engine else {
             return
         }
+        guard isUncontested(replica, engine) else { return }
         let isSpared =
             options.isChanging && !knownVoters.contains(replica.id) && engine.health(of: replica.id) == .current
             && isChangeComplete
-        guard engine.isVoting || isSpared else { return }
+        guard engine.isVoting && !isDisplaced(replica, in: engine) || isSpared
+        else { return }
+        replica.contest = nil
         replica.isWiped = false
         counters.readmissions += 1
         atlas.readmitted(replica.id)
     }
 
-    /// Whether every replica that lost its data directory votes again. A replica that was removed from the cluster in
+    /// The aftermath of two directories with one server ID. The one that has stopped may still get the vote.
+    enum Contest {
+        /// A server may still handle its request.
+        case open
+        /// No server handles its requests any more, but the change may be proposed in a slot up to this one.
+        case proposed(through: Slot)
+    }
+
+    /// Whether the replica knows of every change that gives its vote to another directory. Until then it may only seem
+    /// to vote, and no other replica may lose data.
+    private func isUncontested(_ replica: SimulatedReplica, _ engine: ReplicaEngine) -> Bool {
+        switch replica.contest {
+        case nil: return true
+        case .open:
+            let links = replicas.compactMap { $0.transport?[replica.id] }
+            guard links.allSatisfy({ $0.identity == replica.identity }) else { return false }
+            replica.contest = .proposed(through: proposals.lastSlot)
+            return false
+        case .proposed(let slot): return engine.appliedSlot > slot || phase != .safety
+        }
+    }
+
+    /// Whether the newest membership that `engine` knows gives the replica's vote to another directory.
+    private func isDisplaced(_ replica: SimulatedReplica, in engine: ReplicaEngine) -> Bool {
+        engine.members.contains { $0.isVoter && $0.identity.replica == replica.id && $0.identity != replica.identity }
+    }
+
+    /// Whether every replica that lost its data directory or its vote votes again. A replica that was removed from the cluster in
     /// the meantime does not need to.
     var areAllReadmitted: Bool {
         guard let newest = mostAdvancedEngine, duplicate == nil else { return false }
-        return replicas.allSatisfy { !$0.isWiped || wasRemoved($0, by: newest) }
+        return replicas.allSatisfy { !$0.isWiped && !isDisplaced($0, in: newest) || wasRemoved($0, by: newest) }
     }
 
     // MARK: Sender identity

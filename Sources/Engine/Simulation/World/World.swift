@@ -267,11 +267,11 @@ package final class World {
             return false
         }
         // All replicas must have applied the same slot, except for removed ones. A removed replica receives no new
-        // slots, and may lag too far to learn of its removal.
+        // slots, but must know of its removal.
         guard let newest = mostAdvancedEngine else { return false }
         let areEqual = replicas.allSatisfy { replica in
             guard let engine = replica.engine else { return false }
-            return engine.appliedSlot == newest.appliedSlot || wasRemoved(replica, by: newest)
+            return engine.appliedSlot == newest.appliedSlot || knowsRemoval(replica, by: newest)
         }
         guard areEqual, tenant?.isSettled(in: newest) != false else { return false }
         if replicas.contains(where: \.compactions.isWaiting) { return false }

@@ -83,6 +83,8 @@ package struct WorldCounters: Hashable, Sendable {
     package var storesRebuilt = 0
     package var duplicatesRefused = 0
     package var duplicatesAccepted = 0
+    package var duplicatesBarred = 0
+    package var displacedDirectories = 0
     package var oldImagesRefused = 0
     package var quorumTrials = 0
     package var slots = 0
@@ -135,6 +137,8 @@ package struct WorldCounters: Hashable, Sendable {
             (\.storesFailed, "stores failed"), (\.storesLost, "stores lost"),
             (\.storesRebuilt, "stores rebuilt from a snapshot"), (\.duplicates, "duplicate servers"),
             (\.duplicatesRefused, "duplicate connections refused"), (\.duplicatesAccepted, "duplicates accepted"),
+            (\.duplicatesBarred, "restarts beside a refused duplicate"),
+            (\.displacedDirectories, "intact directories displaced"),
             (\.restoredClusters, "clusters restored at slot 2^40"), (\.standalonesGrown, "standalone servers grown"),
             (\.oldImagesRefused, "old disk images refused"), (\.aclRefusals, "ACL refusals"),
             (\.quotaRefusals, "quota refusals"), (\.ttlZnodes, "TTL znodes"),
