@@ -41,18 +41,22 @@ final class DuplicateServer {
 
     func begin() {
         world.counters.duplicates += 1
-        if world.generator.oneIn(3) { restartOriginal() }
+        let headStart = world.generator.oneIn(3) ? restartOriginal() : 0
         world.spare.identity = original.identity
         world.spare.eraseDirectory()
         world.start(world.spare)
-        world.schedule(.duplicateStops, after: 200_000 + world.generator.next() % 4_000_000)
+        world.schedule(.duplicateStops, after: headStart + 200_000 + world.generator.next() % 4_000_000)
     }
 
     /// Keeps the original down for long enough that a replacement could get its vote.
-    private func restartOriginal() {
+    ///
+    /// - Returns: the microseconds until it starts again.
+    private func restartOriginal() -> UInt64 {
         hasRestartedOriginal = true
         world.crash(original)
-        world.schedule(.restart(original.place), after: 500_000 + world.generator.next() % 2_000_000)
+        let microseconds = 1_500_000 + world.generator.next() % 2_500_000
+        world.schedule(.restart(original.place), after: microseconds)
+        return microseconds
     }
 
     func noteDisconnection(of process: SimulatedReplica) {
@@ -90,8 +94,7 @@ final class DuplicateServer {
         }
         if barred != nil, !hasRestartedOriginal, world.phase == .safety {
             world.counters.duplicatesBarred += 1
-            restartOriginal()
-            return world.schedule(.duplicateStops, after: 3_000_000)
+            return world.schedule(.duplicateStops, after: restartOriginal() + 500_000)
         }
         let mustWait = world.options.isChanging && !world.isChangeComplete
         let isVoter = world.mostAdvancedEngine?.activeMemberships.contains {
