@@ -31,6 +31,8 @@ final class EngineDriver: ClientGateway {
         options.log.runsOwnThreads = false
         options.log.syncMode = .direct
         options.log.randomSeed = 1
+        // Only the ticks that a test supplies advance the time.
+        options.clock = { [start = options.clock()] in start }
         options.applyClock = { 0 }
         options.scrub = nil
         return options

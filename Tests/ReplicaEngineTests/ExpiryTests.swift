@@ -18,10 +18,7 @@ struct ExpiryTests {
 
         init(commandVersion: UInt16 = ReplicaEngine.commandVersionMax, messageVersion: UInt16 = PeerWire.version) throws
         {
-            let cluster = try TestCluster(count: 3) { options in
-                options.clock = { [start = options.clock()] in start }
-                options.commandVersionMax = commandVersion
-            }
+            let cluster = try TestCluster(count: 3) { $0.commandVersionMax = commandVersion }
             cluster[1].engine?.campaign()
             cluster.wait("a leader") { cluster[1].isServing }
             for replica in cluster.replicas {

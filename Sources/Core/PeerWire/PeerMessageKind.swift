@@ -41,6 +41,9 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case confirmation = 75
     case succession = 76
     case deadlines = 77
+
+    case directory = 80
+    case removed = 81
 }
 
 extension PeerMessageKind {
@@ -54,6 +57,8 @@ extension PeerMessageKind {
         case .fetchSnapshot: self = .fetchSnapshot
         case .snapshotPiece: self = .snapshotPiece
         case .admission: self = .admission
+        case .directory: self = .directory
+        case .removed: self = .removed
         case .standing: self = .standing
         case .synced: self = .synced
         case .history: self = .history

@@ -1,3 +1,4 @@
+internal import Consensus
 package import CoreTypes
 
 /// The wire format of messages between replicas.
@@ -12,6 +13,8 @@ package enum PeerWire {
     /// the newest version that both support.
     package static let version: UInt16 = 4
     package static let versionMin: UInt16 = 2
+    /// The version that added `PeerMessage.directory` and `PeerMessage.removed`.
+    package static let versionWithIdentityReports: UInt16 = 4
     /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
     package static let versionWithHistoryChecks: UInt16 = 3
     /// The version that added `PeerMessage.sessions`.
@@ -55,6 +58,15 @@ package enum PeerWire {
             expected = nil
         case .admission:
             expected = 0
+        case .directory(let identity, let finding):
+            builder.append(littleEndian: identity.replica.rawValue)
+            builder.append(littleEndian: identity.incarnation.value.high)
+            builder.append(littleEndian: identity.incarnation.value.low)
+            builder.append(littleEndian: finding.rawValue)
+            expected = 0
+        case .removed(let slot):
+            builder.append(littleEndian: slot.rawValue)
+            expected = 0
         case .standing(let slot, let isCurrent):
             builder.append(littleEndian: slot.rawValue)
             builder.append(littleEndian: UInt8(isCurrent ? 1 : 0))
@@ -88,7 +100,7 @@ package enum PeerWire {
             try check(actual, is: Int(count) * MemoryLayout<UInt64>.size, at: reader.offset)
         case .sessions(let message):
             try check(actual, is: message.payloadByteCount, at: reader.offset)
-        case .digest, .fetchSnapshot, .admission, .standing, .synced, .history:
+        case .digest, .fetchSnapshot, .admission, .standing, .synced, .history, .directory, .removed:
             try check(actual, is: 0, at: reader.offset)
         case .snapshotPiece:
             try check(actual, isAtMost: Limits.snapshotPieceByteCountMax, at: reader.offset)
@@ -121,7 +133,7 @@ package enum PeerWire {
             .readIndexReply, .askLease, .lease, .touches, .standing, .synced, .activity, .confirmation, .succession:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
-            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines:
+            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines, .directory, .removed:
             return false
         }
     }

@@ -116,6 +116,7 @@ package final class ReplicaEngine {
     let delivery = Delivery()
     let membership: MembershipRecord
     let admission = Admission()
+    let directories = KnownDirectories()
     let reports = ProgressReports()
     let leaderPolicy = LeaderPolicy()
     let links = PeerLinks()
@@ -160,7 +161,7 @@ package final class ReplicaEngine {
         receiver = SnapshotReceiver(parts.directory, parts.identity, commandVersionMax: parts.options.commandVersionMax)
         electionTimeout = ElectionTimeout(milliseconds: parts.consensus.electionTimeoutMilliseconds)
         progress = parts.progress
-        clock = ClusterClock(lastStamp: parts.lastStamp, wallClock: parts.wallClock)
+        clock = ClusterClock(lastStamp: parts.lastStamp, wallClock: parts.wallClock, now: parts.options.clock())
         digests = DigestExchange(parts.directory, isClustered: isClustered)
         consensus = parts.consensus
         gateways = Gateways(parts.options.replica, runNumber: parts.runNumber)

@@ -3,7 +3,7 @@ internal import CoreTypes
 /// Reports a wall clock that steps, lags the last timestamp, or differs from those of the peers.
 struct ClockWatch {
     /// The wall clock minus the monotonic clock at the last check.
-    private var offset: Int64?
+    private var offset: Int64
     private var skewSince: Tick?
     private var isSkewReported = false
     private var isLagReported = false
@@ -14,6 +14,8 @@ struct ClockWatch {
     private static let skewMillisecondsMax: UInt64 = 2_000
     private static let skewDurationMilliseconds: UInt64 = 5_000
 
+    init(wall: WallClockTime, now: Tick) { offset = wall.rawValue - Int64(now.rawValue) }
+
     /// - Parameters:
     ///   - wall: read at `now`.
     ///   - farthest: the peer whose clock differs most, and by how much it is ahead.
@@ -22,7 +24,8 @@ struct ClockWatch {
         _ engine: ReplicaEngine
     ) {
         let current = wall.rawValue - Int64(now.rawValue)
-        if let former = exchange(&offset, with: current), abs(current - former) > Self.toleranceMilliseconds {
+        let former = exchange(&offset, with: current)
+        if abs(current - former) > Self.toleranceMilliseconds {
             engine.counters.clockSteps += 1
             engine.notices.append("wall clock stepped; check its synchronization step_ms=\(current - former)")
         }

@@ -13,15 +13,16 @@ final class ClusterClock {
     @safe @exclusivity(unchecked) private var term = Term(firstSlot: .none, ballot: .none)
     /// When the last proposal of that term was stamped; nil before the first.
     @safe @exclusivity(unchecked) private(set) var stampTick: Tick?
-    private var watch = ClockWatch()
+    private var watch: ClockWatch
     private var reportTick = Tick(rawValue: 0)
 
     /// The lowest possible session ID, because the highest byte is the nonzero number of the replica that opened the
     /// session. A lower value in a `touches` message is a wall-clock time.
     static let sessionNumberMin: UInt64 = 1 << 56
 
-    init(lastStamp: WallClockTime, wallClock: @escaping @Sendable () -> WallClockTime) {
+    init(lastStamp: WallClockTime, wallClock: @escaping @Sendable () -> WallClockTime, now: Tick) {
         (self.lastStamp, self.wallClock) = (lastStamp, wallClock)
+        watch = ClockWatch(wall: wallClock(), now: now)
     }
 
     /// The wall clock that the replicas roughly agree on.

@@ -29,6 +29,8 @@ final class SessionExpiry {
     /// Ten reports a second from each of 64 replicas, for longer than a leader stays in office without a quorum.
     private static let confirmationCountMax = 2_048
 
+    var trackedCount: Int { term?.tracker.count ?? 0 }
+
     /// Called when this replica begins to serve as the leader. Each session gets its full timeout, until a former leader
     /// hands over its deadline.
     func beginLeading(_ ballot: Ballot, _ engine: ReplicaEngine) {
