@@ -4,6 +4,7 @@ internal import DurableLog
 internal import PeerWire
 internal import PosixIO
 internal import SystemPackage
+internal import ZnodeTree
 
 /// Keeps `SyncedPositions`, `RemovedServers` and `KnownDirectories` across restarts, in a `PeersFile`.
 final class PeerMemory {
@@ -57,11 +58,14 @@ final class PeerMemory {
     /// cluster could leave every log behind the file.
     private func unsaved(_ engine: ReplicaEngine) -> PeersFile? {
         var file = PeersFile()
-        if engine.options.log.syncMode != .unsafeNoSync {
-            (file.positions, file.earlier) = (positions.all, positions.earlier)
-        }
-        (file.formerVoters, file.duplicates) = (engine.directories.formerVoters, engine.directories.duplicates)
+        let isSynced = engine.options.log.syncMode != .unsafeNoSync
+        if isSynced { file.positions = positions.all }
         file.removed = engine.membership.removed.cutOffs
+        // The other lines need version 2 of the file, which release 0.3 would ignore after a rollback.
+        if engine.commandVersion >= CommandVersion.sixth {
+            if isSynced { file.earlier = positions.earlier }
+            (file.formerVoters, file.duplicates) = (engine.directories.formerVoters, engine.directories.duplicates)
+        }
         return file == saved ? nil : file
     }
 }
