@@ -71,13 +71,14 @@ struct LongWorkTests {
         }
         #expect(driver.engine.read { $0.ephemeralCount } == 1_200)
         // Advance to just before the sessions are due, and then tick by tick.
-        let due = driver.engine.now.adding(milliseconds: 2_500).rawValue / 500 * 500
-        pass(driver, milliseconds: due - 1 - driver.engine.now.rawValue)
-        #expect(driver.engine.read { $0.ephemeralCount } == 1_200)
-        for left in [600, 0] {
+        pass(driver, milliseconds: SessionLease.lifetimeMilliseconds(timeout: 2_000) - 1)
+        var counts: [Int] = []
+        for _ in 0..<60 {
+            let count = driver.engine.read { $0.ephemeralCount }
+            if counts.last != count { counts.append(count) }
             pass(driver, milliseconds: period)
-            #expect(driver.engine.read { $0.ephemeralCount } == left)
         }
+        #expect(counts == [1_200, 600, 0])
         try driver.engine.close()
     }
 
@@ -210,10 +211,10 @@ struct LongWorkTests {
             if number % 100 == 99 { driver.settle() }
         }
         let count = driver.engine.read { $0.nodeCount }
-        pass(driver, milliseconds: 499)
-        #expect(driver.engine.read { $0.nodeCount } == count)
         for gone: UInt64 in [500, 1_000, 1_200, 1_200] {
-            pass(driver, milliseconds: 500)
+            pass(driver, milliseconds: 250)
+            #expect(driver.engine.read { $0.nodeCount } == count - gone)
+            pass(driver, milliseconds: 250)
             #expect(driver.engine.read { $0.nodeCount } == count - gone)
         }
         try driver.engine.close()

@@ -166,7 +166,7 @@ struct ReadmissionTests {
         #expect(leader.engine?.counters.refusedAdmissions == 3)
         #expect(leader.engine?.membership.firstSlot == Slot.none)
         let notices = try #require(leader.engine).takeNotices()
-        #expect(notices.filter { !$0.contains("leader changed") }.count == 1)
+        #expect(notices.count { $0.contains("cannot rejoin as a voter") } == 1)
     }
 
     @Test("the membership survives a restart of all replicas", arguments: [false, true])
