@@ -166,6 +166,23 @@ struct ClusterTests {
         }
     }
 
+    @Test("a session that was requested during a partition longer than its timeout is usable")
+    func sessionAfterPartition() async throws {
+        try await StoreCluster.run(sessionTimeoutMilliseconds: 3_000) { cluster, stores in
+            try await stores[0].create("/mark", mode: .ephemeral)
+            try await stores[1].sync()
+            let end = try await stores[1].watch("/mark", .nextChange)
+            cluster.network.isolate(1)
+            async let requested = stores[0].openSession(timeoutMilliseconds: 3_000)
+            for try await event in end { #expect(event.kind == .deleted) }
+            cluster.network.rejoin(1)
+            let session = try await requested
+            // The store reviews its sessions four times a second.
+            try await Task.sleep(for: .milliseconds(400))
+            #expect(session.isOpen)
+        }
+    }
+
     @Test("a write pending during a partition is applied once afterwards, or fails without being applied")
     func waitingWrite() async throws {
         try await StoreCluster.run(sessionTimeoutMilliseconds: 1_000) { cluster, stores in

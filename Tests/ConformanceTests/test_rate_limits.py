@@ -1,4 +1,4 @@
-"""Rate limits delay a client, and never cost it its connection or session."""
+"""Rate limits delay a client, and never cost it its session."""
 
 import base64
 import hashlib
@@ -72,7 +72,7 @@ def test_delayed_requests_keep_their_order_and_each_ping_gets_one_reply(tmp_path
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("backlog", [1, 2], ids=["pings arrive", "the server stops reading"])
+@pytest.mark.parametrize("backlog", [1, 2], ids=["pings arrive", "pings follow a large request"])
 def test_kazoo_keeps_its_session_through_a_wait_longer_than_its_timeout(server, backlog):
     server.settings |= SHORT_SESSIONS | {"aviary.rateLimit.session.bytes": 200_000}
     with kazoo(server.start(), timeout=3) as client:
@@ -82,6 +82,18 @@ def test_kazoo_keeps_its_session_through_a_wait_longer_than_its_timeout(server, 
         writes = [client.set_async("/e", bytes(size)) for size in (50_000, 1_040_000)[:backlog]]
         assert [write.get(30).version for write in writes] == [1, 2][:backlog]
         assert changes == [] and server.figure("rate_limit_delays") == backlog
+
+
+@pytest.mark.slow
+def test_a_client_that_queues_more_than_the_server_reads_ahead_keeps_its_connection(server):
+    server.settings["aviary.rateLimit.session.bytes"] = 12_000_000
+    with kazoo(server.start(), timeout=20) as client:
+        changes = []
+        client.add_listener(changes.append)
+        client.create("/n")
+        writes = [client.set_async("/n", bytes(500_000)) for _ in range(120)]
+        assert [write.get(60).version for write in writes] == list(range(1, 121))
+        assert changes == [] and server.figure("rate_limit_delays") > 0
 
 
 @pytest.mark.slow

@@ -6,7 +6,9 @@ expiry from after its effect, so a slow machine cannot fail them.
 """
 
 import contextlib
+import os
 import resource
+import subprocess
 import time
 
 import pytest
@@ -109,14 +111,29 @@ def test_two_servers_that_prefer_each_other_stop_swapping(tmp_path):
         cluster.check_no_crash()
 
 
-def test_the_backlog_of_a_rate_limited_client_is_not_contact(server):
-    """The backlog exceeds what the server reads ahead, and would take more than ten minutes."""
+@pytest.mark.parametrize("path", ["/missing/znode", "/" + "x" * 500], ids=["2 MB", "34 MB"])
+def test_the_backlog_of_a_rate_limited_client_is_not_contact(server, path):
+    """The backlog would take more than ten minutes. The larger one exceeds what the server reads ahead."""
     server.settings["aviary.rateLimit.session.requests"] = 100
     with open_session(server.start(), 4, "/lock") as frozen, Deletion(server, "/lock") as expiry:
         frozen.socket.settimeout(1)
         with contextlib.suppress(TimeoutError):
-            frozen.submit_together(*[multi_get("/missing/znode")] * 65_000)
+            frozen.submit_together(*[multi_get(path)] * 65_000)
         expiry.wait(16)
+
+
+def test_a_connect_is_answered_after_a_sync_that_takes_half_of_the_timeout(server):
+    """The client cannot ping meanwhile, so its response must not wait for that."""
+    calls = "pwrite64,pwritev,pwritev2"
+    command = ["strace", "-f", "-o", os.devnull, "-p", str(server.start().process.pid), "-e", f"trace={calls}"]
+    with subprocess.Popen([*command, "-e", f"inject={calls}:delay_exit=5s:when=1"], stderr=subprocess.PIPE) as tracer:
+        try:
+            assert b"attached" in tracer.stderr.readline()
+            started = time.monotonic()
+            with open_session(server, 10):
+                assert time.monotonic() - started > 4
+        finally:
+            tracer.terminate()
 
 
 def test_a_resumed_follower_answers_no_read_from_stale_data(cluster):

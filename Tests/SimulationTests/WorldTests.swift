@@ -142,6 +142,14 @@ struct WorldTests {
         #expect(report.failure == nil && report.counters.standalonesGrown == 1, "\(report)")
     }
 
+    @Test("a restored server rebuilds its store before its first write")
+    func rebuildWithEmptyLog() {
+        var options = options(12_008, steps: 500)
+        options.isGrowing = true
+        let report = World(options).run()
+        #expect(report.failure == nil && report.counters.storesRebuilt > 0, "\(report)")
+    }
+
     @Test("views are consistent and transactions are serializable", arguments: [1, 3])
     func transactions(voterCount: Int) {
         var counters = WorldCounters()

@@ -81,7 +81,7 @@ struct TermTests {
         let driver = try Driver()
         try driver.createLease()
         driver.wall += step
-        #expect(try !driver.reaps(after: 1_000))
+        #expect(try driver.reaps(after: 1_000) == false)
         try driver.reopen()
         #expect(try driver.reaps(after: 1))
     }
@@ -101,7 +101,7 @@ struct TermTests {
             MultiHeader.end.encode(into: body)
         }
         try driver.reopen()
-        #expect(try !driver.reaps(after: 100))
+        #expect(try driver.reaps(after: 100) == false)
         #expect(try driver.reaps(after: 1))
     }
 
@@ -109,10 +109,10 @@ struct TermTests {
     func downtime() throws {
         let driver = try Driver()
         try driver.createLease()
-        #expect(try !driver.reaps(after: 600))
+        #expect(try driver.reaps(after: 600) == false)
         driver.term = Self.term(9)
-        #expect(try !driver.reaps(after: 1 << 30))
-        #expect(try !driver.reaps(after: 400))
+        #expect(try driver.reaps(after: 1 << 30) == false)
+        #expect(try driver.reaps(after: 400) == false)
         #expect(try driver.reaps(after: 1))
     }
 
@@ -121,10 +121,10 @@ struct TermTests {
         let driver = try Driver(version: CommandVersion.fifth)
         try driver.createLease()
         driver.wall += 600
-        #expect(try !driver.reaps(after: 0))
+        #expect(try driver.reaps(after: 0) == false)
         (driver.version, driver.wall) = (CommandVersion.sixth, 1 << 40)
-        #expect(try !driver.reaps(after: 0))
-        #expect(try !driver.reaps(after: 400))
+        #expect(try driver.reaps(after: 0) == false)
+        #expect(try driver.reaps(after: 400) == false)
         #expect(try driver.reaps(after: 1))
     }
 
@@ -137,7 +137,7 @@ struct TermTests {
         try driver.apply(CommandHeader(.noOp))
         let (clock, zxid) = (driver.tree.ttlClock, driver.tree.lastZxid)
         driver.term = Self.term(1)
-        #expect(try !driver.reaps(after: 5_000))
+        #expect(try driver.reaps(after: 5_000) == false)
         let expiry = CommandHeader(.expireSession, session: Driver.session, attachment: Driver.attachment)
         try driver.apply(expiry)
         try driver.write(.create) { $0.append(createRequest: "/late", data: []) }

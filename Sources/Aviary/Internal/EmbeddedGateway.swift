@@ -261,8 +261,10 @@ final class EmbeddedGateway: ClientGateway {
             let lease = SessionLease(
                 event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: opening.requestedAt)
             // After a long wait for a quorum, this session may be about to expire. Leave it to that, and open another.
-            let confirmationTick = MonotonicClock.tick.adding(milliseconds: UInt64(event.timeoutMilliseconds) / 6)
-            if member != nil, !event.isHidden, lease.isInDoubt(at: confirmationTick) {
+            let now = MonotonicClock.tick
+            if member != nil, !event.isHidden, now > opening.requestedAt.adding(milliseconds: 1_000),
+                lease.isInDoubt(at: now.adding(milliseconds: UInt64(event.timeoutMilliseconds) / 6))
+            {
                 return postponed.append(opening)
             }
             let session =

@@ -56,7 +56,7 @@ struct ExpiryScope {
 /// - The network has no state. A leader can receive a report of any past tick, after any delay. The host can receive a
 ///   confirmation of any contact up to the latest one that a leader has confirmed.
 /// - The host sends whenever it may, and never closes the connection.
-/// - A decided expiry can be committed at any later time, whoever leads.
+/// - A decided expiry can be committed at any later time, by any leader.
 ///
 /// All clocks run at the same rate, and the host's output reaches the client at once. The difference between grace and
 /// slack is the margin for both.

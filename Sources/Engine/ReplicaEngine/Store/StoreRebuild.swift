@@ -203,10 +203,10 @@ package struct StoreRebuild {
             obstacles.append("the log has no intact record for slot \(next.rawValue)")
             return nil
         }
-        guard found.highestSlot >= highest else {
+        guard found.reachedSlot >= highest else {
             obstacles.append(
                 """
-                the log ends at slot \(found.highestSlot.rawValue), but there were slots up to \
+                the log ends at slot \(found.reachedSlot.rawValue), but there were slots up to \
                 \(highest.rawValue)
                 """)
             return nil

@@ -3,7 +3,7 @@ import CoreTypes
 import ReplicaEngine
 import ZnodeTree
 
-/// Checks the promises about expiry (article *Guarantees and limits*) in simulated time:
+/// Checks the promises about expiry (article *Guarantees*) in simulated time:
 ///
 /// - *Safety.* A session expires only after its client has given up its connection, so no two clients hold one lock.
 /// - *Liveness.* While a quorum works, a silent session expires within its timeout plus a bound.

@@ -83,6 +83,8 @@ extension ClientConnection {
 
     /// Processes every complete frame that may be processed now, and leaves the rest in the buffer.
     func consume(_ buffer: inout ByteBuffer) {
+        // The last tick may precede a pause of this process. A closed connection only gets its last writes in.
+        if engine.isClustered, lifecycle.state != .closed { closeIfStale() }
         let consumed = buffer.withUnsafeReadableBytes { bytes in takeFrames(RawSpan(_unsafeBytes: bytes)) }
         buffer.moveReaderIndex(forwardBy: consumed)
         cold.examinedByteCount = max(cold.examinedByteCount - consumed, 0)
@@ -103,8 +105,6 @@ extension ClientConnection {
             case .answered: return bytes.byteCount
             }
         }
-        // The last tick may precede a pause of this process. A closed connection only gets its last writes in.
-        if engine.isClustered, lifecycle.state != .closed { closeIfStale() }
         // Check once whether the client has too many unread replies. That cannot change during the loop, which writes
         // nothing to the channel.
         let isBehind = isBehindInReading
