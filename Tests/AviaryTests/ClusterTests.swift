@@ -178,7 +178,9 @@ struct ClusterTests {
             cluster.network.rejoin(1)
             let session = try await requested
             // The store reviews its sessions four times a second.
-            try await Task.sleep(for: .milliseconds(400))
+            let timer = try await stores[1].watch("/timer", .subtree)
+            try await stores[1].create("/timer", mode: .timeToLive(milliseconds: 300))
+            for try await event in timer where event.kind == .deleted { break }
             #expect(session.isOpen)
         }
     }

@@ -96,7 +96,10 @@ extension World {
 
     /// Whether the newest membership that `engine` knows gives the replica's vote to another directory.
     private func isDisplaced(_ replica: SimulatedReplica, in engine: ReplicaEngine) -> Bool {
-        engine.members.contains { $0.isVoter && $0.identity.replica == replica.id && $0.identity != replica.identity }
+        engine.isClustered
+            && engine.members.contains {
+                $0.isVoter && $0.identity.replica == replica.id && $0.identity != replica.identity
+            }
     }
 
     /// Whether every replica that lost its data directory or its vote votes again. A replica that was removed from the cluster in
