@@ -265,6 +265,7 @@ def test_many_watchers_and_a_slow_reader(server, keys):
             wires[-1].exists("/a", watch=True)
         writer = stack.enter_context(Wire(server.secure_port, tls=context))
         writer.connect(40_000)
+        assert all(wire.ping().error == 0 for wire in wires)
         writer.create("/a", b"x" * 1_000_000)
         assert [wire.receive().path for wire in wires] == ["/a"] * 600
         writer.submit_together(*[(Op.GET_DATA, Writer().string("/a").boolean(False).bytes)] * 50)
