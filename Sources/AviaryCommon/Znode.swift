@@ -50,8 +50,8 @@ public enum NodeMode: Hashable, Sendable {
     case ephemeralSequential
     /// The znode is deleted some time after its last child is deleted.
     case container
-    /// A TTL znode. It is deleted some time after it has had no writes and no children for the given time. The maximum
-    /// TTL is 1,099,511,627,775 ms.
+    /// A TTL znode. It is deleted some time after it has had no writes and no children for the given time. Time
+    /// during which no leader runs does not count. The maximum TTL is 1,099,511,627,775 ms.
     case timeToLive(milliseconds: Int64)
     /// A TTL znode whose name ends in a sequence number.
     case timeToLiveSequential(milliseconds: Int64)

@@ -60,7 +60,7 @@ first_seed() { echo $((16#0$(git rev-parse HEAD 2>/dev/null | cut -c1-7) + 1)); 
 start_simulation() {
     local first simulate=.build/release/simulate
     first=$(first_seed)
-    # From seed 5021 on, each mutant is found early.
+    # From seed 5021 on, each mutant is found within the 200 seeds that it gets.
     start_in_parallel "$simulate --changing --first-seed $first --seeds 100" \
         "$simulate --first-seed $first --seeds 250" \
         "$simulate --first-seed $((first + 250)) --seeds 250" \

@@ -195,8 +195,9 @@ final class EmbeddedGateway: ClientGateway {
         for session in sessions.values where !session.isAbandoned {
             guard let lease = session.lease else { continue }
             engine.touch(lease, at: tick)
-            // Report the session as ended after two thirds of its timeout without contact with a quorum, or without a confirmation of its activity. The program
-            // then learns of it before the cluster can expire the session and give its locks to another program.
+            // Report the session as ended after two thirds of its timeout without contact with a quorum, or without a
+            // confirmation of its activity. The program then learns of it before the cluster can expire the session
+            // and give its locks to another program.
             // Opening the session was itself contact with a quorum, so the time without contact is at most the
             // session's age.
             guard let timeout = session.timeoutMilliseconds, timeout > 0 else { continue }
