@@ -125,6 +125,25 @@ import Testing
         #expect(resent == 1)
     }
 
+    @Test("a retransmission during an outage is repeated when the link works again")
+    func resendsAfterOutage() {
+        var replica = SingleReplica()
+        let ballot = replica.lead()
+        replica.step(.propose(.named("A")))
+        replica.persistAll()
+        var resendTicks: [UInt64] = []
+        for tick in stride(from: UInt64(20), through: 700, by: 20) {
+            replica.step(.tick(Tick(rawValue: tick)))
+            guard !(420..<560).contains(tick) else { continue }
+            let round = replica.core.leadership.round
+            replica.receive(.heartbeatReply(ballot: ballot, round: round, tick: Tick(rawValue: tick)), from: 2)
+            for envelope in replica.effects.send {
+                if case .accept = envelope.message { resendTicks.append(tick) }
+            }
+        }
+        #expect(resendTicks == [560])
+    }
+
     @Test("reads beyond the limit fail immediately")
     func readsAreBounded() {
         var replica = SingleReplica(configure: { $0.pendingReadCountMax = 2 })

@@ -79,13 +79,13 @@ extension ConsensusReplica {
         let wait = 4 * configuration.retransmitMilliseconds
         if leadership.stalledSlot != firstOpenSlot {
             leadership.stalledSlot = firstOpenSlot
-            leadership.stalledSince = now
+            (leadership.stalledSince, leadership.hasResent) = (now, false)
         }
         let isStalled =
             firstOpenSlot < leadership.nextSlot && now.rawValue >= leadership.stalledSince.rawValue + wait
         let votes = isStalled ? window[firstOpenSlot].votes : .max
         let membership = memberships[ruleIndex(at: firstOpenSlot)].membership
-        if isStalled { leadership.stalledSince = now }
+        if isStalled { (leadership.stalledSince, leadership.hasResent) = (now, true) }
         for index in peers.indices where index != ownIndex {
             let isSilent =
                 !peers[index].sent.isEmpty && now.rawValue >= peers[index].progressTick.rawValue + wait
@@ -99,6 +99,14 @@ extension ConsensusReplica {
             peers[index].rewind(to: firstOpenSlot, now: now)
             sendAccepts(to: index, into: &effects)
         }
+    }
+
+    /// Repeats the retransmission for a stalled slot without its timeout, because a link works again. Otherwise a
+    /// flapping link could lose every retransmission, and yet carry enough heartbeats to prevent an election.
+    mutating func resendAfterOutage(into effects: inout Effects) {
+        guard leadership.hasResent else { return }
+        leadership.stalledSince = Tick(rawValue: 0)
+        resend(into: &effects)
     }
 
     /// Resends the unchosen slots that a voter has not acknowledged although it has acknowledged later ones. A
@@ -201,10 +209,13 @@ extension ConsensusReplica {
         _ ballot: Ballot, round: UInt64, tick: Tick, index: Int, into effects: inout Effects
     ) {
         guard role == .leader, ballot == leadership.ballot, round <= leadership.round else { return }
+        let silenceEnd = peers[index].lastHeard?.adding(milliseconds: configuration.retransmitMilliseconds)
+        let hadOutage = round > peers[index].answeredRound + 1 && silenceEnd.map { now >= $0 } == true
         peers[index].lastHeard = now
         peers[index].answeredRound = max(peers[index].answeredRound, round)
         peers[index].latestTick = max(peers[index].latestTick, tick)
         confirmRounds(into: &effects)
+        if hadOutage { resendAfterOutage(into: &effects) }
     }
 
     /// Finds the highest round that a quorum has answered, and answers the reads that waited for it.

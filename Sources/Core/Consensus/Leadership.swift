@@ -71,6 +71,8 @@ struct Leadership: Hashable, Sendable {
     /// The first unchosen slot at the last tick, and the time since which it has been the first.
     var stalledSlot = Slot.none
     var stalledSince = Tick(rawValue: 0)
+    /// Whether `stalledSlot` has been retransmitted.
+    var hasResent = false
     /// The limit on unchosen slots while the links to a quorum are saturated; see `followBacklog`.
     var backlogSlotCountMax = UInt64.max
     /// When this replica became the leader.
