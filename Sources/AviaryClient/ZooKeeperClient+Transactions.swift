@@ -24,13 +24,12 @@ extension ZooKeeperClient: TransactionalStore {
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
         try await transactionLock.lock()
-        var (conflictCount, expiries, claim) = (0, ViewExpiries(), [UInt8]?.none)
+        var (conflictCount, expiries, priority) = (0, ViewExpiries(), RemotePriority(session, path: ticketPath))
         defer {
-            if claim != nil { priority.release(session) }
+            priority.release()
             transactionLock.unlock()
         }
         repeat {
-            await priority.wait(claiming: claim, session)
             let view = try await RemoteView(self)
             let transaction = WriteTransaction(reading: view, dataByteCountMax: options.requestByteCountMax)
             var result = await transaction.run(body)
@@ -51,7 +50,7 @@ extension ZooKeeperClient: TransactionalStore {
             }
             if try await submit(transaction.draft.request, as: bytes) { return try result.get() }
             conflictCount += 1
-            if conflictCount >= TicketQueue.conflictCount { claim = sent.claim }
+            if conflictCount >= TicketQueue.conflictCount { priority.request(claiming: sent.claim) }
         } while !Task.isCancelled
         throw CallLimit.error("transaction")
     }

@@ -49,7 +49,7 @@ public final class ZooKeeperClient: Sendable {
     let chroot: Chroot
     let options: Options
     let transactionLock = TransactionLock()
-    let priority = RemotePriority()
+    let ticketPath = RemotePriority.makePath()
 
     private init(_ session: ClientSession, _ servers: [ServerAddress], _ chroot: Chroot, _ options: Options) {
         self.session = session

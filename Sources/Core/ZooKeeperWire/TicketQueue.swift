@@ -12,7 +12,9 @@ package struct TicketQueue: Sendable {
     package static let conflictCount = 3
     /// A ticket's data is its *claim*, which lists the paths that its transaction has read. Further bytes are ignored.
     package static let claimByteCountMax = 65_536
-    private static let hold = Duration.seconds(1)
+    /// Grants nothing, because a claim may contain protected paths.
+    package static let acl = ACL([ACLEntry(permissions: [], scheme: "world", id: "anyone")])
+    package static let hold = Duration.seconds(1)
     private static let creditMax = Duration.seconds(3)
 
     private var holder: (zxid: Int64, deadline: ContinuousClock.Instant)?

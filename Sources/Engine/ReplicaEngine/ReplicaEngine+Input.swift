@@ -91,7 +91,13 @@ extension ReplicaEngine {
             versions.want(CommandVersion.needed(by: kind, body))
         }
         let header = CommandHeader(kind: kind, session: session, attachment: attachment, sequence: sequence)
-        take(header, identities: identities, body: body)
+        let operation = OpCode(rawValue: kind)
+        if operation != .setData, TicketAdmission.applies(to: operation, body) {
+            let rewritten = shared.withLock { TicketAdmission.rewrite(operation, body, identities: identities, &$0) }
+            take(header, identities: identities, body: rewritten.bytes)
+        } else {
+            take(header, identities: identities, body: body)
+        }
         return .accepted
     }
 

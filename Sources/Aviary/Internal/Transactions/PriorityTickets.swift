@@ -34,8 +34,7 @@ struct PriorityTickets {
     {
         let (zxid, session) = (queue.holder(among: tickets.map { $0.zxid }, at: .now), priority.session)
         if exchange(&holder, with: zxid) != zxid {
-            let oldest = tickets.first { $0.zxid == zxid }
-            priority.pass(to: oldest.map { $0.session == session?.id ? .thisReplica : .peer } ?? .nobody)
+            priority.pass(to: tickets.first { $0.zxid == zxid }.map { Self.holder(of: $0, session, engine) } ?? .nobody)
         }
         if change?.isFinished == true { change = nil }
         guard let session, !session.isOver, change == nil else { return false }
@@ -45,6 +44,12 @@ struct PriorityTickets {
         }
         submit(own == nil ? .create : .delete, claim: priority.claim, session, engine, gateway)
         return true
+    }
+
+    private static func holder(of ticket: PriorityTicket, _ own: LocalSession?, _ engine: ReplicaEngine) -> WritePriority.Holder {
+        if ticket.session == own?.id { return .thisReplica }
+        let claim = engine.read(ticket.claim)
+        return claim.isRestricted ? .client(claim) : .peer
     }
 
     private mutating func submit(

@@ -23,10 +23,10 @@ final class TransactionRunner: @unchecked Sendable {
         on store: MetadataStore, _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
         let priority = store.driver.priority
-        var (conflictCount, expiries, wasTooLarge) = (0, ViewExpiries(), false)
+        var (conflictCount, expiries, wasTooLarge, hasYielded) = (0, ViewExpiries(), false, false)
         defer { if conflictCount >= TicketQueue.conflictCount { priority.release() } }
         while true {
-            if priority.isHeld { await priority.wait(isTransaction: true) }
+            if priority.isHeld { await priority.waitForPeer() }
             try await lock.lock()
             // If the sync fails, the checks below or the commit report the cause.
             if conflictCount >= Self.drainConflictCount || wasTooLarge { try? await store.sync() }
@@ -54,6 +54,13 @@ final class TransactionRunner: @unchecked Sendable {
             if encoded.count > Limits.embeddedWriteByteCountMax, transaction.draft.isSpeculative, !wasTooLarge {
                 wasTooLarge = true
                 lock.unlock()
+                continue
+            }
+            // Each commit yields to one client at most, so that a series of tickets cannot starve it.
+            hasYielded = !hasYielded && priority.isClaimedByClient(commit: encoded)
+            if hasYielded {
+                lock.unlock()
+                await priority.wait(toSubmit: .multi, request.encode)
                 continue
             }
             pipeline.append(&transaction.draft)

@@ -1,5 +1,5 @@
 package import CoreTypes
-internal import ZooKeeperWire
+package import ZooKeeperWire
 
 /// A ticket in the `TicketQueue`.
 package struct PriorityTicket {
@@ -26,11 +26,16 @@ package struct PriorityTicket {
         return tickets.filter { $0.session != .none }
     }
 
-    /// The entries of the ticket's claim.
-    package func claim(in tree: inout ZnodeTree) -> [[UInt8]] {
+    package func claim(in tree: inout ZnodeTree) -> TicketClaim {
         let path = Self.parent + [UInt8(ascii: "/")] + name
-        guard let found = unsafe try? tree.find(path.span.bytes, wantsData: true) else { return [] }
+        guard let found = unsafe try? tree.find(path.span.bytes, wantsData: true) else { return TicketClaim() }
         let data = unsafe [UInt8](copying: RawSpan(found.data).extracting(first: TicketQueue.claimByteCountMax))
-        return data.split(separator: UInt8(ascii: "\n")).map(Array.init)
+        return TicketClaim(data)
+    }
+
+    /// The Stat of a ticket of this session, which its ACL hides. Clients of 0.3 need it to renew their tickets.
+    package static func stat(at path: RawSpan, of session: SessionID, in tree: inout ZnodeTree) -> Stat? {
+        guard TicketAdmission.isTicket(path), let node = try? tree.znode(at: path) else { return nil }
+        return node.owner.session == session ? node.stat : nil
     }
 }

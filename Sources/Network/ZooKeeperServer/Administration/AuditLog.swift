@@ -255,13 +255,6 @@ final class AuditLog: ApplyObserver {
 
 extension OpCode {
     fileprivate var deletes: Bool { self == .delete || self == .tryRemove || self == .removeRecursive }
-
-    fileprivate var isCreate: Bool {
-        switch self {
-        case .create, .create2, .createContainer, .createTTL, .createIfNotExists: true
-        default: false
-        }
-    }
 }
 
 extension CreateMode {

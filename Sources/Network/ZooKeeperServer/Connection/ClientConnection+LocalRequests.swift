@@ -221,7 +221,9 @@ extension ClientConnection {
             return try withTree { tree, identities throws(TreeFailure) in try tree.stat(path, identities: identities) }
         } catch {
             if error == .refused(.noNode) { return nil }
-            throw error
+            let session = machine.session
+            guard let stat = tree.withLock({ PriorityTicket.stat(at: path, of: session, in: &$0) }) else { throw error }
+            return stat
         }
     }
 

@@ -1,0 +1,67 @@
+package import CoreTypes
+package import ZooKeeperWire
+
+/// Applies ACLs to a priority ticket, by rewriting the request that creates it before it is logged. The ticket then
+/// claims only znodes that its creator may read, and no client can read or change it.
+package enum TicketAdmission {
+    /// Omits the final hyphen of the prefix, which a negative sequence number could supply.
+    static func isTicket(_ path: RawSpan) -> Bool { path.extracting(first: 19).equals("/zookeeper/priority") }
+
+    /// Whether a request must pass through `rewrite`.
+    package static func applies(to operation: OpCode, _ body: RawSpan) -> Bool {
+        guard operation == .multi else { return operation.isCreate && isTicket(body.extracting(droppingFirst: 4)) }
+        var applies = false
+        operation.forEachWrite(in: body) { operation, path, _ in
+            if operation.isCreate, isTicket(path) { applies = true }
+        }
+        return applies
+    }
+
+    /// Returns the request to log. A ticket in a multi claims nothing, which bounds the lookups of one request.
+    package static func rewrite(_ operation: OpCode, _ body: RawSpan, identities: RawSpan, _ tree: inout ZnodeTree)
+        -> ByteBuilder
+    {
+        let (bytes, claimByteCountMax) = (ByteBuilder(), operation == .multi ? 0 : TicketQueue.claimByteCountMax)
+        var copiedCount = 0
+        operation.forEachWrite(in: body) { operation, path, fields in
+            var reader = JuteReader(body.extracting(fields))
+            guard operation.isCreate, isTicket(path), let request = try? CreateRequest(from: &reader, hasTTL: false),
+                CreateMode(rawValue: request.flags)?.isEphemeral == true
+            else { return }
+            var claim: [UInt8] = []
+            if let data = request.data { claim = [UInt8](copying: data.extracting(first: claimByteCountMax)) }
+            bytes.append(body.extracting(copiedCount..<fields.lowerBound))
+            bytes.append(juteString: path)
+            bytes.append(juteBytes: AccessCheck.isSuper(identities) ? claim : restricted(claim, identities, &tree))
+            TicketQueue.acl.encode(into: bytes)
+            bytes.append(bigEndian: request.flags)
+            copiedCount = fields.lowerBound + reader.offset
+        }
+        bytes.append(body.extracting(droppingFirst: copiedCount))
+        return bytes
+    }
+
+    private static func restricted(_ claim: [UInt8], _ identities: RawSpan, _ tree: inout ZnodeTree) -> [UInt8] {
+        var kept = [TicketClaim.separator]
+        // A truncated entry would claim another znode.
+        for entry in claim.split(separator: TicketClaim.separator)
+        where kept.count + entry.count < TicketQueue.claimByteCountMax {
+            let isList = entry.count > 1 && entry.last == UInt8(ascii: "/")
+            let path = Array(entry.dropLast(isList ? 1 : 0))
+            // The parent's ACL decides for a missing znode.
+            if mayRead(path, identities, &tree) ?? mayRead(TicketClaim.parent(of: path), identities, &tree) ?? false {
+                kept += entry + [TicketClaim.separator]
+            }
+        }
+        return kept
+    }
+
+    /// Nil if the znode does not exist.
+    private static func mayRead(_ path: [UInt8], _ identities: RawSpan, _ tree: inout ZnodeTree) -> Bool? {
+        do {
+            return unsafe try tree.statForWatch(path.span.bytes, identities: identities).map { _ in true }
+        } catch {
+            return false
+        }
+    }
+}

@@ -1,0 +1,41 @@
+internal import CoreTypes
+
+/// The znodes for which a priority ticket holds back other writers. The article *ViewFormat* has its format.
+package struct TicketClaim: Sendable {
+    /// Sorted.
+    private let entries: [ArraySlice<UInt8>]
+    /// Whether ACLs apply to the ticket's creator. Such a ticket must delay no write that it does not claim.
+    package let isRestricted: Bool
+
+    package static let separator = UInt8(ascii: "\n")
+
+    package init(_ data: [UInt8] = []) {
+        entries = data.split(separator: Self.separator).sorted { $0.lexicographicallyPrecedes($1) }
+        isRestricted = data.first == Self.separator
+    }
+
+    /// Whether a request would change a claimed znode or list of children.
+    package func conflicts(with operation: OpCode, _ body: RawSpan) -> Bool {
+        var conflicts = false
+        operation.forEachWrite(in: body) { operation, path, _ in
+            let path = [UInt8](copying: path)
+            conflicts =
+                conflicts || contains(path)
+                || operation != .setData && contains(TicketQueue.entry(forChildrenOf: Self.parent(of: path)))
+        }
+        return conflicts
+    }
+
+    package static func parent(of path: [UInt8]) -> [UInt8] {
+        Array(path.prefix(max(path.lastIndex(of: UInt8(ascii: "/")) ?? 0, 1)))
+    }
+
+    private func contains(_ entry: [UInt8]) -> Bool {
+        var (low, high) = (0, entries.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if entries[middle].lexicographicallyPrecedes(entry) { low = middle + 1 } else { high = middle }
+        }
+        return low < entries.count && entries[low].elementsEqual(entry)
+    }
+}
