@@ -9,8 +9,8 @@ struct AdminTarget: ParsableArguments {
 
     static let discussion = """
         With a data directory, the command uses the local server's control socket; run it as the server's user or as \
-        root. Otherwise it connects to --server, and must authenticate as a superuser or as an identity that has all \
-        permissions in the ACL of /.
+        root. Otherwise it connects to --server, and must authenticate as a superuser or as the administrator that \
+        aviary.closedRoot creates.
         """
 
     @Argument(help: "The data directory of a running local server. (default: use --server)") var directory: String?
@@ -54,8 +54,8 @@ struct AdminTarget: ParsableArguments {
             reason = response?["failure"] ?? "the server does not support this command; it needs Aviary 0.3 or later"
         } catch let error as AviaryError where error.code == .notAuthorized {
             reason = """
-                not authorized: only a superuser or an owner of / may do this; use --login or --tls, or give the data \
-                directory on the server's machine
+                not authorized: only a superuser or the administrator of aviary.closedRoot may do this; use --login \
+                or --tls, or give the data directory on the server's machine
                 """
         }
         printError("aviaryctl: \(server.servers): \(shown(reason.utf8))")

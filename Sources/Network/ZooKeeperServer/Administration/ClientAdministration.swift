@@ -20,10 +20,10 @@ final class ClientAdministration {
     /// A session's ephemerals are read only if it has at most this many.
     private static let readEphemeralCountMax = 10_000
 
-    /// Answers the `administer` extension, if the client is a superuser or the owner of the root.
+    /// Answers the `administer` extension, if the client is an administrator.
     func answer(_ body: RawSpan, of connection: ClientConnection, into bytes: ByteBuilder) throws -> LocalAnswer {
-        let (server, identities) = (connection.server, connection.encodedIdentities)
-        guard try server.engine.read({ try $0.isOwner(identities: identities.bytes) }) else {
+        let server = connection.server
+        guard try Self.isAdministrator(connection.identities, server) else {
             server.endings.note("admin request refused", "the client is no administrator", client: connection.endpoint)
             return .failed(.noAuth)
         }
@@ -33,6 +33,19 @@ final class ClientAdministration {
         let caller = "\(ClientNames.of(connection).userList) at \(connection.endpoint)"
         bytes.append(juteString: answer(request, from: caller, server).text)
         return .body
+    }
+
+    /// The root's ACL alone proves nothing, because any client can add itself to it while it is open or not checked.
+    private static func isAdministrator(_ identities: ClientIdentities, _ server: ZooKeeperServer) throws -> Bool {
+        if identities.proven.contains(.init("super", "")) { return true }
+        let security = server.configuration.security
+        var candidates = identities
+        if !security.rootOwnersAdminister {
+            guard security.closesRoot, !server.engine.skipsACLs else { return false }
+            candidates = identities.filter { $0.id.starts(with: RootClosing.credentialsPrefix.utf8) }
+        }
+        let encoded = candidates.encoded
+        return try server.engine.read { try $0.isOwner(identities: encoded.bytes) }
     }
 
     func answer(_ request: ControlMessage, from caller: String, _ server: ZooKeeperServer) -> ControlMessage {

@@ -44,6 +44,13 @@ struct ClientIdentities {
         return true
     }
 
+    /// A copy with only some of the identities and aliases.
+    func filter(_ isIncluded: (Identity) -> Bool) -> ClientIdentities {
+        var copy = ClientIdentities(address: address)
+        for identity in proven + aliases where isIncluded(identity) { _ = copy.add(identity) }
+        return copy
+    }
+
     /// The identities that `whoAmI` lists, including the address.
     ///
     /// ZooKeeper iterates over a Java hash set, so its order depends on the IDs. This is that order for up to 11 identities.

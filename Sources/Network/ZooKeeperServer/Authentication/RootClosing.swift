@@ -22,6 +22,8 @@ internal import ZooKeeperWire
 ///
 /// Thread: the server's event loop.
 final class RootClosing {
+    /// The users file does not allow `+` in a name, so none of its users can shadow the administrator.
+    static let credentialsPrefix = "first+admin:"
     private static let retryNanoseconds: Int64 = 5_000_000_000
 
     private unowned let engine: ReplicaEngine
@@ -71,11 +73,10 @@ final class RootClosing {
         let isOpen = root.entries.contains(where: Self.isOpen)
         if !isOpen { try settlePassword(root) }
         if isOpen, !(try files.exists(candidate)) {
-            // The users file does not allow `+` in a name, so none of its users can shadow this one.
-            let line = Array("first+admin:\(randomSecret())\n".utf8)
+            let line = Array("\(Self.credentialsPrefix)\(randomSecret())\n".utf8)
             try files.replaceFile(candidate, with: line.span.bytes)
         }
-        let list = isOpen ? ACL([try candidateEntry()] + root.entries.filter { !Self.isOpen($0) }) : root
+        let list = isOpen ? ACL([try candidateEntry()] + Self.keptEntries(of: root)) : root
         return try (isOpen ? ["/"] : ["/zookeeper", "/zookeeper/quota"]).compactMap { path in
             let present = try access(of: path)
             guard present.list.entries.contains(where: Self.isOpen) else { return nil }
@@ -83,6 +84,15 @@ final class RootClosing {
             body.append(setACLRequest: path, acl: list, version: present.version)
             return body
         }
+    }
+
+    /// If any client could have added the other entries, they lose the permission to appoint an administrator.
+    private static func keptEntries(of root: ACL) -> [ACLEntry] {
+        var kept = root.entries.filter { !isOpen($0) }
+        if root.entries.contains(where: { isOpen($0) && $0.permissions.contains(.admin) }) {
+            for index in kept.indices { kept[index].permissions.remove(.admin) }
+        }
+        return kept
     }
 
     /// Whether an ACL entry grants `world` more than read permission.

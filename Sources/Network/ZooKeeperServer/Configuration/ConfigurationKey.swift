@@ -65,6 +65,7 @@ enum ConfigurationKey: Sendable {
         "aviary.acceptSha1Digests": .deferred,
         "aviary.allowSkipACL": .deferred,
         "aviary.closedRoot": .deferred,
+        "aviary.rootOwnersAdminister": .deferred,
         "aviary.showAllNames": .deferred,
         "aviary.maxUnauthenticated": .deferred,
         "aviary.maxUnauthenticatedPerAddress": .deferred,

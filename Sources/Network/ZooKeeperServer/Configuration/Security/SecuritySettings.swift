@@ -38,6 +38,8 @@ package struct SecuritySettings: Equatable, Sendable {
 
     package var aclSetting = ACLSetting.check
     var closesRoot = false
+    /// Whether every identity with all permissions on the root may send admin commands over the client port.
+    var rootOwnersAdminister = false
     /// Whether monitoring output includes paths that are not world-readable.
     var showsAllNames = false
     var unauthenticatedCountMax = 1_024

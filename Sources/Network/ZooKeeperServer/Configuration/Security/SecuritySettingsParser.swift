@@ -19,6 +19,7 @@ struct SecuritySettingsParser {
         parseIdentities()
         parseEnforcement()
         settings.closesRoot = values.flag("aviary.closedRoot")
+        settings.rootOwnersAdminister = values.flag("aviary.rootOwnersAdminister")
         parseDigests()
         readSkipACL()
         settings.requiresPeerAuthentication = values.flag("quorum.auth.serverRequireSasl")
@@ -102,6 +103,10 @@ struct SecuritySettingsParser {
             settings.superPassword = Password(text: password)
         }
         for key in values.keys where key.hasPrefix("superUser") {
+            guard key == "superUser" || key.hasPrefix("superUser.") else {
+                values.warn(key, "is ignored, as in ZooKeeper: to add a superuser, write superUser or superUser.SUFFIX")
+                continue
+            }
             if let name = values.text(key) { settings.superUsers.append(.init("sasl", name)) }
         }
     }
