@@ -7,10 +7,11 @@ import ZooKeeperWire
 /// Requests about watches.
 extension ClientConnection {
     /// Sets a watch, unless the connection has reached its limit.
-    func watch(_ path: RawSpan, _ kind: WatchKind) -> LocalAnswer {
+    func watch(_ path: RawSpan, _ kind: WatchKind, isProvisional: Bool = false) -> LocalAnswer {
         guard engine.watches.count(of: attachment) < server.configuration.watchesPerConnectionMax else {
             return .tooManyWatches
         }
+        if kind == .child, !isProvisional { provisionalWatches.confirm(path) }
         engine.watches.add(attachment, kind, path: path)
         return .body
     }

@@ -78,6 +78,7 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var cold = ColdRequests()
     /// The replies that another thread encodes, oldest first. They precede `output`.
     @exclusivity(unchecked) var largeReads: [LargeRead] = []
+    var provisionalWatches = ProvisionalWatches()
     /// Whether the connection is queued in `HeavyClients`, which maintains this.
     @exclusivity(unchecked) var isQueued = false
     /// Whether the next write has already waited for a transaction with priority.

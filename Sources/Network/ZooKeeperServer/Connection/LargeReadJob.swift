@@ -19,8 +19,10 @@ final class LargeReadJob: Sendable {
     private let source: Source
     /// The reads of a `multiRead` that only the connection can answer, by their offsets in `body`.
     private let answered: [Int: (answer: LocalAnswer, bytes: [UInt8])]
-    /// The paths of the child watches that the request has added. A list that succeeds removes its path.
-    private let unusedWatches: Mutex<Set<[UInt8]>>
+    /// The request's ID in `ProvisionalWatches`.
+    private let listID: UInt64
+    /// The paths of the lists with a watch that have succeeded.
+    private let watchedPaths = Mutex<[[UInt8]]>([])
 
     /// Takes a view of the tree, and sets the request's watches. Fails if the connection must refuse the request.
     init?(_ operation: OpCode, body: RawSpan, on connection: ClientConnection) {
@@ -28,7 +30,7 @@ final class LargeReadJob: Sendable {
         guard let source = try? Self.source(of: operation, body: body, on: connection) else { return nil }
         let (identities, setsWatches) = (connection.encodedIdentities, operation != .multiRead || multi.isKeeper)
         var answered: [Int: (answer: LocalAnswer, bytes: [UInt8])] = [:]
-        var watches: Set<[UInt8]> = []
+        listID = connection.provisionalWatches.begin()
         var hasCapacity = true
         ZnodeRead.forEach(in: operation, body) { read, offset in
             if read.isSpecial {
@@ -41,10 +43,11 @@ final class LargeReadJob: Sendable {
             guard setsWatches, read.wantsWatch, Self.isWatchable(read, identities.bytes, connection.tree) else {
                 return
             }
-            if read.isList, !connection.engine.watches.contains(connection.attachment, .children, path: read.path) {
-                watches.insert([UInt8](copying: read.path))
+            if read.isList {
+                let isNew = !connection.engine.watches.contains(connection.attachment, .children, path: read.path)
+                connection.provisionalWatches.add([UInt8](copying: read.path), isNew: isNew)
             }
-            if connection.watch(read.path, read.isList ? .child : .data) != .body { hasCapacity = false }
+            if connection.watch(read.path, read.isList ? .child : .data, isProvisional: true) != .body { hasCapacity = false }
         }
         guard hasCapacity else {
             connection.cutOffForWatches()
@@ -52,7 +55,6 @@ final class LargeReadJob: Sendable {
         }
         (self.operation, self.body, self.multi, self.source) = (operation, [UInt8](copying: body), multi, source)
         (self.identities, self.answered) = ([UInt8](copying: identities.bytes), answered)
-        unusedWatches = Mutex(watches)
     }
 
     private static func source(of operation: OpCode, body: RawSpan, on connection: ClientConnection) throws -> Source {
@@ -79,9 +81,7 @@ final class LargeReadJob: Sendable {
 
     /// Removes the watches of the lists that have failed after all, for example because of a child's ACL.
     func removeUnusedWatches(of connection: ClientConnection) {
-        // A later read may have set the same watch.
-        guard connection.largeReads.count == 1, connection.output.count == 0 else { return }
-        for path in unusedWatches.withLock({ $0 }) {
+        for path in connection.provisionalWatches.finish(listID, succeeded: watchedPaths.withLock { $0 }) {
             _ = connection.engine.watches.remove(connection.attachment, .children, path: path.span.bytes)
         }
     }
@@ -149,7 +149,7 @@ final class LargeReadJob: Sendable {
             into: bytes)
         if read.isList, read.wantsWatch {
             let path = [UInt8](copying: read.path)
-            unusedWatches.withLock { _ = $0.remove(path) }
+            watchedPaths.withLock { $0.append(path) }
         }
         return count
     }
