@@ -1,19 +1,9 @@
+import CoreTypes
 import Glibc
 import ToolOutput
 
 /// Escapes control characters in user data, so that it prints safely on one terminal line.
-func shown(_ bytes: some Collection<UInt8>) -> String {
-    // Fast path for printable ASCII.
-    if bytes.allSatisfy({ (0x20..<0x7F).contains($0) }) { return String(decoding: bytes, as: UTF8.self) }
-    var text = ""
-    for scalar in String(decoding: bytes, as: UTF8.self).unicodeScalars {
-        switch scalar.properties.generalCategory {
-        case .control, .format, .lineSeparator, .paragraphSeparator: text += scalar.escaped(asASCII: true)
-        default: text.unicodeScalars.append(scalar)
-        }
-    }
-    return text
-}
+func shown(_ bytes: some Collection<UInt8>) -> String { String(decoding: bytes, as: UTF8.self).printable() }
 
 /// Formats a zxid or session ID as ZooKeeper's tools do.
 func hexadecimal(_ number: UInt64) -> String { "0x" + String(number, radix: 16) }

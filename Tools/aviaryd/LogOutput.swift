@@ -48,7 +48,7 @@ struct LogOutput: AdjustableLogHandler {
         switch format {
         case .text:
             line =
-                "\(LogOutput.timestamp()) \(event.level) \(event.message)"
+                "\(LogOutput.timestamp()) \(event.level) \(event.message.description.printable())"
                 + pairs.map { " \($0.key)=\(LogOutput.quoted($0.value))" }.joined()
         case .json:
             let fields =
@@ -78,7 +78,7 @@ struct LogOutput: AdjustableLogHandler {
     /// Quotes the text if it is empty or contains spaces, quotation marks or control characters.
     private static func quoted(_ text: String) -> String {
         text.isEmpty
-            || text.unicodeScalars.contains { $0.value <= 0x20 || $0 == "\"" || (0x7F...0xA0).contains($0.value) }
+            || text.unicodeScalars.contains { $0 == " " || $0 == "\"" || $0 == "\u{A0}" || !$0.isPrintable }
             ? JSONValue.text(text).formatted() : text
     }
 }

@@ -126,8 +126,6 @@ extension String {
     /// The path for use in a message: truncated if it is very long, and with control characters escaped.
     package var short: String {
         let characterCountMax = 256
-        let isPlain = unicodeScalars.allSatisfy { $0.value >= 0x20 && $0.value != 0x7F }
-        let text = utf8.count > characterCountMax ? prefix(characterCountMax) + "..." : self[...]
-        return isPlain ? String(text) : String(text.debugDescription.dropFirst().dropLast())
+        return (utf8.count > characterCountMax ? prefix(characterCountMax) + "..." : self).printable()
     }
 }

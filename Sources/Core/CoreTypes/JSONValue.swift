@@ -86,30 +86,23 @@ private struct JSONWriter {
         bytes += repeatElement(UInt8(ascii: " "), count: 2 * depth)
     }
 
-    /// Escapes all control characters, so that users' text cannot control a terminal.
+    /// Escapes all unprintable characters, so that users' text cannot control a terminal.
     private mutating func append(quoting text: String) {
         bytes.append(UInt8(ascii: "\""))
         defer { bytes.append(UInt8(ascii: "\"")) }
         if text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }) {
             return bytes += text.utf8
         }
-        for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"): bytes += [UInt8(ascii: "\\"), byte]
-            case UInt8(ascii: "\n"): bytes += "\\n".utf8
-            case UInt8(ascii: "\r"): bytes += "\\r".utf8
-            case UInt8(ascii: "\t"): bytes += "\\t".utf8
-            case 0..<0x20, 0x7F: append(escaping: byte)
-            // In UTF-8, U+0080 to U+009F are 0xC2 followed by the code point.
-            case 0x80...0x9F where bytes.last == 0xC2:
-                bytes.removeLast()
-                append(escaping: byte)
-            default: bytes.append(byte)
+        for scalar in text.unicodeScalars {
+            switch scalar {
+            case "\"", "\\": bytes += [UInt8(ascii: "\\"), UInt8(ascii: scalar)]
+            case "\n": bytes += "\\n".utf8
+            case "\r": bytes += "\\r".utf8
+            case "\t": bytes += "\\t".utf8
+            case _ where scalar.isPrintable: UTF8.encode(scalar) { bytes.append($0) }
+            default:
+                for unit in scalar.utf16 { bytes += "\\u\(String(0x10000 + Int(unit), radix: 16).dropFirst())".utf8 }
             }
         }
-    }
-
-    private mutating func append(escaping codePoint: UInt8) {
-        bytes += "\\u00\(codePoint < 16 ? "0" : "")\(String(codePoint, radix: 16))".utf8
     }
 }

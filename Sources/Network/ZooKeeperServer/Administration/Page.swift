@@ -1,3 +1,5 @@
+import CoreTypes
+
 /// Builds a status page: plain HTML without scripts.
 struct Page {
     private var body = ""
@@ -5,7 +7,7 @@ struct Page {
     /// Escapes untrusted text for HTML.
     static func escaped(_ text: String) -> String {
         var result = ""
-        for scalar in text.unicodeScalars {
+        for scalar in text.printable(keeping: "\t\r\n").unicodeScalars {
             switch scalar {
             case "&": result += "&amp;"
             case "<": result += "&lt;"

@@ -23,7 +23,7 @@ extension ZooKeeperServer {
             guard !figures.isEmpty else { return -1 }
             return figures.reduce(0) { $0.addingReportingOverflow($1).overflow ? .max : $0 + $1 }
         }
-        return namespaces.sorted { $0.key < $1.key }.flatMap { name, quotas in
+        return namespaces.sorted { $0.key < $1.key }.map { ($0.key.printable(), $0.value) }.flatMap { name, quotas in
             // A nested quota's usage is already included in the outer one.
             let paths = Set(quotas.map { $0.path[...] })
             let outermost = quotas.filter { quota in

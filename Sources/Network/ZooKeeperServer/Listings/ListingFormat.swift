@@ -80,7 +80,7 @@ struct ListingFormat {
     }
 
     private static func group(_ heading: String, _ lines: [String]) -> String {
-        lines.reduce(into: "\(heading)\n") { $0 += "\t\($1)\n" }
+        lines.reduce(into: "\(heading.printable())\n") { $0 += "\t\($1.printable())\n" }
     }
 
     /// Only the leader knows real expiry times, so this shows when each session would expire if its client went silent
