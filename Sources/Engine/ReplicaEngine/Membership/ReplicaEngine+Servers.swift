@@ -59,6 +59,11 @@ extension ReplicaEngine {
 
     // MARK: Reconfiguration
 
+    /// Whether a change passes the checks that ZooKeeper makes too: the syntax, and the number of voters.
+    package func isWellFormed(_ change: ServerChange) -> Bool {
+        (try? servers?.parsing(change)).map { $0.voters.count >= change.voterCountMin } ?? false
+    }
+
     /// Validates a change, with the checks in the same order as ZooKeeper's. The tree checks the permission when it
     /// applies the change.
     package func plan(_ change: ServerChange) throws(ServerChangeRefusal) -> ServerChangePlan {

@@ -44,6 +44,13 @@ package struct ServerList: Equatable, Sendable {
     /// Returns the list with the whole change applied, or throws. A joining server replaces an existing one with the
     /// same ID.
     package func changed(by change: ServerChange) throws(ServerEntryError) -> ServerList {
+        let changed = try parsing(change)
+        try changed.check()
+        return changed
+    }
+
+    /// Like `changed`, but checks only the syntax.
+    func parsing(_ change: ServerChange) throws(ServerEntryError) -> ServerList {
         var changed = self
         if change.replacesAll { changed.servers = [] }
         for number in change.leaving {
@@ -53,7 +60,6 @@ package struct ServerList: Equatable, Sendable {
             changed.servers.removeAll { $0.member.id.rawValue == number }
         }
         for line in change.joining { try changed.take(line, needsAllPorts: change.needsAllPorts) }
-        try changed.check()
         return changed
     }
 

@@ -9,19 +9,6 @@ import ZooKeeperWire
 
 /// Reconfiguration, requested by clients with `reconfig` or by `aviaryctl` over the control socket.
 extension ZooKeeperServer {
-    /// Converts a `reconfig` request to a command. The tree checks the ACL when it applies the command.
-    ///
-    /// An unauthorized client whose server list is invalid gets `noAuth` instead of `badArguments`. Some lists that are
-    /// invalid here are valid in ZooKeeper, which would answer that client with `noAuth`.
-    func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
-        do throws(ServerChangeRefusal) {
-            return try command(forReconfig: body, identities: identities)
-        } catch {
-            guard error.code == .badArguments, !mayReconfigure(identities) else { throw error }
-            throw ServerChangeRefusal(.noAuth, "the client may not write /zookeeper/config; also, \(error.reason)")
-        }
-    }
-
     private func mayReconfigure(_ identities: RawSpan) -> Bool {
         if engine.skipsACLs { return true }
         let (path, owner, reply) = (Array("/zookeeper/config".utf8), Identities.owner, ByteBuilder())
@@ -35,7 +22,8 @@ extension ZooKeeperServer {
         return AccessCheck.allows(.write, reply.bytes.extracting(droppingLast: Stat.byteCount), identities)
     }
 
-    private func command(forReconfig body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
+    /// Converts a `reconfig` request to a command. The tree checks the ACL when it applies the command.
+    func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         guard configuration.isReconfigurable else {
             throw ServerChangeRefusal(.reconfigDisabled, "reconfig is disabled; set reconfigEnabled=true")
         }
@@ -61,7 +49,9 @@ extension ZooKeeperServer {
             return try engine.plan(change).command
         } catch {
             if error.code == .newConfigNoQuorum, mayReconfigure(identities) { engine.nominate(change) }
-            throw error
+            // Some lists that are invalid here are valid in ZooKeeper, which goes on to check the ACL.
+            guard error.code == .badArguments, engine.isWellFormed(change), !mayReconfigure(identities) else { throw error }
+            throw ServerChangeRefusal(.noAuth, "the client may not write /zookeeper/config; also, \(error.reason)")
         }
     }
 
