@@ -3,6 +3,7 @@
 
 // Walks LMDB's B-trees without waiting for the disk. See `PageProbe`.
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -63,15 +64,26 @@ static inline void aviary_note_cached(const aviary_pages *pages, size_t page, ui
     if (pages->cached) __atomic_fetch_or(&pages->cached[page / 64], bits, __ATOMIC_RELAXED);
 }
 
+/// System calls need an address at the start of one of the machine's pages, which may be larger than the file's.
+static inline void *aviary_machine_page_of(const uint8_t *address) {
+    return (void *)((uintptr_t)address & -(uintptr_t)getpagesize());
+}
+
+/// Returns 0 if this process may ask which pages of a map are cached, and otherwise errno.
+static inline int aviary_lmdb_probe_error(void *map) {
+    unsigned char state;
+    return mincore(map, 1, &state) == 0 ? 0 : errno;
+}
+
 static inline bool aviary_is_cached(const aviary_pages *pages, size_t page) {
     uint64_t bit = 1ull << page % 64, bits = 0;
     if (pages->cached && __atomic_load_n(&pages->cached[page / 64], __ATOMIC_RELAXED) & bit) return true;
     bool is_wide = pages->checks_neighbors && (page | 63) < pages->page_count;
     size_t first = is_wide ? page / 64 * 64 : page, count = is_wide ? 64 : 1;
     unsigned char states[64];
-    if (mincore((void *)(pages->map + first * pages->page_size), (count - 1) * pages->page_size + 1, states) != 0) {
-        memset(states, 1, sizeof states);
-    }
+    void *start = aviary_machine_page_of(pages->map + first * pages->page_size);
+    // A page in an unknown state is cold until a loader has set its bit. Without bits, it would stay cold forever.
+    if (mincore(start, (count - 1) * pages->page_size + 1, states) != 0) return !pages->cached;
     for (size_t index = 0; index < count; index++) bits |= (uint64_t)(states[index] & 1) << (first + index) % 64;
     if (bits) aviary_note_cached(pages, page, bits);
     return bits & bit;
@@ -289,7 +301,7 @@ static inline size_t aviary_lmdb_sample_leaf(aviary_pages pages, size_t number, 
     *weight = 1;
     for (int depth = 0; number < pages.page_count && depth < aviary_depth_max; depth++) {
         const uint8_t *page = pages.map + number * pages.page_size, *header_end = page + pages.header_size;
-        madvise((void *)page, pages.page_size, MADV_WILLNEED);  // Prevents read-ahead.
+        madvise(aviary_machine_page_of(page), pages.page_size, MADV_WILLNEED);  // Prevents read-ahead.
         size_t lower = aviary_u16(header_end - 4), upper = aviary_u16(header_end - 2);
         size_t count = aviary_entry_count(&pages, page);
         if (lower > upper || upper > pages.page_size || count == 0) break;

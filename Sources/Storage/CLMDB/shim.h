@@ -12,6 +12,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 /// Prints the remedy before LMDB aborts the process. LMDB checks the structure of pages with assertions, which cannot
@@ -95,8 +96,9 @@ static inline int aviary_lmdb_identity(const char *path, uint64_t *device, uint6
 }
 
 /// Returns the address at which this process has mapped a file, or 0. LMDB 0.9 reports the address only for a fixed
-/// map. Searches for a shared mapping of exactly this length with the file's inode or resolved path.
-static inline uintptr_t aviary_lmdb_find_map(const char *path, uint64_t inode, uint64_t byte_count) {
+/// map. Searches for a shared mapping of exactly this length with the file's device and inode. Its resolved path
+/// matches too, because btrfs and overlayfs list another device there than `stat` reports.
+static inline uintptr_t aviary_lmdb_find_map(const char *path, uint64_t device, uint64_t inode, uint64_t byte_count) {
     FILE *maps = fopen("/proc/self/maps", "re");
     if (!maps) return 0;
     char *resolved = realpath(path, NULL);
@@ -105,13 +107,15 @@ static inline uintptr_t aviary_lmdb_find_map(const char *path, uint64_t inode, u
     uintptr_t found = 0;
     while (!found && getline(&line, &capacity, maps) > 0) {
         unsigned long long start, end, offset, number;
-        char permissions[8], device[32];
+        unsigned int high, low;
+        char permissions[8];
         int name_at = 0;
-        if (sscanf(line, "%llx-%llx %7s %llx %31s %llu %n", &start, &end, permissions, &offset, device, &number,
-                   &name_at) < 6) continue;
+        if (sscanf(line, "%llx-%llx %7s %llx %x:%x %llu %n", &start, &end, permissions, &offset, &high, &low, &number,
+                   &name_at) < 7) continue;
         if (permissions[3] != 's' || offset != 0 || end - start != byte_count) continue;
         line[strcspn(line, "\n")] = 0;
-        if (number == inode || (resolved && name_at > 0 && strcmp(line + name_at, resolved) == 0)) {
+        int is_same_file = number == inode && makedev(high, low) == device;
+        if (is_same_file || (resolved && name_at > 0 && strcmp(line + name_at, resolved) == 0)) {
             found = (uintptr_t)start;
         }
     }

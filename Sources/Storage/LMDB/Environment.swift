@@ -70,9 +70,9 @@ internal import Synchronization
         mapByteCount = unsafe information.me_mapsize
         pageByteCount = Int(statistics.ms_psize)
         cachedPages = CachedPages(pageCountMax: mapByteCount / pageByteCount)
-        let inode = (try? EnvironmentIdentity.status(of: path, reportedAs: path))?.1 ?? 0
+        let (device, inode, _) = (try? EnvironmentIdentity.status(of: path, reportedAs: path)) ?? (0, 0, 0)
         unsafe map = UnsafeMutableRawPointer(
-            bitPattern: unsafe aviary_lmdb_find_map(path, inode, UInt64(mapByteCount)))
+            bitPattern: unsafe aviary_lmdb_find_map(path, device, inode, UInt64(mapByteCount)))
     }
 
     /// Closes the file. Every transaction holds its environment, so none is open by now.

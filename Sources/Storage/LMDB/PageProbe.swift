@@ -1,5 +1,6 @@
 internal import CLMDB
 internal import CoreTypes
+internal import SystemPackage
 
 /// Searches for many keys at once, and never waits for the disk.
 ///
@@ -57,6 +58,19 @@ internal import CoreTypes
         if unsafe search.is_cold { return unsafe .cold(page: search.page) }
         guard let value = unsafe search.value else { return .notFound }
         return unsafe .found(Value(buffer: UnsafeRawBufferPointer(start: value, count: search.value_size)))
+    }
+}
+
+extension Environment {
+    /// Why a `PageProbe` cannot find out which pages are cached, and the remedy; nil if it can.
+    package var probeFailure: String? {
+        guard let map = unsafe map else {
+            return "/proc/self/maps does not list the store, so disk reads delay all clients; mount /proc"
+        }
+        let error = unsafe aviary_lmdb_probe_error(map)
+        guard error != 0 else { return nil }
+        return "mincore failed (\(Errno(rawValue: error))), which slows down reads of a large store; allow mincore in the "
+            + "system call filter"
     }
 }
 

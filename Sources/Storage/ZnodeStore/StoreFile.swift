@@ -34,6 +34,7 @@ final class StoreFile: Sendable {
     var path: String { environment.path }
     var tuning: StoreTuning { options.tuning }
     var usedByteCount: Int { environment.information.usedByteCount }
+    var probeFailure: String? { environment.probeFailure }
     var runDatabases: [Database] { runs.withLock { $0.databases } }
 
     func beginReading() throws(StoreError) -> ReadTransaction {

@@ -144,7 +144,7 @@ struct EngineOpening {
         _ notices: [String], _ endsInstallation: Bool
     ) throws(EngineError) -> ReplicaEngine {
         var report = ReplayReport()
-        report.notices = notices
+        (report.notices, report.storeWarning) = (notices, store.warning)
         if let notice = store.conversionNotice { report.notices.append(notice) }
         report.checkpointSlot = tree.appliedSlot
         let base = known == nil ? try directory.restoredBase(in: &tree) : nil

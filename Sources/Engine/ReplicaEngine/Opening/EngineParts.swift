@@ -44,4 +44,6 @@ package struct ReplayReport: Sendable {
     package var openNanoseconds: UInt64 = 0
     /// Messages for the operator, such as a rebuilt store or data that could not be verified.
     package var notices: [String] = []
+    /// `EngineStore.warning` at startup.
+    package var storeWarning: String?
 }

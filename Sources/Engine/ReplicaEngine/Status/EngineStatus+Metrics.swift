@@ -22,6 +22,7 @@ extension EngineStatus {
     /// Messages for the operator about recovery at startup; empty after a clean shutdown.
     package var recoveryNotices: [String] {
         var notices = replay.notices
+        if let warning = replay.storeWarning { notices.append(warning) }
         if let cut = replay.log.cut {
             let fate =
                 cut.mayHaveBeenAcknowledged
@@ -48,7 +49,7 @@ extension EngineStatus {
     package var shortage: String? { log.shortage.map { "\($0)" } }
 
     /// The current health warning: a storage problem, or else a problem with `skipACL`. Nil if there is none.
-    package var healthWarning: String? { counters.storageWarning(log) ?? acls.warning }
+    package var healthWarning: String? { counters.storageWarning(log) ?? acls.warning ?? replay.storeWarning }
 
     /// The metrics, most important first. Keys are lower case with underscores, and end with their unit.
     package var figures: [(key: String, value: String)] {

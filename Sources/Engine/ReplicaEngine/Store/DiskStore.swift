@@ -197,6 +197,10 @@ package final class DiskStore: EngineStore {
 
     package var byteCount: Int { opened.withLock { $0 }?.usedByteCount ?? 0 }
 
+    package var warning: String? {
+        opened.withLock { $0 }?.probeFailure.map { "cannot probe the page cache: \($0)" }
+    }
+
     package var figures: [(key: String, value: String)] {
         guard let status = opened.withLock({ $0 })?.status else { return [] }
         return [

@@ -63,11 +63,18 @@ package protocol EngineStore: ZnodeBase {
     /// Bytes on disk.
     var byteCount: Int { get }
 
+    /// A problem of the environment that slows the store down, with the remedy.
+    var warning: String? { get }
+
     /// The store's own metrics, for `mntr` and the metrics endpoint.
     var figures: [(key: String, value: String)] { get }
 
     /// Closes the store. No method may be called afterwards.
     func close()
+}
+
+extension EngineStore {
+    package var warning: String? { nil }
 }
 
 /// A store that is being built from a peer's snapshot. Used by one thread at a time.

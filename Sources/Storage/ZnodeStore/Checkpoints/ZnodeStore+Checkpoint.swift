@@ -129,6 +129,9 @@ extension ZnodeStore {
     /// The size of the file up to its last used page. Non-blocking and thread-safe.
     package var usedByteCount: Int { file.usedByteCount }
 
+    /// Why the store cannot find out which of its pages are cached, and the remedy; nil if it can.
+    package var probeFailure: String? { file.probeFailure }
+
     /// The store's current state and counters. Costs a few microseconds. Thread-safe.
     package var status: StoreStatus {
         var status = StoreStatus()
