@@ -178,6 +178,12 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("a leader that cannot fetch its corrupt slots steps down before the outage reaches three seconds")
+    func corruptLeader() {
+        let report = World(options(600_220, steps: 20_000)).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five voters and one observer meet all guarantees")
     func manyReplicas() {
         var options = options(3)

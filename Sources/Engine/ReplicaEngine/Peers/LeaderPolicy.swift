@@ -35,7 +35,7 @@ final class LeaderPolicy {
             // A checkpoint that makes normal progress ends within these five seconds, so only a stalled one causes a
             // leadership transfer.
             case .checkpointBehind: (5_000, 5_000, "writes are waiting for a checkpoint")
-            case .corruptValue: (5_000, 5_000, "a committed write is corrupt in the transaction log")
+            case .corruptValue: (500, 500, "a committed write is corrupt in the transaction log")
             case .losesVote: (0, 1_000, "this server is losing its vote")
             case .hasNoVote: (500, 1_000, "this server no longer has a vote")
             // Retry rarely, because writes pause during each leadership transfer.
