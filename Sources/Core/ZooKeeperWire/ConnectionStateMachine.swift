@@ -288,7 +288,7 @@ package struct ConnectionStateMachine {
         return .barrier(token: token, followsCommands: !onlyReadsWait)
     }
 
-    private mutating func fail(_ header: RequestHeader, with error: ErrorCode, at now: Int64) -> RequestAction {
+    package mutating func fail(_ header: RequestHeader, with error: ErrorCode, at now: Int64) -> RequestAction {
         if queue.isEmpty { return .fail(error) }
         append(header, .turnToFail(error), at: now)
         return .wait

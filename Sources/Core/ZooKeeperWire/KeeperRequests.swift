@@ -47,10 +47,14 @@ package struct KeeperFeatures {
     package static let path: StaticString = "/keeper/feature_flags"
     /// The znode that older Keeper clients read instead.
     package static let versionPath: StaticString = "/keeper/api_version"
+    /// Holds the size in bytes, in ASCII decimal, above which a Keeper client refuses to send a request.
+    package static let requestSizePath: StaticString = "/keeper/max_request_size"
     /// One bit per feature, most significant first. First byte: filtered list, multi-read, check-not-exists,
     /// create-if-not-exists, recursive remove, watches in a multi, check-stat, persistent watches. Second byte: create
-    /// with stats, try-remove, list with data, recursive list.
-    package static let flags: [UInt8] = [0b1111_1111, 0b1111_0000]
+    /// with stats, try-remove, list with data, recursive list, TTL znodes, containers, maximum request size.
+    package static let flags: [UInt8] = [0b1111_1111, 0b1111_1110]
     /// API version 3, which implies the first three features of `flags`.
     package static let version: [UInt8] = [UInt8(ascii: "3")]
+    /// The protocol versions of a connect request that ask for 64-bit xids, without and with tracing.
+    package static let wideXidVersions: ClosedRange<Int32> = 11...12
 }

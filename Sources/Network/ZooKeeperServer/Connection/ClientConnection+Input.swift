@@ -130,13 +130,7 @@ extension ClientConnection {
             }
             let length = bytes.integer(bigEndianAt: offset, Int32.self)
             let start = offset + FrameLength.byteCount
-            var most = frameByteCountMax
-            if length > most, mayReadInBulk, length <= Self.multiReadByteCountMax {
-                guard bytes.byteCount - start >= RequestHeader.byteCount else { break }
-                let isMultiRead = bytes.integer(bigEndianAt: start + 4, Int32.self) == OpCode.multiRead.rawValue
-                if isMultiRead { most = Self.multiReadByteCountMax }
-            }
-            guard case .body(let count) = FrameLength(length, byteCountMax: most) else {
+            guard case .body(let count) = FrameLength(length, byteCountMax: frameByteCountMax) else {
                 refuse(length: length)
                 return bytes.byteCount
             }
@@ -262,18 +256,13 @@ extension ClientConnection {
     private var frameByteCountMax: Int {
         let most = server.configuration.frameByteCountMax
         if machine.phase == .awaitingConnect { return min(most, Limits.firstFrameByteCountMax) }
-        return login.isRequired ? min(most, Self.loginFrameByteCountMax) : most
+        if login.isRequired { return min(most, Self.loginFrameByteCountMax) }
+        return isOfKeeperClient ? max(most, Self.keeperFrameByteCountMax) : most
     }
 
-    /// The maximum size in bytes of a `multiRead` request from a ClickHouse Keeper client, unless `jute.maxbuffer`
-    /// allows more. ClickHouse does not split these requests, and one may list every part of a table: 100,000 paths of
-    /// about 130 bytes.
-    private static let multiReadByteCountMax = 16 << 20
-
-    /// Whether the client may send a `multiRead` that exceeds `jute.maxbuffer`. It must have a session, have
-    /// authenticated if that is required, and have identified itself as a ClickHouse Keeper client by reading Keeper's
-    /// feature flags.
-    private var mayReadInBulk: Bool { isOfKeeperClient && !login.isRequired }
+    /// The frame size limit of a ClickHouse Keeper client, unless `jute.maxbuffer` allows more. ClickHouse does not split
+    /// a `multiRead`, and one may list every part of a table: 100,000 paths of about 130 bytes.
+    static let keeperFrameByteCountMax = 16 << 20
 
     private func refuse(length: Int32) {
         let most = server.configuration.frameByteCountMax
@@ -325,6 +314,15 @@ extension ClientConnection {
         var reader = JuteReader(frame)
         guard let header = try? RequestHeader(from: &reader) else {
             return cutOff("a frame of \(frame.byteCount) bytes is too short for a request header")
+        }
+        if isOfKeeperClient, frame.byteCount > server.configuration.frameByteCountMax, header.operation != .multiRead {
+            // ClickHouse never resumes a session, so it gets an error where other clients lose their connection.
+            server.endings.note(
+                "request refused",
+                "its \(frame.byteCount) bytes exceed jute.maxbuffer; raise that setting on all servers, or write less at once",
+                client: endpoint, level: .warning)
+            trace.begin(header, body: RawSpan())
+            return act(machine.fail(header, with: .badArguments, at: server.now), on: header, body: RawSpan())
         }
         take(header, body: frame.extracting(RequestHeader.byteCount..<frame.byteCount))
     }
@@ -412,6 +410,13 @@ extension ClientConnection {
     // MARK: The first frame
 
     private func connect(_ frame: RawSpan) {
+        if frame.byteCount >= 4, KeeperFeatures.wideXidVersions.contains(frame.integer(bigEndianAt: 0, Int32.self)) {
+            server.endings.note(
+                "client refused", "64-bit xids are not supported; remove use_xid_64 from ClickHouse's configuration",
+                client: endpoint, level: .warning)
+            // The response has protocol version 0, from which ClickHouse reports the cause.
+            return answer(connect: machine.refused())
+        }
         var reader = JuteReader(frame)
         guard let request = try? ConnectRequest(from: &reader) else {
             return cutOff("the first frame (\(frame.byteCount) bytes) is not a connect request")

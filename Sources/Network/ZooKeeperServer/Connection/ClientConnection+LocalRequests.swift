@@ -180,7 +180,7 @@ extension ClientConnection {
     @inline(__always)
     static func hasSyntheticReply(_ path: RawSpan) -> Bool {
         path.equals(KeeperFeatures.path) || path.equals(KeeperFeatures.versionPath) || path.equals("/zookeeper/config")
-            || path.equals(ExtensionList.path)
+            || path.equals(ExtensionList.path) || path.equals(KeeperFeatures.requestSizePath)
     }
 
     /// If `path` is `/zookeeper/config` and no reconfiguration has stored a server list there yet, rewrites the reply
@@ -194,6 +194,11 @@ extension ClientConnection {
     /// support Keeper's operations. The list of Aviary's own extensions is served in the same way.
     private func features(at path: RawSpan) -> [UInt8]? {
         if path.equals(ExtensionList.path) { return server.extensions.data }
+        if path.equals(KeeperFeatures.requestSizePath) {
+            // The client applies it to reads too, so it must not be `jute.maxbuffer`.
+            isOfKeeperClient = true
+            return Array("\(max(server.configuration.frameByteCountMax, Self.keeperFrameByteCountMax))".utf8)
+        }
         let isOfVersion = path.equals(KeeperFeatures.versionPath)
         guard isOfVersion || path.equals(KeeperFeatures.path), engine.begins(version: CommandVersion.second)
         else {

@@ -105,7 +105,7 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var answerByteCount = 0
     private var endTimer: Scheduled<Void>?
     /// The client has read ClickHouse Keeper's feature flags or API version.
-    var isOfKeeperClient = false
+    @exclusivity(unchecked) var isOfKeeperClient = false
     /// Whether reads must see every previously acknowledged write.
     @exclusivity(unchecked) var readsAreLinearizable = false
     /// Whether the output is held back because it contains the reply to a `reconfig` request, which the client must not
