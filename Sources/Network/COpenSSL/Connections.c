@@ -220,8 +220,12 @@ aviary_step aviary_connection_read(aviary_connection *connection, void *bytes, s
     return outcome(connection, SSL_read_ex(connection->ssl, bytes, capacity, count));
 }
 
-aviary_step aviary_connection_write(aviary_connection *connection, const void *bytes, size_t count) {
-    if (count == 0) return aviary_step_done;
+aviary_step aviary_connection_write(aviary_connection *connection, const void *bytes, size_t count, bool has_more) {
+    if (has_more) {
+        SSL_clear_mode(connection->ssl, SSL_MODE_RELEASE_BUFFERS);
+    } else {
+        SSL_set_mode(connection->ssl, SSL_MODE_RELEASE_BUFFERS);
+    }
     forget_errors();
     size_t written;
     return outcome(connection, SSL_write_ex(connection->ssl, bytes, count, &written));

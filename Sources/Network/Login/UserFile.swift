@@ -93,7 +93,7 @@ package final class UserFile: Sendable {
         // The error omits the name, which may be a password typed into the wrong field.
         guard let user = self[name] else { throw LoginError("no such user") }
         guard areEqualInConstantTime(Array(hash.utf8), Array(user.hash.utf8)) else {
-            throw LoginError("wrong password", name: name)
+            throw LoginError("wrong password", name: user.name)
         }
         remembered.withLock { $0[name] = authenticationCode(for: password, key: key) }
         return user

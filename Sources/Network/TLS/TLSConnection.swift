@@ -42,10 +42,13 @@ final class TLSConnection {
     private var isEstablished = false
     private var refusal: Failure?
     private var output = ByteBuffer()
+    /// Nil if a record may hold several messages.
+    private var boundaries: MessageBoundaries?
     /// Lazy because OpenSSL's callbacks need the address of `self`.
     private lazy var pointer = open()
 
-    init(_ files: WatchedFiles<TLSKeys>, _ role: Role) {
+    init(_ files: WatchedFiles<TLSKeys>, _ role: Role, separatesMessages: Bool = false) {
+        boundaries = separatesMessages ? MessageBoundaries() : nil
         self.files = files
         self.role = role
         keys = files.value
@@ -80,9 +83,18 @@ final class TLSConnection {
         let byteCount = buffers.reduce(0) { $0 + $1.readableBytes + $1.readableBytes / 128 + 128 }
         output.reserveCapacity(minimumWritableBytes: byteCount)
         for buffer in buffers {
-            let step = buffer.withUnsafeReadableBytes { aviary_connection_write(pointer, $0.baseAddress, $0.count) }
-            guard step == .done else { throw failure }
+            guard buffer.withUnsafeReadableBytes(encrypt) else { throw failure }
         }
+    }
+
+    private func encrypt(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        var rest = bytes
+        while !rest.isEmpty {
+            let count = boundaries?.advance(in: rest) ?? rest.count
+            guard aviary_connection_write(pointer, rest.baseAddress, count, count < rest.count) == .done else { return false }
+            rest = UnsafeRawBufferPointer(rebasing: rest[count...])
+        }
+        return true
     }
 
     /// Adds close_notify to the output. The handshake must be complete.

@@ -18,13 +18,17 @@ extension ChannelPipeline.SynchronousOperations {
     ///
     /// - Parameters:
     ///   - fromServers: the connecting peer must present a server certificate too.
-    /// - heard: needed if the `TLSEvent`s are handled on another event loop. It returns a future that completes once
-    ///   that loop has handled `beginning`. The handshake waits for that future.
+    ///   - separatesMessages: ends a record with each length-prefixed message, as ZooKeeper does. kazoo reads one message
+    ///     each time its socket is readable, and would overlook the rest of a record.
+    ///   - delay: called after `TLSEvent.beginning`. The handshake waits for the future that it returns, if any.
     package func acceptTLS(
-        _ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool = false,
-        heard: (() -> EventLoopFuture<Void>)? = nil
+        _ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool = false, separatesMessages: Bool = false,
+        delay: @escaping () -> EventLoopFuture<Void>? = { nil }
     ) throws {
-        try addHandler(FirstByte(keys, allowsPlain: allowsPlain, fromServers: fromServers, heard: heard))
+        try addHandler(
+            FirstByte(allowsPlain: allowsPlain, delay: delay) {
+                TLSConnection(keys, .accepting(fromServers: fromServers), separatesMessages: separatesMessages)
+            })
     }
 
     /// Adds the client side of TLS to a channel that is connecting.
@@ -40,22 +44,23 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
     private static let handshakeRecord: UInt8 = 0x16
+    /// A client sends only its hello before the server answers.
+    private static let heldByteCountMax = 256 << 10
 
-    private let keys: WatchedFiles<TLSKeys>
     private let allowsPlain: Bool
-    private let fromServers: Bool
-    private let heard: (() -> EventLoopFuture<Void>)?
-    /// Input that arrived while the handshake waits for another event loop to handle `TLSEvent.beginning`.
+    private let delay: () -> EventLoopFuture<Void>?
+    private let makeConnection: () -> TLSConnection
+    /// Input that arrived while the handshake waits for `delay`.
     private var held: ByteBuffer?
 
-    init(_ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool, heard: (() -> EventLoopFuture<Void>)?) {
-        self.heard = heard
-        self.keys = keys
+    init(allowsPlain: Bool, delay: @escaping () -> EventLoopFuture<Void>?, makeConnection: @escaping () -> TLSConnection) {
         self.allowsPlain = allowsPlain
-        self.fromServers = fromServers
+        self.delay = delay
+        self.makeConnection = makeConnection
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        if held?.readableBytes ?? 0 > Self.heldByteCountMax { return context.close(promise: nil) }
         guard held?.writeImmutableBuffer(unwrapInboundIn(data)) == nil else { return }
         let isTLS = unwrapInboundIn(data).readableBytesView.first == Self.handshakeRecord
         guard isTLS || allowsPlain else {
@@ -64,9 +69,9 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
             return context.close(promise: nil)
         }
         context.fireUserInboundEventTriggered(isTLS ? TLSEvent.beginning : .plain)
-        guard isTLS, let heard else { return leave(context, data, isTLS: isTLS) }
+        guard isTLS, let delayed = delay() else { return leave(context, data, isTLS: isTLS) }
         held = unwrapInboundIn(data)
-        heard().assumeIsolated().whenSuccess {
+        delayed.assumeIsolated().whenSuccess {
             guard let held = self.held.take() else { return }
             let pipeline = context.pipeline
             self.leave(context, NIOAny(held), isTLS: true)
@@ -74,11 +79,13 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
+    func handlerRemoved(context: ChannelHandlerContext) { held = nil }
+
     private func leave(_ context: ChannelHandlerContext, _ data: NIOAny, isTLS: Bool) {
         guard context.channel.isActive else { return }
         let pipeline = context.pipeline.syncOperations
         if isTLS {
-            let handler = TLSHandler(TLSConnection(keys, .accepting(fromServers: fromServers)))
+            let handler = TLSHandler(makeConnection())
             guard (try? pipeline.addHandler(handler, position: .after(self))) != nil else {
                 return context.close(promise: nil)
             }

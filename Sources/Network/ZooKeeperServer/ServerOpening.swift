@@ -91,10 +91,14 @@ final class ServerOpening {
     func acceptor(atSecurePort: Bool) -> @Sendable (any Channel) -> EventLoopFuture<Void> {
         let keys = atSecurePort || configuration.security.unifiesClientPort ? protection.clientKeys : nil
         let opening = NIOLoopBound(self, eventLoop: eventLoop)
-        return { [clientLoops] channel in
+        return { [clientLoops, pacer = protection.handshakes] channel in
+            // `heard` completes once the engine's event loop has admitted a connection of a client loop.
             func addTLS(heard: (() -> EventLoopFuture<Void>)?) throws {
                 guard let keys else { return }
-                try channel.pipeline.syncOperations.acceptTLS(keys, allowsPlain: !atSecurePort, heard: heard)
+                try channel.pipeline.syncOperations.acceptTLS(keys, allowsPlain: !atSecurePort, separatesMessages: true) {
+                    guard let heard else { return pacer.delay(channel) }
+                    return heard().flatMap { pacer.delay(channel) ?? channel.eventLoop.makeSucceededVoidFuture() }
+                }
             }
             if let clientLoops { return clientLoops.relay(channel, tls: addTLS) { try opening.value.accept($0) } }
             return channel.eventLoop.makeCompletedFuture {

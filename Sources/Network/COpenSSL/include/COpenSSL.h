@@ -142,7 +142,8 @@ void aviary_connection_free(aviary_connection *connection);
 void aviary_connection_lend(aviary_connection *connection, const void *_Nullable bytes, size_t count);
 aviary_step aviary_connection_handshake(aviary_connection *connection);
 aviary_step aviary_connection_read(aviary_connection *connection, void *_Nullable bytes, size_t capacity, size_t *count);
-aviary_step aviary_connection_write(aviary_connection *connection, const void *_Nullable bytes, size_t count);
+/// Ends a record after the bytes. `has_more` keeps the record buffer for a call that follows at once.
+aviary_step aviary_connection_write(aviary_connection *connection, const void *_Nullable bytes, size_t count, bool has_more);
 /// Sends close_notify.
 void aviary_connection_shut_down(aviary_connection *connection);
 /// OpenSSL's reason for the step that failed, for example "no shared cipher".

@@ -14,13 +14,14 @@ final class AdmissionControl {
         var connection: ClientConnection
         var work: @Sendable () -> LoginOutcome
         var header: RequestHeader
+        /// Nil if the user is unknown.
+        var user: String?
     }
-
-    static let budgetSpent = "too many recent authentication failures from this address"
 
     let protection: Protection
     private(set) var unauthenticated: UnauthenticatedConnections<ClientConnection>
-    var failures = FailureBudget()
+    /// By address, which only orders the checks, and by user and address, which limits password guessing.
+    private var failures = FailureBudget()
     private var waiting: [Check] = []
     private var running: Check?
     private let completionTarget: CompletionTarget
@@ -56,6 +57,7 @@ final class AdmissionControl {
         guard server.now >= lookAt else { return }
         lookAt = server.now + 1_000_000_000
         failures.forget(at: server.now)
+        protection.handshakes.forget(at: server.now)
         protection.jaas?.scheduleReload(logger: server.logger)
         protection.users?.scheduleReload(logger: server.logger)
     }
@@ -67,10 +69,6 @@ final class AdmissionControl {
     /// - Returns: false if the connection was closed instead.
     func admit(_ connection: ClientConnection) -> Bool {
         let (address, now) = (connection.identities.address, connection.server.now)
-        guard !failures.isSpent(by: address, at: now) else {
-            connection.reject(Self.budgetSpent)
-            return false
-        }
         if connection.login.isUnauthenticated { return true }
         let loser = unauthenticated.add(connection, from: address, at: now)
         connection.login.isUnauthenticated = loser !== connection
@@ -80,28 +78,55 @@ final class AdmissionControl {
     }
 
     /// Unregisters a connection that has authenticated or closed.
-    func release(_ connection: ClientConnection, hasFailed: Bool) {
+    func release(_ connection: ClientConnection) {
         guard connection.login.isUnauthenticated else { return }
         connection.login.isUnauthenticated = false
         unauthenticated.remove(connection)
+        // A remembered password needs no check, so a client that abandons one has learned that its guess was wrong.
+        for check in waiting where check.connection === connection { noteFailure(of: connection, as: check.user) }
         waiting.removeAll { $0.connection === connection }
-        if hasFailed { failures.noteFailure(of: connection.identities.address, at: connection.server.now) }
+        guard connection.login.isInHandshake else { return }
+        protection.handshakes.noteFailure(of: connection.identities.address, at: connection.server.now)
+    }
+
+    // MARK: Failed authentications
+
+    /// Closes the connection if its address has given too many wrong passwords for this user. Other users at the address
+    /// are not affected.
+    ///
+    /// - Returns: false if the connection was closed.
+    func mayAuthenticate(_ connection: ClientConnection, as user: String?) -> Bool {
+        guard let user, failures.isSpent(by: Self.key(user, connection), at: connection.server.now) else { return true }
+        connection.reject("too many recent authentication failures of this user from this address", holder: String(user.prefix(200)))
+        return false
+    }
+
+    func noteFailure(of connection: ClientConnection, as user: String?) {
+        for key in [connection.identities.address, Self.key(user, connection)] { failures.noteFailure(of: key, at: connection.server.now) }
+    }
+
+    private static func key(_ user: String?, _ connection: ClientConnection) -> [UInt8] {
+        let address = connection.identities.address
+        return address + repeatElement(UInt8(address.count), count: 17 - address.count) + (user ?? "").utf8.prefix(256)
     }
 
     // MARK: Checks
 
     /// Verifies credentials on another thread, one check at a time. Meanwhile the connection counts as unauthenticated
     /// and processes no request.
-    func check(_ connection: ClientConnection, _ header: RequestHeader, _ work: @escaping @Sendable () -> LoginOutcome)
+    func check(_ connection: ClientConnection, _ header: RequestHeader, user: String?, _ work: @escaping @Sendable () -> LoginOutcome)
     {
-        waiting.append(Check(connection: connection, work: work, header: header))
+        waiting.append(Check(connection: connection, work: work, header: header, user: user))
         beginNext(connection.server)
     }
 
     private func beginNext(_ server: ZooKeeperServer) {
         guard running == nil else { return }
-        // Addresses with fewer recent failures go first, so that password guessing does not delay other clients.
-        let debts = waiting.map { failures.debtNanoseconds(of: $0.connection.identities.address, at: server.now) }
+        // Addresses and users with fewer recent failures go first, so that password guessing does not delay other clients.
+        let debts = waiting.map {
+            failures.debtNanoseconds(of: $0.connection.identities.address, at: server.now)
+                + failures.debtNanoseconds(of: Self.key($0.user, $0.connection), at: server.now)
+        }
         guard let index = debts.min().flatMap(debts.firstIndex) else { return }
         let check = waiting.remove(at: index)
         running = check

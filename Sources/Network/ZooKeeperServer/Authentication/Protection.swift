@@ -12,6 +12,7 @@ package struct Protection: Sendable {
     private(set) var peers: PeerTLS?
     private(set) var jaas: WatchedFiles<JAASSection>?
     private(set) var users: WatchedFiles<UserFile>?
+    let handshakes = HandshakePacer()
     /// The logger for the audit log; nil if audit lines go to the server log.
     package var auditLogger: Logger?
 

@@ -37,27 +37,3 @@ struct UnauthenticatedConnections<Connection: AnyObject> {
         if let index = entries.firstIndex(where: { $0.connection === connection }) { entries.remove(at: index) }
     }
 }
-
-/// Rate-limits authentication failures per address: a burst of 100, then 10 per second.
-struct FailureBudget {
-    private static let nanosecondsEach: Int64 = 100_000_000
-    private static let burstCount: Int64 = 100
-    private static let addressCountMax = 65_536
-
-    /// For each address, the time at which its recent failures stop counting, so that it may again fail a full burst.
-    private var forgivenAt: [[UInt8]: Int64] = [:]
-
-    func debtNanoseconds(of address: [UInt8], at now: Int64) -> Int64 { max((forgivenAt[address] ?? now) - now, 0) }
-
-    func isSpent(by address: [UInt8], at now: Int64) -> Bool {
-        debtNanoseconds(of: address, at: now) >= Self.burstCount * Self.nanosecondsEach
-    }
-
-    mutating func noteFailure(of address: [UInt8], at now: Int64) {
-        guard !isSpent(by: address, at: now), forgivenAt.count < Self.addressCountMax || forgivenAt[address] != nil
-        else { return }
-        forgivenAt[address] = now + debtNanoseconds(of: address, at: now) + Self.nanosecondsEach
-    }
-
-    mutating func forget(at now: Int64) { forgivenAt = forgivenAt.filter { $0.value > now } }
-}

@@ -26,6 +26,15 @@ enum LoginOutcome: Sendable {
     case user(UserFile.User)
     case sasl(SASLStep, any SASLExchange)
     case failed(LoginError)
+
+    /// The user whose credentials were checked; nil if there is no such user, or the exchange is incomplete.
+    var userName: String? {
+        switch self {
+        case .user(let user): user.name
+        case .sasl(let step, _): step.name
+        case .failed(let error): error.name
+        }
+    }
 }
 
 /// Authentication with certificates, passwords and Kerberos tickets.
@@ -131,10 +140,11 @@ extension ClientConnection {
             scheme.elementsEqual("user".utf8) || scheme.elementsEqual("digest".utf8) && users[name] != nil
         {
             let password = Array(credentials.dropFirst(nameBytes.count + 1).prefix(Self.loginFrameByteCountMax))
-            guard server.admissionControl.admit(self) else { return }
+            let (control, known) = (server.admissionControl, users[name]?.name)
+            guard control.mayAuthenticate(self, as: known), control.admit(self) else { return }
             if let user = users.recall(name, password: password) { return conclude(header, .user(user)) }
             let shortName = String(decoding: nameBytes.prefix(256), as: UTF8.self)
-            return check(header) { () throws(LoginError) in .user(try users.verify(shortName, password: password)) }
+            return check(header, user: known) { () throws(LoginError) in .user(try users.verify(shortName, password: password)) }
         }
         if server.authenticator.prove(scheme: scheme, credentials: credentials, to: &identities) {
             return accept(header)
@@ -162,9 +172,9 @@ extension ClientConnection {
         }
     }
 
-    private func check(_ header: RequestHeader, _ work: @escaping @Sendable () throws(LoginError) -> LoginOutcome) {
+    private func check(_ header: RequestHeader, user: String? = nil, _ work: @escaping @Sendable () throws(LoginError) -> LoginOutcome) {
         login.isBeingChecked = true
-        server.admissionControl.check(self, header) {
+        server.admissionControl.check(self, header, user: user) {
             do throws(LoginError) {
                 return try work()
             } catch {
@@ -177,6 +187,9 @@ extension ClientConnection {
     /// the authentication request are processed at the end of the event-loop iteration.
     func checked(_ header: RequestHeader, _ outcome: LoginOutcome) {
         login.isBeingChecked = false
+        // This applies to right credentials too, so that a refusal does not reveal them.
+        guard server.admissionControl.mayAuthenticate(self, as: outcome.userName) else { return }
+        if case .failed = outcome { server.admissionControl.noteFailure(of: self, as: outcome.userName) }
         guard machine.phase == .served else { return }
         conclude(header, outcome)
         server.noteInput(of: self)
@@ -207,7 +220,6 @@ extension ClientConnection {
                 return refuse(header, with: .sessionClosedRequireSASLAuth)
             }
             guard isSASL, security.keepsFailedSASLClients else { return refuse(header, with: .authFailed) }
-            server.admissionControl.failures.noteFailure(of: identities.address, at: server.now)
             noteIdentities()
             answer(header, token: nil)
         }
@@ -226,7 +238,7 @@ extension ClientConnection {
         // file can authenticate with a `digest` auth packet, and that password is verified.
         let schemes = security.requiredSchemes.flatMap { $0 == "digest" ? [$0, "user"] : [$0] }.map { Array($0.utf8) }
         if identities.proven.contains(where: { schemes.contains($0.scheme) }) { login.isRequired = false }
-        if !login.isRequired, login.exchange == nil { server.admissionControl.release(self, hasFailed: false) }
+        if !login.isRequired, login.exchange == nil { server.admissionControl.release(self) }
     }
 
     private func noteFailure(_ scheme: String, _ error: LoginError) {

@@ -288,10 +288,7 @@ final class ClientConnection: ChannelDuplexHandler {
         unread = ByteBuffer()
         expectNothing()
         output.removeAll(keepingAtMost: 0)
-        // Count an authentication failure only if the connection closed during its TLS handshake, or had a session and
-        // was still unauthenticated. A four-letter word, or a connection that got no session on this server, does not
-        // count.
-        server.admissionControl.release(self, hasFailed: login.isInHandshake || machine.session != .none)
+        server.admissionControl.release(self)
         server.heavyClients.connectionClosed(self)
         server.connectionClosed(self)
     }
