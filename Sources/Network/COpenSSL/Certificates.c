@@ -5,7 +5,7 @@
 
 aviary_certificate *aviary_certificate_parse(const uint8_t *bytes, size_t count) {
     aviary_library();
-    X509 *certificate = d2i_X509(NULL, &bytes, (long)count);
+    X509 *certificate = aviary_der_size(bytes, count) == count ? d2i_X509(NULL, &bytes, (long)count) : NULL;
     ERR_clear_error();
     return certificate;
 }

@@ -45,6 +45,7 @@ static bool set_ciphers(SSL_CTX *context, const char *iana_names) {
 /// Every choice of algorithm is explicit, so that the system's defaults neither admit nor refuse a peer.
 static bool set_algorithms(SSL_CTX *context, const char *ciphers, bool allows_version_13) {
     // A higher level would refuse certificates that ZooKeeper accepts, such as those of a CA that signs with SHA-1.
+    // Trust.c applies Java's minimums instead, and `SystemPolicy` reports the difference.
     SSL_CTX_set_security_level(context, 0);
     return SSL_CTX_set_min_proto_version(context, *ciphers ? TLS1_2_VERSION : TLS1_3_VERSION)
            && SSL_CTX_set_max_proto_version(context, allows_version_13 ? TLS1_3_VERSION : TLS1_2_VERSION)

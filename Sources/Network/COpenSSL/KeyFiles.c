@@ -13,6 +13,15 @@ bool aviary_give_key(EVP_PKEY *key, void *taker, aviary_take_block take) {
     return count > 0;
 }
 
+size_t aviary_der_size(const uint8_t *bytes, size_t count) {
+    const uint8_t *end = bytes;
+    ASN1_TYPE *value = d2i_ASN1_TYPE(NULL, &end, (long)count);
+    size_t size = value && ASN1_TYPE_get(value) == V_ASN1_SEQUENCE ? (size_t)(end - bytes) : 0;
+    ASN1_TYPE_free(value);
+    ERR_clear_error();
+    return size;
+}
+
 // MARK: PEM
 
 bool aviary_read_pem(const uint8_t *bytes, size_t count, void *taker, aviary_take_block take) {

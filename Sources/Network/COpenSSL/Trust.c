@@ -36,7 +36,7 @@ bool aviary_trust_add(aviary_trust *trust, const uint8_t *bytes, size_t count) {
 
 bool aviary_trust_revoke(aviary_trust *trust, const uint8_t *bytes, size_t count) {
     X509 *certificate = aviary_certificate_parse(bytes, count);
-    X509_CRL *list = certificate ? NULL : d2i_X509_CRL(NULL, &bytes, (long)count);
+    X509_CRL *list = certificate || aviary_der_size(bytes, count) != count ? NULL : d2i_X509_CRL(NULL, &bytes, (long)count);
     ERR_clear_error();
     return certificate ? sk_X509_push(trust->revoked, certificate) != 0 : list && sk_X509_CRL_push(trust->lists, list);
 }
@@ -59,13 +59,35 @@ static bool is_trusted_itself(const aviary_trust *trust, X509 *certificate) {
     return false;
 }
 
-/// MD5 and older digests allow forged certificates. SHA-1, which OpenSSL rates at 63 bits, is accepted, as Java accepts it.
-static bool has_weak_signature(X509 *certificate) {
+/// The security bits of a certificate's signature.
+static int signature_bits(X509 *certificate) {
     int bits = 0;
-    return !X509_get_signature_info(certificate, NULL, NULL, &bits, NULL) || bits < 63;
+    return X509_get_signature_info(certificate, NULL, NULL, &bits, NULL) ? bits : 0;
 }
 
-static int verify(const aviary_trust *trust, STACK_OF(X509) *chain, bool of_server) {
+/// Applies Java's minimums, and lowers `bits` to the certificate's security bits.
+///
+/// An anchor is trusted because it is in the trust store, whatever its signature.
+static int check_strength(X509 *certificate, bool is_anchor, int *bits) {
+    EVP_PKEY *key = X509_get0_pubkey(certificate);
+    int key_bits = key ? EVP_PKEY_get_security_bits(key) : 0, signed_bits = is_anchor ? key_bits : signature_bits(certificate);
+    if (key_bits < *bits) *bits = key_bits;
+    if (signed_bits < *bits) *bits = signed_bits;
+    if (!key) return X509_V_ERR_EE_KEY_TOO_SMALL;
+    bool has_modulus = EVP_PKEY_is_a(key, "RSA") || EVP_PKEY_is_a(key, "RSA-PSS") || EVP_PKEY_is_a(key, "DSA");
+    if (EVP_PKEY_get_bits(key) < (has_modulus ? 1024 : 224)) return X509_V_ERR_EE_KEY_TOO_SMALL;
+    // MD5 and older digests allow forged certificates. OpenSSL rates SHA-1, which Java accepts, at 63 bits.
+    return signed_bits < 63 ? X509_V_ERR_CA_MD_TOO_WEAK : X509_V_OK;
+}
+
+bool aviary_certificate_has_small_key(aviary_certificate *certificate, int *bits) {
+    bool is_root = X509_get_extension_flags(certificate) & EXFLAG_SS;
+    bool is_small = check_strength(certificate, is_root, bits) == X509_V_ERR_EE_KEY_TOO_SMALL;
+    ERR_clear_error();
+    return is_small;
+}
+
+static int verify(const aviary_trust *trust, STACK_OF(X509) *chain, bool of_server, int *bits) {
     X509 *holder = sk_X509_value(chain, 0);
     // A store looks certificates up by name, and several self-signed ones may share a name.
     X509_STORE *alone = is_trusted_itself(trust, holder) ? made(X509_STORE_new()) : NULL;
@@ -81,9 +103,8 @@ static int verify(const aviary_trust *trust, STACK_OF(X509) *chain, bool of_serv
             error = X509_V_OK;
             STACK_OF(X509) *path = X509_STORE_CTX_get0_chain(context);
             for (int index = 0; index < sk_X509_num(path); index++) {
-                // The last one is trusted because it is in the trust store, whatever its signature.
-                bool is_anchor = index == sk_X509_num(path) - 1;
-                if (!is_anchor && has_weak_signature(sk_X509_value(path, index))) error = X509_V_ERR_CA_MD_TOO_WEAK;
+                int weakness = check_strength(sk_X509_value(path, index), index == sk_X509_num(path) - 1, bits);
+                if (weakness != X509_V_OK) error = weakness;
                 if (is_revoked(trust, sk_X509_value(path, index))) error = X509_V_ERR_CERT_REVOKED;
             }
         } else if (X509_STORE_CTX_get_error(context) != X509_V_OK) {
@@ -95,14 +116,16 @@ static int verify(const aviary_trust *trust, STACK_OF(X509) *chain, bool of_serv
     return error;
 }
 
-const char *aviary_trust_refusal(const aviary_trust *trust, aviary_chain *chain, bool of_server) {
-    int error = verify(trust, chain, of_server);
+const char *aviary_trust_refusal(const aviary_trust *trust, aviary_chain *chain, bool of_server, int *bits) {
+    int error = verify(trust, chain, of_server, bits);
     ERR_clear_error();
     switch (error) {
     case X509_V_OK: return NULL;
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN: return "certificate is not signed by a trusted CA";
+    case X509_V_ERR_EE_KEY_TOO_SMALL:
+        return "a key in the certificate chain is too small; reissue it with 2048-bit RSA or with P-256";
     case X509_V_ERR_INVALID_PURPOSE: return of_server ? "certificate is not for a server" : "certificate is not for a client";
     default: return X509_verify_cert_error_string(error);
     }

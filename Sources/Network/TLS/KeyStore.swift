@@ -13,18 +13,14 @@ struct KeyStore {
     ///   encrypted with another password.
     init(_ bytes: [UInt8], password: String?, wantsKey: Bool) throws(TLSError) {
         let blocks: [PEMBlock]
-        let isText = bytes.firstRange(of: "-----BEGIN ".utf8) != nil
+        let isText = PEMBlock.isPEM(bytes)
         if isText {
             blocks = try PEMBlock.all(inPEM: bytes)
         } else if bytes.starts(with: JavaKeyStore.magic) {
             let entries = try JavaKeyStore(password: password).blocks(in: bytes, wantsKey: wantsKey)
             if wantsKey { blocks = entries } else { blocks = try Self.trusted(among: entries) }
-        } else if X509Certificate(der: bytes) != nil {
-            blocks = [PEMBlock(label: PEMBlock.certificate, bytes: bytes)]
-        } else if bytes.first == 0x30, wantsKey {
-            blocks = try PEMBlock.all(inPKCS12: bytes, password: password ?? "")
         } else if bytes.first == 0x30 {
-            blocks = try Self.trusted(among: try PEMBlock.entries(inPKCS12: bytes, password: password ?? ""))
+            blocks = try Self.blocks(inDER: bytes, password: password ?? "", wantsKey: wantsKey)
         } else {
             throw TLSError("unsupported format: expected PEM, PKCS#12 or JKS")
         }
@@ -36,6 +32,17 @@ struct KeyStore {
         }
         key = isText ? PEMBlock.firstKey(inPEM: bytes, password: password ?? "") : block.bytes
         if key == nil { throw TLSError("cannot read the private key: check the password") }
+    }
+
+    /// Reads any number of DER certificates, or one PKCS#12 store.
+    private static func blocks(inDER bytes: [UInt8], password: String, wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
+        let items = try PEMBlock.items(inDER: bytes)
+        if items.allSatisfy({ X509Certificate(der: $0) != nil }) { return items.map { PEMBlock(label: PEMBlock.certificate, bytes: $0) } }
+        guard items.count == 1 else {
+            throw TLSError("only certificates can be concatenated in a binary file; convert every part to PEM")
+        }
+        if wantsKey { return try PEMBlock.all(inPKCS12: bytes, password: password) }
+        return try trusted(among: try PEMBlock.entries(inPKCS12: bytes, password: password))
     }
 
     /// The certificates that a PKCS#12 or JKS trust store trusts: its trusted-certificate entries, but never the CAs in
@@ -84,6 +91,7 @@ private struct JavaKeyStore {
             return field
         }
         var entries: [PEMBlock] = []
+        var firstKey: [PEMBlock]?
         for _ in 0..<(try number(UInt32.self)) {
             let isKey = try number(UInt32.self) == 1
             _ = (alias: try field(UInt16.self), time: try number(UInt64.self))
@@ -94,10 +102,11 @@ private struct JavaKeyStore {
                 let label = isKey || wantsKey ? PEMBlock.certificate : PEMBlock.trustedCertificate
                 chain.append(PEMBlock(label: label, bytes: try field(UInt32.self)))
             }
-            if wantsKey, let key { return [PEMBlock(label: PEMBlock.key, bytes: try open(key))] + chain }
+            if wantsKey, firstKey == nil, let key { firstKey = [PEMBlock(label: PEMBlock.key, bytes: try open(key))] + chain }
             entries += chain.prefix(1)
         }
-        return entries
+        guard rest.readableBytes == 0 else { throw TLSError("bytes follow the end of the JKS file; export it again") }
+        return firstKey ?? entries
     }
 
     private func open(_ protected: [UInt8]) throws(TLSError) -> [UInt8] {

@@ -16,11 +16,40 @@ struct PEMBlock {
         return String(decoding: encoded.flatMap(\.bytes), as: UTF8.self)
     }
 
+    static func isPEM(_ bytes: [UInt8]) -> Bool { bytes.firstRange(of: "-----BEGIN ".utf8) != nil }
+
+    /// OpenSSL skips whatever it does not recognize as a block. This allows only text before a block, and `#` comments.
     static func all(inPEM bytes: [UInt8]) throws(TLSError) -> [PEMBlock] {
         let (isRead, blocks) = gather { aviary_read_pem(bytes, bytes.count, $0, $1) }
         guard isRead else { throw TLSError("the PEM file is corrupt or truncated") }
+        guard bytes.allSatisfy({ $0 >= 0x20 || isSpace($0) }) else {
+            throw TLSError("the file mixes PEM with binary data; convert every part to PEM")
+        }
+        let lines = bytes.split(separator: 0x0A).map { $0.drop(while: isSpace) }.filter { !$0.isEmpty && $0.first != UInt8(ascii: "#") }
+        for marker in ["-----BEGIN ", "-----END "] where lines.count(where: { $0.contains(marker.utf8) }) != blocks.count {
+            throw TLSError("a PEM block is corrupt; nothing may precede -----BEGIN on its line, not even a byte-order mark")
+        }
+        guard lines.last?.starts(with: "-----END ".utf8) != false else {
+            throw TLSError("text follows the last PEM block; remove it, or begin its lines with #")
+        }
         return blocks
     }
+
+    /// Splits concatenated DER files, which white space may follow.
+    static func items(inDER bytes: [UInt8]) throws(TLSError) -> [[UInt8]] {
+        var (rest, items) = (bytes[...], [[UInt8]]())
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBufferPointer { bytes in bytes.baseAddress.map { aviary_der_size($0, bytes.count) } } ?? 0
+            guard count > 0 else {
+                throw TLSError("the bytes from offset \(rest.startIndex) on are not DER or PKCS#12, or are truncated; export the file again")
+            }
+            items.append(Array(rest.prefix(count)))
+            rest = rest.dropFirst(count).drop(while: isSpace)
+        }
+        return items
+    }
+
+    static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
 
     static func all(inPKCS12 bytes: [UInt8], password: String) throws(TLSError) -> [PEMBlock] {
         let (isRead, blocks) = gather { aviary_read_pkcs12(bytes, bytes.count, password, $0, $1) }

@@ -135,7 +135,7 @@ final class TLSConnection {
         case .dialling(let host):
             reason = files.value.refusal(ofChain: chain, isOfServer: true)
             if reason == nil, let host, keys.settings.checksHost, !keys.finds(host: host, in: leaf) {
-                reason = "certificate is not for \(host)"
+                reason = "certificate is not for \(host)" + leaf.remedy(forHost: host)
             }
         }
         refusal = reason.map { Failure(reason: $0, holder: leaf.holder) }

@@ -37,6 +37,15 @@ package final class TLSKeys: Sendable {
         if let store = settings.usedTrust { try trust.add(trusted, of: store.path) }
         if let path = settings.revocationPath { try trust.revoke(files[path] ?? [], of: path) }
         let keys = try settings.keys.map { try read($0, wantsKey: true) }
+        for case let certificate? in (keys?.certificates ?? []).map({ X509Certificate(der: $0) }) {
+            var bits = Int32.max
+            if aviary_certificate_has_small_key(certificate.pointer, &bits) {
+                throw TLSError(
+                    "\(settings.keys?.path ?? ""): the key of \(certificate.holder) is too small; reissue it with 2048-bit "
+                        + "RSA or with P-256")
+            }
+            SystemPolicy.shared.note(certificate, securityBits: bits)
+        }
         contexts = try TLSContexts(settings, keys)
         own = keys?.certificates.first.flatMap { X509Certificate(der: $0) }
         let authorities = (trusted + (keys?.certificates.dropFirst() ?? [])).compactMap { X509Certificate(der: $0) }
@@ -53,7 +62,10 @@ package final class TLSKeys: Sendable {
 
     /// Why a peer's `aviary_chain` is refused; nil if it is valid.
     func refusal(ofChain chain: OpaquePointer, isOfServer: Bool) -> String? {
-        aviary_trust_refusal(trust.pointer, chain, isOfServer).map { String(cString: $0) }
+        var bits = Int32.max
+        if let reason = aviary_trust_refusal(trust.pointer, chain, isOfServer, &bits) { return String(cString: reason) }
+        SystemPolicy.shared.note(X509Certificate(owning: aviary_chain_leaf(chain)), securityBits: bits)
+        return nil
     }
 
     package func hasRevoked(_ certificate: X509Certificate) -> Bool {
@@ -107,13 +119,20 @@ private final class Trust: @unchecked Sendable {
 
     /// Loads revocations. An empty file revokes nothing; a malformed file is an error and must not be treated as empty.
     func revoke(_ bytes: [UInt8], of path: String) throws(TLSError) {
-        if bytes.allSatisfy({ $0 == 0x0A || $0 == 0x0D }) || aviary_trust_revoke(pointer, bytes, bytes.count) { return }
-        let blocks = ((try? PEMBlock.all(inPEM: bytes)) ?? []).filter { !$0.label.hasSuffix(PEMBlock.key) }
-        guard !blocks.isEmpty, blocks.allSatisfy({ aviary_trust_revoke(pointer, $0.bytes, $0.bytes.count) }) else {
+        if bytes.allSatisfy({ $0 == 0x0A || $0 == 0x0D }) { return }
+        do throws(TLSError) {
+            let items =
+                PEMBlock.isPEM(bytes)
+                ? try PEMBlock.all(inPEM: bytes).filter { !$0.label.hasSuffix(PEMBlock.key) }.map(\.bytes)
+                : try PEMBlock.items(inDER: bytes)
+            guard !items.isEmpty, items.allSatisfy({ aviary_trust_revoke(pointer, $0, $0.count) }) else {
+                throw TLSError("it has other contents")
+            }
+        } catch {
             throw TLSError(
                 """
                 \(path): invalid revocation file; it must contain revocation lists or certificates, as PEM or DER, \
-                or be empty
+                or be empty: \(error)
                 """)
         }
     }

@@ -31,6 +31,12 @@ package final class X509Certificate: @unchecked Sendable {
     /// The subject, shortened for messages.
     package var holder: String { String((names(.subject).first ?? "(no subject)").prefix(200)) }
 
+    /// The end of a message that refuses the certificate for a host: the cause, if it is the common name, and the remedy.
+    package func remedy(forHost host: String) -> String {
+        let cause = names(.commonName).isEmpty || !names(.dns).isEmpty ? "" : " (its common name does not count)"
+        return "\(cause); reissue it with the subject alternative name \(host)"
+    }
+
     /// The non-empty names in a field. The subject is formatted as by Java's `X500Principal.getName`, because ACLs from
     /// ZooKeeper contain that form.
     package func names(_ field: Field) -> [String] {

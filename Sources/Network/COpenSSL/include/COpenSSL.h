@@ -27,6 +27,8 @@ bool aviary_equal_in_constant_time(const uint8_t *left, const uint8_t *right, si
 
 // MARK: Key files
 
+/// The size of the ASN.1 sequence at the start of the bytes; 0 if there is none.
+size_t aviary_der_size(const uint8_t *bytes, size_t count);
 /// False if the text is malformed.
 bool aviary_read_pem(const uint8_t *bytes, size_t count, void *taker, aviary_take_block take);
 /// The key's certificate comes before the others. False if the file is malformed, has several keys, or the password is wrong.
@@ -46,7 +48,7 @@ typedef struct x509_st aviary_certificate;
 /// The certificates that a peer presented, its own first.
 typedef struct stack_st_X509 aviary_chain;
 
-/// NULL unless the bytes begin with a DER certificate.
+/// NULL unless the bytes are exactly one DER certificate.
 aviary_certificate *_Nullable aviary_certificate_parse(const uint8_t *bytes, size_t count);
 void aviary_certificate_release(aviary_certificate *certificate);
 void aviary_certificate_encode(aviary_certificate *certificate, void *taker, aviary_take_block take);
@@ -89,12 +91,20 @@ void aviary_trust_free(aviary_trust *trust);
 bool aviary_trust_add(aviary_trust *trust, const uint8_t *bytes, size_t count);
 /// Takes a DER revocation list or certificate; false if it is neither.
 bool aviary_trust_revoke(aviary_trust *trust, const uint8_t *bytes, size_t count);
-/// Why a chain is refused; NULL if it is valid.
-const char *_Nullable aviary_trust_refusal(const aviary_trust *trust, aviary_chain *chain, bool of_server);
+/// Whether the key is below Java's minimum. Lowers `bits` to the security bits of the key and the signature.
+bool aviary_certificate_has_small_key(aviary_certificate *certificate, int *bits);
+/// Why a chain is refused; NULL if it is valid. Lowers `bits` to the security bits of its weakest key or signature.
+const char *_Nullable aviary_trust_refusal(const aviary_trust *trust, aviary_chain *chain, bool of_server, int *bits);
 bool aviary_trust_has_revoked(const aviary_trust *trust, aviary_certificate *certificate);
 /// Whether a certificate is for a host name or an address. Its common name counts only if it has no alternative names and is
 /// itself in the trust store.
 bool aviary_trust_finds_host(const aviary_trust *trust, aviary_certificate *certificate, const char *host);
+
+// MARK: The system's policy
+
+int aviary_system_security_level(void);
+/// Gives the name of each TLS setting in the system's configuration file as a label, with the file's path.
+void aviary_system_settings(void *taker, aviary_take_block take);
 
 // MARK: Connections
 

@@ -36,7 +36,7 @@ package struct PeerTLS: Sendable {
         if let other = numbers.first { return "\(start), but for \(other)" }
         let keys = keys.value
         if !keys.settings.checksHost || hosts.contains(where: { keys.finds(host: $0, in: certificate) }) { return nil }
-        return hosts.first.map { "\(start): it names neither \($0) nor \(name)" }
+        return hosts.first.map { "\(start): it names neither \($0) nor \(name)" + certificate.remedy(forHost: $0) }
             ?? "\(start): it does not name \(name), and this server knows no host name for that ID"
     }
 }

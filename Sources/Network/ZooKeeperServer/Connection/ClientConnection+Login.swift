@@ -76,7 +76,7 @@ extension ClientConnection {
         if let keys = server.admissionControl.protection.clientKeys?.value, keys.settings.checksHost,
             !keys.finds(host: host, in: certificate)
         {
-            return "certificate is not for the client's address"
+            return "certificate is not for the client's address" + certificate.remedy(forHost: host)
         }
         guard let name = certificate.names(security.certificateField).first, become(.init("x509", name)) else {
             return
