@@ -131,7 +131,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         switch difference {
         case .missing where dryRun: parts = []
         case .missing, .same: return nil
-        case .changed(_, let data, let acl): parts = (data ? ["data"] : []) + (acl ? ["access"] : [])
+        case .changed(_, let data, let acl): parts = (data ? ["data"] : []) + (acl != nil ? ["access"] : [])
         case .ephemeral: parts = ["kind"]
         }
         guard json else {

@@ -6,7 +6,8 @@ struct SubtreeComparison {
     enum Difference: Sendable {
         case missing
         case same
-        case changed(NodeStat, data: Bool, acl: Bool)
+        /// `acl` is the server's ACL if it differs.
+        case changed(NodeStat, data: Bool, acl: [AccessRule]?)
         /// The znode or an ancestor is now ephemeral. It belongs to a session, and is never touched.
         case ephemeral
     }
@@ -46,8 +47,9 @@ struct SubtreeComparison {
         do throws(AviaryError) {
             let present = try await client.get(saved.path)
             if present.stat.ephemeralOwner != 0 { return .ephemeral }
-            let (data, acl) = (present.data != saved.data, try await client.access(of: saved.path) != saved.acl)
-            return data || acl ? .changed(present.stat, data: data, acl: acl) : .same
+            let (data, acl) = (present.data != saved.data, try await client.access(of: saved.path))
+            guard data || acl != saved.acl else { return .same }
+            return .changed(present.stat, data: data, acl: acl == saved.acl ? nil : acl)
         } catch {
             guard error.code == .noNode else { throw error }
             return .missing
