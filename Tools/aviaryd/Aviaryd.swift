@@ -68,6 +68,7 @@ struct Aviaryd: AsyncParsableCommand {
         DescriptorLimit.raise()
         do {
             var settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
+            try DirectoryOwner.check(settings.dataDirectory)
             if let path = settings.server.security.auditPath {
                 let audit = LogOutput(format: messages.logFormat, level: .info, file: try AuditFile(path))
                 settings.protection.auditLogger = Logger(label: "audit") { _ in audit }

@@ -11,12 +11,14 @@ import ZooKeeperServer
 struct ServerService {
     let settings: Settings
     let logger: Logger
+    let manager = ServiceManager()
 
     /// Returns after a requested shutdown, when the data is checkpointed and marked clean.
     ///
     /// - Throws: `StartFailure` if the server cannot start, or if its replica stops because of a failure.
     func run() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let reports = manager?.start(on: group.next())
         let outcome: Result<Void, any Error>
         do {
             try await serveUnlessMember(on: group.next())
@@ -24,6 +26,7 @@ struct ServerService {
         } catch {
             outcome = .failure(error)
         }
+        reports?.cancel()
         try await group.shutdownGracefully()
         try outcome.get()
     }
@@ -115,7 +118,9 @@ struct ServerService {
             return logger.info("stopped before the cluster was bootstrapped")
         }
         if let watch { server.endWait(onContactWith: watch) }
+        manager?.noteServing(server)
         let reason = try await waitForEnd(of: server)
+        manager?.noteStopping()
         do {
             try await server.stop()
         } catch let error as EngineError {
@@ -132,7 +137,8 @@ struct ServerService {
             let server = try await RunningServer.start(
                 configuration: settings.server, protection: settings.protection, cluster: try cluster(), on: eventLoop,
                 logger: logger,
-                openEngine: { [settings] replication, wake in
+                openEngine: { [settings, manager] replication, wake in
+                    manager?.noteOpening()
                     var options = settings.engine
                     options.cluster = replication
                     return try ReplicaEngine.open(

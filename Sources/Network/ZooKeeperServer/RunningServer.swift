@@ -206,6 +206,9 @@ package final class RunningServer: Sendable {
         }.get()
     }
 
+    /// Why the server is not ready; nil if it is. Read it on the event loop.
+    package var outage: String? { server.value.outage.map { "\($0)" } }
+
     /// The facts for the startup log line.
     package func startSummary() async throws -> StartSummary {
         try await eventLoop.submit { [server] in server.value.startSummary() }.get()
