@@ -237,7 +237,7 @@ let verification: [Target] = [
     tests("ZnodeTree", "CoreTypes", "ZooKeeperWire", data: "Golden"),
     tests("PosixIO", "CoreTypes", system),
     tests("DurableLog", "PosixIO", "CoreTypes", system, data: "Golden"),
-    tests("LMDB", "CoreTypes", "PosixIO", system),
+    tests("LMDB", "CLMDB", "CoreTypes", "PosixIO", system),
     // A workload whose system calls a store test records.
     .executableTarget(
         name: "store-workload", dependencies: ["CoreTypes", "ZnodeTree", "ZnodeStore", "ZooKeeperWire", system],

@@ -221,6 +221,29 @@ struct WriteTransactionTests {
         }
     }
 
+    @Test("a client's ticket delays no write and no transaction on other znodes", arguments: [false, true])
+    func unrelatedTicket(isRemote: Bool) async throws {
+        try await Deployment.mixed.run { client, store in
+            let address = "127.0.0.1:\(try #require((store as? MetadataStore)?.clientPort))"
+            let held = try await ZooKeeperClient.connect(address)
+            let writer: Deployment.Store = isRemote ? try await ZooKeeperClient.connect(address) : store
+            for path in ["/claimed", "/n"] { try await store.put(path, "0") }
+            // The write to the claimed znode shows whether the ticket still holds. On a slow machine it may not.
+            for _ in 0..<10 {
+                try await client.create("/zookeeper/priority-1", Array("/claimed\n".utf8), mode: .ephemeral)
+                async let claimed = held.set("/claimed", "1")
+                try await writer.set("/n", "0")
+                try await writer.write { try await Self.increment($0) }
+                let wasHeld = try await client.get("/claimed").data == Array("0".utf8)
+                try await client.delete("/zookeeper/priority-1")
+                _ = try await claimed
+                if wasHeld { return }
+                try await client.set("/claimed", "0")
+            }
+            Issue.record("the unrelated writes always waited for the end of the ticket")
+        }
+    }
+
     @Test("a priority ticket that is never released stops delaying writers")
     func abandonedTicket() async throws {
         try await Deployment.replicated.run { store, other in

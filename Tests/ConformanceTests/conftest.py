@@ -1,16 +1,12 @@
 """Fixtures of the black-box tests. Every test runs aviaryd as its users do: as a process, over its port."""
 
-import importlib.util
 import pathlib
 
 import pytest
 
+from support import unit
 from support.certificates import Keys
 from support.server import Aviary, ZooKeeper
-
-
-#: ClickHouse is 600 MB: its test is there for those who have it (`pip install --no-deps chdb-core`).
-collect_ignore = [] if importlib.util.find_spec("chdb") else ["test_clickhouse.py"]
 
 
 def pytest_addoption(parser):
@@ -24,6 +20,9 @@ def pytest_addoption(parser):
     parser.addoption("--sequences", type=int, default=4, help="how many random sequences are played to each server")
     parser.addoption("--seed", type=int, default=None, help="the seed of a workload, to play it again")
     parser.addoption("--client-loops", type=int, help="aviary.clientLoops of every server that has settings")
+    parser.addoption("--tls", action="store_true", help="clients reach standalone servers over TLS")
+    parser.addoption("--unit", action="store_true", help="servers run under the restrictions of the systemd unit")
+    parser.addoption("--applications", help="the folder into which Tools/test applications has installed them")
     parser.addoption("--former", help="an aviaryd of an earlier version, for the test of an upgrade")
     parser.addoption("--lmdb-1", help="a folder with LMDB 1.0 as liblmdb.so.0, for the test of a change of version")
     parser.addoption("--zookeeper-jars", help="a folder with the jars of another version of ZooKeeper")
@@ -42,9 +41,10 @@ def pytest_configure(config):
 
 
 def pytest_ignore_collect(collection_path, config):
-    """These files need something that only `Tools/test upgrade` or `Tools/test lmdb` builds."""
+    """These files need something that only a part of `Tools/test full` builds or installs."""
     needs = {"test_upgrade.py": "--former", "test_upgrade_from_0_2.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
     needs["test_upgrade_from_0_3.py"] = "--former"
+    needs |= {"test_clickhouse.py": "--applications", "test_applications.py": "--applications"}
     option = needs.get(collection_path.name)
     return True if option and not config.getoption(option) else None
 
@@ -55,6 +55,14 @@ def pytest_terminal_summary(terminalreporter):
         for result in terminalreporter.stats.get(outcome, []):
             for _, line in result.user_properties:
                 terminalreporter.write_line(line)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _variant(request, tmp_path_factory):
+    if request.config.getoption("--tls"):
+        Aviary.client_keys = Keys(tmp_path_factory.mktemp("variant") / "tls")
+    if request.config.getoption("--unit"):
+        Aviary.confinement = unit.wrapper(tmp_path_factory.getbasetemp())
 
 
 @pytest.fixture

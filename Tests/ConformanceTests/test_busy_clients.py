@@ -85,6 +85,7 @@ def test_names_stay_text_and_secrets_stay_hidden(server):
 
 
 def test_only_administrators_are_served_on_the_client_port(server, tmp_path):
+    server.settings["aviary.rootOwnersAdminister"] = "true"
     with connect(server.start()) as victim:
         commands = [["top"], ["log-level", "--set", "debug"], ["session", "list"], ["session", "expire", name(victim)]]
         for command in commands:
@@ -109,7 +110,7 @@ def test_zookeeper_lacks_the_commands(oracle):
 
 
 def test_any_server_lists_and_expires_any_session(tmp_path):
-    with Cluster(tmp_path, 3) as cluster:
+    with Cluster(tmp_path, 3, settings={"aviary.rootOwnersAdminister": "true"}) as cluster:
         cluster.start()
         leader, (one, two) = cluster.leader(), cluster.followers()
         everywhere = ["-s", ",".join(server.hosts for server in cluster), *own_the_root(leader, tmp_path)]

@@ -155,7 +155,7 @@ def test_reads_in_a_multi_follow_the_client(wire):
     assert wire.multi(missing, op=Op.MULTI_READ).body[0] == (-1, -101, -101)
     assert wire.multi(multi_get(path, op=Op.EXISTS), op=Op.MULTI_READ).error == -5
     data, stat = wire.get(FLAGS).body
-    assert data == b"\xff\xf0" and stat.data_length == 2
+    assert data == b"\xff\xfe" and stat.data_length == 2
     assert wire.get("/keeper/api_version").body[0] == b"3"
     reads = [missing, (Op.EXISTS, missing[1]), multi_get(path, watch=True), (Op.FILTERED_LIST, listing(path))]
     wire.submit(Op.MULTI_READ, multi_body(*reads))

@@ -51,12 +51,29 @@ def test_one_request_checks_every_block_or_part_of_a_table(shared, reads, count)
 
 @pytest.mark.parametrize(
     "reads, op, length",
-    [(None, Op.MULTI_READ, 2 << 20), (FLAGS, Op.MULTI, 2 << 20), (FLAGS, Op.MULTI_READ, LIMIT + 1)],
+    [(None, Op.MULTI_READ, 2 << 20), (FLAGS, Op.MULTI, LIMIT + 1), (FLAGS, Op.MULTI_READ, LIMIT + 1)],
 )
 def test_other_frames_keep_their_limit(shared, reads, op, length):
     with session(shared, reads) as wire:
         wire.send(frame_start(length, op))
         assert wire.is_closed()
+
+
+def test_an_oversized_write_fails_in_order_and_keeps_the_session(shared):
+    path = fresh_path("oversized")
+    with session(shared) as wire:
+        assert int(wire.get("/keeper/max_request_size").body[0]) == LIMIT
+        wire.submit_together(multi_create(path), multi_create(f"{path}/a", bytes(2 << 20)), multi_create(f"{path}/a"))
+        assert [wire.receive().error for _ in range(3)] == [0, -8, 0]
+    shared.wait_for_output("request refused.*exceed jute.maxbuffer")
+
+
+def test_64_bit_xids_are_refused_by_name(shared):
+    with Wire(shared.port) as wire:
+        # ClickHouse's length omits the compression flag that follows the version.
+        wire.send(struct.pack(">ii?qiqi16s?", 45, 11, False, 0, 30_000, 0, 16, bytes(16), True))
+        assert wire.receive_frame()[:16] == bytes(16) and wire.is_closed()
+    shared.wait_for_output("remove use_xid_64")
 
 
 def test_a_connection_without_a_session_gets_no_large_frame(shared):

@@ -16,10 +16,11 @@ from kazoo.security import make_acl
 from support import java
 from support.certificates import DAY, Keys, read, replace
 from support.clients import kazoo
+from support.cluster import Cluster
 from support.control import aviaryctl
 from support.jute import Writer
 from support.server import Aviary, ZooKeeper, wait_until
-from support.wire import Closed, Op, Wire
+from support.wire import Closed, Op, Wire, multi_get, multi_set
 
 CONFIGURATION_IS_WRONG = 78
 
@@ -294,14 +295,49 @@ def test_handshakes_that_never_end_keep_nobody_out(server, keys):
     assert server.output.count("too many unauthenticated connections") == 1
 
 
-def test_an_address_that_fails_all_the_time_is_not_answered(server, keys):
+def test_an_address_that_fails_all_the_time_is_paced(server, keys):
     keys.secure(server).start()
-    for _ in range(2_000):
+    begun = time.monotonic()
+    for _ in range(600):
         with contextlib.suppress(OSError), Wire(server.secure_port, source="127.0.0.2") as wire:
             wire.send(b"\x16\x03\x01\x00\x04\x63\x00\x00\x00")
             wire.socket.recv(100)
-    server.wait_for_output("127.0.0.2.*too many recent authentication failures")
+    assert 600 <= 120 + 230 * (time.monotonic() - begun)
     assert who(server, keys.context(keys.app))
+
+
+def test_each_message_ends_a_record(server, keys):
+    """kazoo reads one message each time its socket is readable."""
+    keys.secure(server).start()
+    with Wire(server.secure_port, tls=keys.context(keys.app)) as wire:
+        wire.connect()
+        wire.create("/a")
+        for size in (0, 100, 16_292, 100_000):
+            wire.submit_together(multi_get("/a", watch=True), multi_set("/a", bytes(size)), *[multi_get("/a")] * 20)
+            for _ in range(23):
+                wire.receive()
+                assert wire.socket.pending() == 0
+
+
+def test_every_list_of_a_revocation_file_counts(server, keys, tmp_path):
+    file, third = tmp_path / "revoked", keys.issue("CN=third")
+    der, pem = ([keys.revocation_list(key, form) for key in (keys.app, keys.other)] for form in (Encoding.DER, Encoding.PEM))
+    keys.secure(server, {"ssl.crl.location": file})
+    for contents in (der[0] + der[1][:-1], der[0] + pem[1], pem[0] + der[1], pem[0] + b" " + pem[1], pem[0] + b"-----BEG"):
+        file.write_bytes(contents)
+        assert "invalid revocation file" in server.refuse(status=CONFIGURATION_IS_WRONG)
+    file.write_bytes(der[0] + der[1])
+    server.start()
+    assert [bool(who(server, keys.context(key))) for key in (keys.app, keys.other, third)] == [False, False, True]
+
+
+def test_a_common_name_is_refused_with_the_remedy(tmp_path, keys):
+    settings = {"ssl.quorum.keyStore.location": keys.issue("CN=127.0.0.1"), "ssl.quorum.trustStore.location": keys.trust}
+    with Cluster(tmp_path, 2, settings=settings | {"sslQuorum": "true"}) as cluster:
+        for replica in cluster:
+            replica.launch()
+        remedy = "(its common name does not count); reissue it with the subject alternative name 127.0.0.1"
+        wait_until(lambda: remedy in cluster.outputs(), 20, "the log gives the remedy")
 
 
 @pytest.mark.parametrize("option", ["--server=zk1", "--server=-1=a", "--server=1=a:2888", "--client=../x", "--revoke=nobody", "--days=0"])

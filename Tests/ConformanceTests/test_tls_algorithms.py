@@ -64,3 +64,28 @@ def test_renegotiation_ends_the_connection(server, keys):
         client.stdin.write(b"R\n")
         client.stdin.flush()
         server.wait_for_output("tried to renegotiate")
+
+
+@pytest.mark.parametrize("bits", [512, 1023, 1024])
+@pytest.mark.parametrize("weak", ["client", "intermediate", "anchor"])
+def test_small_keys_are_refused_or_reported(server, keys, tmp_path, bits, weak):
+    small = key = make_key(tmp_path / "small.pem", keys, f"rsa:{bits}", "-subj", "/CN=small")
+    if weak != "client":
+        key = make_key(tmp_path / "own.pem", keys, "ed25519", "-CA", small, "-CAkey", small)
+        key.write_bytes(key.read_bytes() + small.read_bytes())
+    policy = tmp_path / "openssl.cnf"
+    policy.write_text("openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\nCipherString=DEFAULT:@SECLEVEL=2\n")
+    keys.secure(server, {"ssl.trustStore.location": small if weak == "anchor" else keys.trust})
+    server.start(environment={"OPENSSL_CONF": str(policy)})
+    context = keys.context()
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    context.set_ciphers("DEFAULT:@SECLEVEL=0")
+    context.load_cert_chain(key)
+    assert is_served(server, context) == (bits == 1024)
+    server.wait_for_output("below the system's OpenSSL security level" if bits == 1024 else "too small; reissue")
+    server.wait_for_output("OpenSSL settings do not apply.*settings=CipherString")
+
+
+def test_a_small_key_of_the_server_is_refused_at_start(server, keys, tmp_path):
+    keys.secure(server, {"ssl.keyStore.location": make_key(tmp_path / "own.pem", keys, "rsa:512")})
+    assert "own.pem: the key of CN=own is too small" in server.refuse(status=CONFIGURATION_IS_WRONG)

@@ -8,7 +8,8 @@ import subprocess
 import pytest
 
 from support.clients import fresh_path, kazoo
-from support.server import LOG_JAR, ZOOKEEPER_JAR
+from support.java import CLASSPATH
+from support.server import TLS_PORTS, ZOOKEEPER_JAR
 
 SCRIPT = pathlib.Path("/usr/share/zookeeper/bin/zkCli.sh")
 
@@ -18,8 +19,9 @@ def run(server, *lines: str) -> list[str]:
     java = shutil.which("java")
     assert java, "java is missing: install default-jre-headless (Tools/test does)"
     assert ZOOKEEPER_JAR.exists() and SCRIPT.exists(), "zkCli is missing: install Debian's zookeeper (Tools/test does)"
+    tls = [f"-D{key}={value}" for key, value in TLS_PORTS[server.port].for_java().items()] if TLS_PORTS else []
     ran = subprocess.run(
-        [java, "-XX:TieredStopAtLevel=1", "-cp", f"{ZOOKEEPER_JAR}:{LOG_JAR}", "org.apache.zookeeper.ZooKeeperMain"]
+        [java, "-XX:TieredStopAtLevel=1", *tls, "-cp", CLASSPATH, "org.apache.zookeeper.ZooKeeperMain"]
         + ["-waitforconnection", "-timeout", "10000", "-server", server.hosts],
         input="\n".join(lines) + "\nquit\n",
         capture_output=True,

@@ -43,6 +43,25 @@ struct KeyStoreTests {
         }
     }
 
+    @Test("trailing bytes are refused", arguments: ["keys.jks", "keys.p12", "keys.pem"], [true, false])
+    func trailingBytes(name: String, wantsKey: Bool) throws {
+        let (bytes, password) = (try Self.bytes(name), name == "keys.jks" && !wantsKey ? nil : "changeit")
+        let certificate = try KeyStore(bytes, password: password, wantsKey: wantsKey).certificates[0]
+        for tail in [[0], Array("text".utf8), certificate] {
+            #expect(throws: TLSError.self) { try KeyStore(bytes + tail, password: password, wantsKey: wantsKey) }
+        }
+    }
+
+    @Test("every certificate of concatenated files counts, and comments are allowed")
+    func concatenation() throws {
+        let der = try KeyStore(Self.bytes("keys.pem"), password: nil, wantsKey: false).certificates[0]
+        let pem = PEMBlock(label: PEMBlock.certificate, bytes: der).text
+        let texts = ["subject=a\n\(pem)\nsubject=b\n\(pem)\n# end\n", "\u{FEFF}" + (pem + pem).replacing("\n", with: "\r\n")]
+        for bytes in texts.map({ Array($0.utf8) }) + [der + der + [0x0A]] {
+            #expect(try KeyStore(bytes, password: nil, wantsKey: false).certificates == [der, der])
+        }
+    }
+
     @Test("a changed byte in a JKS file is detected, and never adds a certificate")
     func changedByte() throws {
         let bytes = try Self.bytes("keys.jks")

@@ -45,7 +45,9 @@ final class ServiceManager: Sendable {
 
     /// Reports periodically until the task is cancelled.
     func start(on eventLoop: any EventLoop) -> RepeatedTask {
-        eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(Self.intervalMilliseconds)) { _ in self.report() }
+        eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(Self.intervalMilliseconds)) { _ in
+            self.report()
+        }
     }
 
     func noteServing(_ server: RunningServer) { state.withLock { $0.server = server } }
@@ -66,7 +68,8 @@ final class ServiceManager: Sendable {
             guard !state.isStopping else { return }
             let outage = state.server.map(\.outage) ?? "waiting for the other servers or for DNS; see the server log"
             let becomesReady =
-                !state.isReady && (outage == nil || state.reportCount * Self.intervalMilliseconds >= Self.patienceMilliseconds)
+                !state.isReady
+                && (outage == nil || state.reportCount * Self.intervalMilliseconds >= Self.patienceMilliseconds)
             let status = "STATUS=" + (outage.map { "not ready: \($0.printable())" } ?? "serving")
             let isSent = send([status] + watchdogFields(watchdogMicroseconds ?? 0) + (becomesReady ? ["READY=1"] : []))
             if becomesReady { state.isReady = isSent }

@@ -28,7 +28,7 @@ need_blackbox_tools() {
     need_packages python3-venv python3-minimal
     need_packages zookeeper default-jre-headless
     need_packages libzookeeper-mt-dev gcc libc6-dev
-    need_packages strace util-linux mount iproute2 e2fsprogs
+    need_packages strace util-linux mount iproute2 e2fsprogs systemd libseccomp2
     need_packages openssl default-jdk-headless libcurator-framework-java libnetty-java
     # No realm is configured, so no service runs; the tests start one of their own.
     need_packages krb5-kdc krb5-admin-server krb5-user libkrb5-dev python3-dev

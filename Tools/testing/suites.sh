@@ -112,6 +112,9 @@ simulation_and_blackbox() {
     # A machine with many CPUs has client loops by default.
     blackbox "black-box tests with client loops" .build/release "${workers[@]}" --client-loops 2 \
         -m "not campaign and not alone" Tests/ConformanceTests/test_{bad_input,tls,early_clients,open_files,large_requests}.py
+    blackbox "client conformance over TLS, under the systemd unit's restrictions" .build/release "${workers[@]}" --tls --unit \
+        -m "not campaign and not alone" \
+        Tests/ConformanceTests/test_{kazoo,recipes,sessions,events,zkcli,differential,keeper_operations,access_table}.py
     phase "the rest of the simulation"
     check_parallel
     blackbox "black-box tests that run alone" .build/release Tests/ConformanceTests -m "alone and not campaign"

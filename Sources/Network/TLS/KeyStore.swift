@@ -37,7 +37,9 @@ struct KeyStore {
     /// Reads any number of DER certificates, or one PKCS#12 store.
     private static func blocks(inDER bytes: [UInt8], password: String, wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
         let items = try PEMBlock.items(inDER: bytes)
-        if items.allSatisfy({ X509Certificate(der: $0) != nil }) { return items.map { PEMBlock(label: PEMBlock.certificate, bytes: $0) } }
+        if items.allSatisfy({ X509Certificate(der: $0) != nil }) {
+            return items.map { PEMBlock(label: PEMBlock.certificate, bytes: $0) }
+        }
         guard items.count == 1 else {
             throw TLSError("only certificates can be concatenated in a binary file; convert every part to PEM")
         }
@@ -102,7 +104,9 @@ private struct JavaKeyStore {
                 let label = isKey || wantsKey ? PEMBlock.certificate : PEMBlock.trustedCertificate
                 chain.append(PEMBlock(label: label, bytes: try field(UInt32.self)))
             }
-            if wantsKey, firstKey == nil, let key { firstKey = [PEMBlock(label: PEMBlock.key, bytes: try open(key))] + chain }
+            if wantsKey, firstKey == nil, let key {
+                firstKey = [PEMBlock(label: PEMBlock.key, bytes: try open(key))] + chain
+            }
             entries += chain.prefix(1)
         }
         guard rest.readableBytes == 0 else { throw TLSError("bytes follow the end of the JKS file; export it again") }

@@ -25,9 +25,13 @@ struct PEMBlock {
         guard bytes.allSatisfy({ $0 >= 0x20 || isSpace($0) }) else {
             throw TLSError("the file mixes PEM with binary data; convert every part to PEM")
         }
-        let lines = bytes.split(separator: 0x0A).map { $0.drop(while: isSpace) }.filter { !$0.isEmpty && $0.first != UInt8(ascii: "#") }
-        for marker in ["-----BEGIN ", "-----END "] where lines.count(where: { $0.contains(marker.utf8) }) != blocks.count {
-            throw TLSError("a PEM block is corrupt; nothing may precede -----BEGIN on its line, not even a byte-order mark")
+        let lines = bytes.split(separator: 0x0A).map { $0.drop(while: isSpace) }.filter {
+            !$0.isEmpty && $0.first != UInt8(ascii: "#")
+        }
+        for marker in ["-----BEGIN ", "-----END "]
+        where lines.count(where: { $0.contains(marker.utf8) }) != blocks.count {
+            throw TLSError(
+                "a PEM block is corrupt; nothing may precede -----BEGIN on its line, not even a byte-order mark")
         }
         guard lines.last?.starts(with: "-----END ".utf8) != false else {
             throw TLSError("text follows the last PEM block; remove it, or begin its lines with #")
@@ -39,9 +43,13 @@ struct PEMBlock {
     static func items(inDER bytes: [UInt8]) throws(TLSError) -> [[UInt8]] {
         var (rest, items) = (bytes[...], [[UInt8]]())
         while !rest.isEmpty {
-            let count = rest.withUnsafeBufferPointer { bytes in bytes.baseAddress.map { aviary_der_size($0, bytes.count) } } ?? 0
+            let count =
+                rest.withUnsafeBufferPointer { bytes in bytes.baseAddress.map { aviary_der_size($0, bytes.count) } }
+                ?? 0
             guard count > 0 else {
-                throw TLSError("the bytes from offset \(rest.startIndex) on are not DER or PKCS#12, or are truncated; export the file again")
+                throw TLSError(
+                    "the bytes from offset \(rest.startIndex) on are not DER or PKCS#12, or are truncated; export the file again"
+                )
             }
             items.append(Array(rest.prefix(count)))
             rest = rest.dropFirst(count).drop(while: isSpace)

@@ -91,7 +91,9 @@ final class TLSConnection {
         var rest = bytes
         while !rest.isEmpty {
             let count = boundaries?.advance(in: rest) ?? rest.count
-            guard aviary_connection_write(pointer, rest.baseAddress, count, count < rest.count) == .done else { return false }
+            guard aviary_connection_write(pointer, rest.baseAddress, count, count < rest.count) == .done else {
+                return false
+            }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
         return true

@@ -53,7 +53,9 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     /// Input that arrived while the handshake waits for `delay`.
     private var held: ByteBuffer?
 
-    init(allowsPlain: Bool, delay: @escaping () -> EventLoopFuture<Void>?, makeConnection: @escaping () -> TLSConnection) {
+    init(
+        allowsPlain: Bool, delay: @escaping () -> EventLoopFuture<Void>?, makeConnection: @escaping () -> TLSConnection
+    ) {
         self.allowsPlain = allowsPlain
         self.delay = delay
         self.makeConnection = makeConnection

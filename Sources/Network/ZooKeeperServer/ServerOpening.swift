@@ -95,7 +95,8 @@ final class ServerOpening {
             // `heard` completes once the engine's event loop has admitted a connection of a client loop.
             func addTLS(heard: (() -> EventLoopFuture<Void>)?) throws {
                 guard let keys else { return }
-                try channel.pipeline.syncOperations.acceptTLS(keys, allowsPlain: !atSecurePort, separatesMessages: true) {
+                try channel.pipeline.syncOperations.acceptTLS(keys, allowsPlain: !atSecurePort, separatesMessages: true)
+                {
                     guard let heard else { return pacer.delay(channel) }
                     return heard().flatMap { pacer.delay(channel) ?? channel.eventLoop.makeSucceededVoidFuture() }
                 }

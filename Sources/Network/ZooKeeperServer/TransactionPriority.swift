@@ -37,7 +37,9 @@ final class TransactionPriority {
 
     /// Whether a request must wait. If so, the connection resumes when the priority changes hands.
     func postpones(_ operation: OpCode, _ body: RawSpan, of connection: ClientConnection) -> Bool {
-        guard let holder, holder.session != connection.machine.session, claim.conflicts(with: operation, body) else { return false }
+        guard let holder, holder.session != connection.machine.session, claim.conflicts(with: operation, body) else {
+            return false
+        }
         // One holder is enough. The client's pings wait too, and a series of holders could exceed its timeout.
         guard !exchange(&connection.hasAwaitedPriority, with: true) else { return false }
         if !exchange(&connection.isQueued, with: true) { waiting.append(connection) }

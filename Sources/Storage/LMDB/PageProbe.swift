@@ -69,7 +69,8 @@ extension Environment {
         }
         let error = unsafe aviary_lmdb_probe_error(map)
         guard error != 0 else { return nil }
-        return "mincore failed (\(Errno(rawValue: error))), which slows down reads of a large store; allow mincore in the "
+        return
+            "mincore failed (\(Errno(rawValue: error))), which slows down reads of a large store; allow mincore in the "
             + "system call filter"
     }
 }

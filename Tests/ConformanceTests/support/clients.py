@@ -5,7 +5,7 @@ import itertools
 
 from kazoo.client import KazooClient
 
-from .server import Server
+from .server import TLS_PORTS, Server
 
 _ordinals = itertools.count(1)
 
@@ -13,6 +13,8 @@ _ordinals = itertools.count(1)
 @contextlib.contextmanager
 def kazoo(server: Server, timeout: float = 10.0, **options):
     """A started client; it is stopped and closed at the end, if it was not before."""
+    if TLS_PORTS and server.port in TLS_PORTS:
+        options = TLS_PORTS[server.port].for_kazoo() | options
     client = KazooClient(timeout=timeout, **{"hosts": server.hosts} | options)
     client.start(timeout=15)
     try:

@@ -31,6 +31,8 @@ PORTS = range(15_000, 32_000)[
 ]
 #: Ports are handed out in turn, so a port that is reserved for a server that has not started yet is not handed out again.
 NEXT_PORTS = itertools.cycle(random.SystemRandom().sample(PORTS, len(PORTS)))
+#: With --tls, the keys with which clients connect to each port.
+TLS_PORTS: dict = {}
 
 
 class ServerFailure(AssertionError):
@@ -88,6 +90,8 @@ class Server:
     good_exits = (0,)
 
     earlier_output_length = 0
+    #: A wrapper for every start.
+    confinement: list[str] = []
 
     def __init__(self, folder: pathlib.Path, port: int | None = None):
         self.folder = pathlib.Path(folder)
@@ -135,7 +139,7 @@ class Server:
         self.earlier_output_length = len(self.output)
         with open(self.output_path, "ab") as output:
             self.process = subprocess.Popen(
-                ENDS_WITH_THE_TESTS + wrapper + self.command() + extra,
+                ENDS_WITH_THE_TESTS + wrapper + self.confinement + self.command() + extra,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
@@ -232,6 +236,7 @@ class Aviary(Server):
     name = "aviaryd"
     executable: pathlib.Path | None = None
     client_loops: int | None = None
+    client_keys = None
 
     def __init__(self, folder: pathlib.Path, port: int | None = None):
         super().__init__(folder, port)
@@ -271,6 +276,11 @@ class Aviary(Server):
 
     def command(self) -> list[str]:
         options = ["--data-dir", str(self.data), "--client-address", "127.0.0.1", "--client-port", str(self.port)]
+        if self.client_keys:
+            TLS_PORTS[self.port] = self.client_keys
+            self.settings |= {
+                "client.portUnification": "true", "aviary.tlsDirectory": self.client_keys.server(), "ssl.clientAuth": "none",
+            }
         if self.settings:
             configuration = self.folder / "aviary.cfg"
             configuration.write_text("".join(f"{key}={value}\n" for key, value in self.settings.items()))

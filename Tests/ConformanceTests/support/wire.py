@@ -8,6 +8,7 @@ import socket
 import struct
 
 from .jute import Reader, Writer
+from .server import TLS_PORTS
 
 OPEN_ACL = [(31, "world", "anyone")]
 
@@ -132,6 +133,8 @@ class Wire:
     def __init__(self, port: int, seconds: float = 10.0, tls=None, source: str | None = None):
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=seconds, source_address=source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if port in TLS_PORTS:
+            tls = tls or TLS_PORTS[port].context()
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.next_xid = 1

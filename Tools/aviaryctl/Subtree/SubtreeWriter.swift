@@ -37,7 +37,9 @@ struct SubtreeWriter {
                 if data { transaction.set(znode.path, znode.data, version: stat.version) }
                 guard let acl else { break }
                 var version = stat.accessVersion
-                if data || created.contains(where: { $0.isInSubtree(znode.path) }), let interim = acl.interim(before: znode.acl) {
+                if data || created.contains(where: { $0.isInSubtree(znode.path) }),
+                    let interim = acl.interim(before: znode.acl)
+                {
                     interimACLs.append((znode.path, interim, version))
                     version &+= 1
                 }
@@ -50,7 +52,8 @@ struct SubtreeWriter {
             try await apply(interimACLs)
         } catch let error as AviaryError where error.code == .invalidACL {
             printError("aviaryctl: \(error)")
-            printError("aviaryctl: cannot hide restored data from other clients without an identity; use --login or --tls")
+            printError(
+                "aviaryctl: cannot hide restored data from other clients without an identity; use --login or --tls")
             throw ExitCode(1)
         }
         try await commit(transaction)
@@ -111,10 +114,14 @@ extension [AccessRule] {
     /// everything to this client. Nil if this ACL lets no client see the data that `saved` keeps from it.
     fileprivate func interim(before saved: [AccessRule]) -> [AccessRule]? {
         let sight: AccessRule.Permissions = [.read, .admin]
-        guard contains(where: { !$0.permissions.isDisjoint(with: sight) && saved.permissions(of: $0).isDisjoint(with: sight) })
+        guard
+            contains(where: {
+                !$0.permissions.isDisjoint(with: sight) && saved.permissions(of: $0).isDisjoint(with: sight)
+            })
         else { return nil }
         let common = (self + saved).map {
-            AccessRule(permissions(of: $0).intersection(saved.permissions(of: $0)), scheme: $0.scheme, identity: $0.identity)
+            AccessRule(
+                permissions(of: $0).intersection(saved.permissions(of: $0)), scheme: $0.scheme, identity: $0.identity)
         }
         return common.filter { !$0.permissions.isEmpty } + [AccessRule(.all, scheme: "auth", identity: "")]
     }

@@ -46,7 +46,9 @@ struct PriorityTickets {
         return true
     }
 
-    private static func holder(of ticket: PriorityTicket, _ own: LocalSession?, _ engine: ReplicaEngine) -> WritePriority.Holder {
+    private static func holder(of ticket: PriorityTicket, _ own: LocalSession?, _ engine: ReplicaEngine)
+        -> WritePriority.Holder
+    {
         if ticket.session == own?.id { return .thisReplica }
         let claim = engine.read(ticket.claim)
         return claim.isRestricted ? .client(claim) : .peer

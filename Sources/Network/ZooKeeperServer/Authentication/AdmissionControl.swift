@@ -97,12 +97,15 @@ final class AdmissionControl {
     /// - Returns: false if the connection was closed.
     func mayAuthenticate(_ connection: ClientConnection, as user: String?) -> Bool {
         guard let user, failures.isSpent(by: Self.key(user, connection), at: connection.server.now) else { return true }
-        connection.reject("too many recent authentication failures of this user from this address", holder: String(user.prefix(200)))
+        connection.reject(
+            "too many recent authentication failures of this user from this address", holder: String(user.prefix(200)))
         return false
     }
 
     func noteFailure(of connection: ClientConnection, as user: String?) {
-        for key in [connection.identities.address, Self.key(user, connection)] { failures.noteFailure(of: key, at: connection.server.now) }
+        for key in [connection.identities.address, Self.key(user, connection)] {
+            failures.noteFailure(of: key, at: connection.server.now)
+        }
     }
 
     private static func key(_ user: String?, _ connection: ClientConnection) -> [UInt8] {
@@ -114,8 +117,10 @@ final class AdmissionControl {
 
     /// Verifies credentials on another thread, one check at a time. Meanwhile the connection counts as unauthenticated
     /// and processes no request.
-    func check(_ connection: ClientConnection, _ header: RequestHeader, user: String?, _ work: @escaping @Sendable () -> LoginOutcome)
-    {
+    func check(
+        _ connection: ClientConnection, _ header: RequestHeader, user: String?,
+        _ work: @escaping @Sendable () -> LoginOutcome
+    ) {
         waiting.append(Check(connection: connection, work: work, header: header, user: user))
         beginNext(connection.server)
     }

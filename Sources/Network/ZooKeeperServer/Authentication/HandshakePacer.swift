@@ -20,7 +20,9 @@ final class HandshakePacer: Sendable {
 
     private let state = Mutex(State())
 
-    func noteFailure(of address: [UInt8], at now: Int64) { state.withLock { $0.failures.noteFailure(of: address, at: now) } }
+    func noteFailure(of address: [UInt8], at now: Int64) {
+        state.withLock { $0.failures.noteFailure(of: address, at: now) }
+    }
 
     func forget(at now: Int64) { state.withLock { $0.failures.forget(at: now) } }
 

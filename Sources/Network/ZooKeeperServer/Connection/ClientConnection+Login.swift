@@ -144,7 +144,9 @@ extension ClientConnection {
             guard control.mayAuthenticate(self, as: known), control.admit(self) else { return }
             if let user = users.recall(name, password: password) { return conclude(header, .user(user)) }
             let shortName = String(decoding: nameBytes.prefix(256), as: UTF8.self)
-            return check(header, user: known) { () throws(LoginError) in .user(try users.verify(shortName, password: password)) }
+            return check(header, user: known) { () throws(LoginError) in
+                .user(try users.verify(shortName, password: password))
+            }
         }
         if server.authenticator.prove(scheme: scheme, credentials: credentials, to: &identities) {
             return accept(header)
@@ -172,7 +174,9 @@ extension ClientConnection {
         }
     }
 
-    private func check(_ header: RequestHeader, user: String? = nil, _ work: @escaping @Sendable () throws(LoginError) -> LoginOutcome) {
+    private func check(
+        _ header: RequestHeader, user: String? = nil, _ work: @escaping @Sendable () throws(LoginError) -> LoginOutcome
+    ) {
         login.isBeingChecked = true
         server.admissionControl.check(self, header, user: user) {
             do throws(LoginError) {

@@ -47,7 +47,9 @@ final class LargeReadJob: Sendable {
                 let isNew = !connection.engine.watches.contains(connection.attachment, .children, path: read.path)
                 connection.provisionalWatches.add([UInt8](copying: read.path), isNew: isNew)
             }
-            if connection.watch(read.path, read.isList ? .child : .data, isProvisional: true) != .body { hasCapacity = false }
+            if connection.watch(read.path, read.isList ? .child : .data, isProvisional: true) != .body {
+                hasCapacity = false
+            }
         }
         guard hasCapacity else {
             connection.cutOffForWatches()

@@ -50,7 +50,9 @@ extension ZooKeeperServer {
         } catch {
             if error.code == .newConfigNoQuorum, mayReconfigure(identities) { engine.nominate(change) }
             // Some lists that are invalid here are valid in ZooKeeper, which goes on to check the ACL.
-            guard error.code == .badArguments, engine.isWellFormed(change), !mayReconfigure(identities) else { throw error }
+            guard error.code == .badArguments, engine.isWellFormed(change), !mayReconfigure(identities) else {
+                throw error
+            }
             throw ServerChangeRefusal(.noAuth, "the client may not write /zookeeper/config; also, \(error.reason)")
         }
     }
