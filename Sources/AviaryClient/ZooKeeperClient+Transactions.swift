@@ -24,7 +24,7 @@ extension ZooKeeperClient: TransactionalStore {
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
         try await transactionLock.lock()
-        var (conflictCount, expiries, priority) = (0, ViewExpiries(), RemotePriority(session, path: ticketPath))
+        var (conflicts, expiries, priority) = ([[UInt8]](), ViewExpiries(), RemotePriority(session, path: ticketPath))
         defer {
             priority.release()
             transactionLock.unlock()
@@ -48,9 +48,11 @@ extension ZooKeeperClient: TransactionalStore {
                 (sent.writes, result) = ([], .failure(error))
                 bytes = try encode(sent)
             }
-            if try await submit(transaction.draft.request, as: bytes) { return try result.get() }
-            conflictCount += 1
-            if conflictCount >= TicketQueue.conflictCount { priority.request(claiming: sent.claim) }
+            guard let index = try await submit(transaction.draft.request, as: bytes) else { return try result.get() }
+            conflicts.append(sent.reads[index].path)
+            if conflicts.count >= TicketQueue.conflictCount {
+                priority.request(claiming: sent.claim(conflicts: conflicts))
+            }
         } while !Task.isCancelled
         throw CallLimit.error("transaction")
     }
@@ -72,11 +74,11 @@ extension ZooKeeperClient: TransactionalStore {
         return [UInt8](copying: bytes.bytes)
     }
 
-    /// Returns false after a conflict.
-    private func submit(_ request: CommitRequest, as bytes: [UInt8]) async throws(AviaryError) -> Bool {
+    /// Returns the index of the read that conflicted, if any.
+    private func submit(_ request: CommitRequest, as bytes: [UInt8]) async throws(AviaryError) -> Int? {
         if CallLimit.isOver { throw CallLimit.error("transaction") }
         let outcome = await session.call(.multi, isRead: request.writes.isEmpty, bytes)
         if case .reply(.marshallingError, _, _) = outcome { throw .transactionsNeedUpgrade }
-        return try request.hasCommitted(outcome.body("transaction"))
+        return try request.conflict(in: outcome.body("transaction"))
     }
 }

@@ -86,7 +86,7 @@ def test_oversized_writes_keep_the_session_and_large_reads_work(ask):
 
 
 def test_protocol_options(ask, server):
-    query = "select count() > 0 from system.zookeeper where path = '/' settings insert_keeper_max_retries = 0"
+    query = "select generateSerialID('a') + 1"
     assert ask(query, options="<use_compression>true</use_compression>") == ["((1,),)"]
     assert "64bit XID" in ask(query, options="<use_xid_64>true</use_xid_64>")[0]
     server.wait_for_output("remove use_xid_64")

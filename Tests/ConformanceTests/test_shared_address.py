@@ -13,6 +13,10 @@ def test_failed_handshakes(server, keys):
     for number in range(300):
         assert not who(server, bare)
         assert number % 10 or who(server, valid)
+    for number in range(2_000):
+        with Wire(server.secure_port) as abandoned:
+            abandoned.send(b"\x16")
+        assert number % 200 or who(server, valid)
 
 
 def test_wrong_passwords_and_missing_logins(server, tmp_path):

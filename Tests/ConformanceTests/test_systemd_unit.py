@@ -99,3 +99,4 @@ def test_root_leaves_no_files_in_another_users_directory(server, is_new):
     server.settings |= {"audit.enable": "true", "aviary.auditFile": server.data / "audit"}
     assert "runuser -u nobody" in server.refuse(status=73)
     assert [file for file in server.data.rglob("*") if file.lstat().st_uid == 0] == []
+    server.start(["--allow-root"])

@@ -8,6 +8,7 @@ import pytest
 from support.wire import Closed, Wire
 
 CONFIGURATION_IS_WRONG = 78
+POLICY = "openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\n"
 
 
 def make_key(path, keys, algorithm, *options):
@@ -69,13 +70,14 @@ def test_renegotiation_ends_the_connection(server, keys):
 @pytest.mark.parametrize("bits", [512, 1023, 1024])
 @pytest.mark.parametrize("weak", ["client", "intermediate", "anchor"])
 def test_small_keys_are_refused_or_reported(server, keys, tmp_path, bits, weak):
-    small = key = make_key(tmp_path / "small.pem", keys, f"rsa:{bits}", "-subj", "/CN=small")
+    ca = make_key(tmp_path / "ca.pem", keys, "rsa:2048", "-subj", "/CN=ca")
+    small = key = make_key(tmp_path / "small.pem", keys, f"rsa:{bits}", "-subj", "/CN=small", "-CA", ca, "-CAkey", ca)
     if weak != "client":
         key = make_key(tmp_path / "own.pem", keys, "ed25519", "-CA", small, "-CAkey", small)
         key.write_bytes(key.read_bytes() + small.read_bytes())
     policy = tmp_path / "openssl.cnf"
-    policy.write_text("openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\nCipherString=DEFAULT:@SECLEVEL=2\n")
-    keys.secure(server, {"ssl.trustStore.location": small if weak == "anchor" else keys.trust})
+    policy.write_text(POLICY + "CipherString=DEFAULT:@SECLEVEL=2\n")
+    keys.secure(server, {"ssl.trustStore.location": small if weak == "anchor" else ca})
     server.start(environment={"OPENSSL_CONF": str(policy)})
     context = keys.context()
     context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -83,7 +85,14 @@ def test_small_keys_are_refused_or_reported(server, keys, tmp_path, bits, weak):
     context.load_cert_chain(key)
     assert is_served(server, context) == (bits == 1024)
     server.wait_for_output("below the system's OpenSSL security level" if bits == 1024 else "too small; reissue")
-    server.wait_for_output("OpenSSL settings do not apply.*settings=CipherString")
+    assert "openssl.cnf excludes" not in server.output
+
+
+def test_algorithms_that_the_system_excludes_are_reported(server, keys, tmp_path):
+    policy = ["MinProtocol=TLSv1.3", "CipherString=DEFAULT:!CHACHA20", "Groups=secp256r1:P-384:secp521r1"]
+    (tmp_path / "openssl.cnf").write_text(POLICY + "\n".join(policy))
+    keys.secure(server).start(environment={"OPENSSL_CONF": str(tmp_path / "openssl.cnf")})
+    server.wait_for_output(r"openssl.cnf excludes.*algorithms=TLSv1.2,(\w+CHACHA20\w+,){2}x25519\n")
 
 
 def test_a_small_key_of_the_server_is_refused_at_start(server, keys, tmp_path):

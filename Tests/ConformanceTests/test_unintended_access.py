@@ -7,14 +7,14 @@ import pytest
 
 from support.control import aviaryctl
 from support.jute import Writer
-from support.server import ZooKeeper, four_letter_word, free_port
+from support.server import ZooKeeper, four_letter_word, free_port, wait_until
 from support.wire import EPHEMERAL, EPHEMERAL_SEQUENTIAL, OPEN_ACL, Event, Op, multi_create, multi_get, multi_set
 from test_background_reads import create_all
 from test_busy_clients import ADMINISTER, OWN, connect
 from test_keeper_operations import PERSISTENT, check_stat, listing, numbered
 from test_logins import DIGEST, JAAS, log_in
 
-NO_AUTH, NO_WATCHER = -102, -121
+NO_AUTH, INVALID_ACL, NO_WATCHER = -102, -114, -121
 TICKET = "/zookeeper/priority-1"
 
 
@@ -40,10 +40,12 @@ def administers(server, login) -> bool:
 )
 def test_joining_the_roots_acl_makes_no_administrator(server, setting):
     with connect(server.start(), b"first+admin:invented") as wire:
-        assert wire.set_acl("/", OWN + OPEN_ACL).error == 0
+        assert wire.set_acl("/", [*OWN, (15, "world", "anyone")]).error == 0
     server.stop()
     server.settings |= setting | {"aviary.allowSkipACL": "true"}
-    assert administers(server.start(), b"super:test")
+    server.start()
+    wait_until(lambda: b"standalone" in four_letter_word(server.port, b"srvr"), 20, "it is ready")
+    assert administers(server, b"super:test")
     assert administers(server, b"first+admin:invented") == ("aviary.rootOwnersAdminister" in setting)
     if "aviary.closedRoot" in setting:
         assert administers(server, (server.data / "administrator").read_bytes().strip())
@@ -62,6 +64,7 @@ def test_a_superuser_key_needs_a_dot_before_its_suffix(server, tmp_path, key, er
 def test_a_ticket_claims_only_what_its_creator_may_read(server):
     readable = b"/open\n/open/\n/missing\n//\n"
     claim = b"/closed\n/closed/\n/closed/missing\n/closed/a/b\n/closed//\n" + readable
+    readable = readable.replace(b"/missing", b"/missing/.")
     with connect(server.start(), b"super:test") as root, connect(server) as other:
         root.create("/closed", acl=OWN)
         root.create("/open")
@@ -72,8 +75,9 @@ def test_a_ticket_claims_only_what_its_creator_may_read(server):
         assert root.get(path).body[0] == b"\n" + readable
         assert other.set(path, claim).error == other.set_acl(path, OPEN_ACL).error == NO_AUTH
         ticket = multi_create(TICKET, claim, flags=EPHEMERAL)
-        other.multi((Op.CHECK_STAT, check_stat("/")), multi_create("/a", b"1"), ticket, multi_create("/b", b"2"))
-        assert [root.get(path).body[0] for path in ("/a", TICKET, "/b")] == [b"1", b"\n", b"2"]
+        results = other.multi((Op.CHECK_STAT, check_stat("/")), multi_create("/a"), ticket, multi_create("/b")).body
+        assert [result[2] for result in results[:4]] == [0, 0, INVALID_ACL, -2]
+        assert other.create(TICKET, bytes(200_000), flags=EPHEMERAL).error == INVALID_ACL
         for alias in ("/" + TICKET, "/zookeeper//priority-2", "/zookeeper/./priority-2"):
             assert other.create(alias + "9", claim, flags=EPHEMERAL).error != 0
 
@@ -106,8 +110,9 @@ def test_an_overwrite_publishes_neither_the_saved_nor_the_present_data(server, t
         assert "use --login" in aviaryctl(*restore, "/a/closes", status=1)
         aviaryctl(*restore, "/a", "--login", tmp_path / "login")
         assert [(owner.get(path).body[0], owner.get_acl(path).body[0]) for path in saved] == before
-        # The feed omits "old" only if it had replaced the secret before the ACL opened.
-        assert b"new" in feed(other) and b"secret" not in feed(other) and b"\3old" not in feed(other)
+        assert b"new" in feed(other) and b"secret" not in feed(other)
+        # The ACL opened in the last change, when the secret was already replaced.
+        assert feed(other).count(b"\3old") == 1
 
 
 def test_a_large_list_that_fails_leaves_only_the_watches_of_other_reads(server):

@@ -25,7 +25,9 @@ struct MemoryMapTests {
         defer { munmap(map, 2 * size) }
         map.storeBytes(of: 1, as: UInt8.self)
         var pages = aviary_pages()
-        (pages.map, pages.page_size, pages.page_count) = (UnsafePointer(map.assumingMemoryBound(to: UInt8.self)), size / 16, 32)
+        (pages.map, pages.page_size, pages.page_count) = (
+            UnsafePointer(map.assumingMemoryBound(to: UInt8.self)), size / 16, 32
+        )
         #expect((0..<32).filter { aviary_is_cached(&pages, $0) } == Array(0..<16))
     }
 }

@@ -96,7 +96,10 @@ struct HandlerTests {
         let pair = try Pair(dialling: "db.corp.example", serverName: serverName)
         let written = pair.client.writeAndFlush(ByteBuffer(string: "secret"))
         try pair.deliver()
-        #expect(pair.atClient.events == ["refused: certificate is not for db.corp.example; reissue it with the subject alternative name db.corp.example"])
+        #expect(
+            pair.atClient.events == [
+                "refused: certificate is not for db.corp.example; reissue it with the subject alternative name db.corp.example"
+            ])
         #expect(pair.atServer.events == ["refused: the peer sent an alert: certificate unknown"])
         #expect(pair.atServer.bytes.isEmpty && !pair.client.isActive && !pair.server.isActive)
         #expect(throws: ChannelError.ioOnClosedChannel) { try written.wait() }

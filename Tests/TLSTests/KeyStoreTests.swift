@@ -56,7 +56,9 @@ struct KeyStoreTests {
     func concatenation() throws {
         let der = try KeyStore(Self.bytes("keys.pem"), password: nil, wantsKey: false).certificates[0]
         let pem = PEMBlock(label: PEMBlock.certificate, bytes: der).text
-        let texts = ["subject=a\n\(pem)\nsubject=b\n\(pem)\n# end\n", "\u{FEFF}" + (pem + pem).replacing("\n", with: "\r\n")]
+        let texts = [
+            "subject=a\n\(pem)\nsubject=b\n\(pem)\n# end\n", "\u{FEFF}" + (pem + pem).replacing("\n", with: "\r\n"),
+        ]
         for bytes in texts.map({ Array($0.utf8) }) + [der + der + [0x0A]] {
             #expect(try KeyStore(bytes, password: nil, wantsKey: false).certificates == [der, der])
         }

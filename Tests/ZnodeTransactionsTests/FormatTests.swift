@@ -22,7 +22,8 @@ struct FormatTests {
         var page = ViewedPage()
         page.children = [([97], nil), ([98], ViewedZnode(data: [120], children: children, stat: Stat()))]
         page.resumeKey = [98]
-        let claim = request.claim
+        let claim = request.claim(conflicts: [])
+        for read in request.reads { #expect(request.claim(conflicts: [read.path]).starts(with: read.path)) }
         let lines = [request.encode, range.encode, page.encode, { $0.append(claim.span.bytes) }].map { encode in
             let bytes = ByteBuilder()
             encode(bytes)

@@ -53,7 +53,7 @@ final class PipelineTests {
         #expect(try commit(competitor) == .committed)
         var later = pipeline.begin(view, settledCount: 0)
         #expect(try [later.exists(first), later.exists(second)] == [false, true])
-        #expect(try [doomed, dependent, later].map(commit) == [.conflict, .conflict, .committed])
+        #expect(try [doomed, dependent, later].map(commit) == [.conflict(0), .conflict(0), .committed])
     }
 
     @Test("before command version 5, a commit fails as it does on an older replica")

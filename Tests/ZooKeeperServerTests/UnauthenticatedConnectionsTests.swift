@@ -21,12 +21,17 @@ struct UnauthenticatedConnectionsTests {
         #expect(losers == [nil, nil, nil, 3, 1, 0] && unauthenticated.entries.count == 3)
     }
 
-    @Test("handshakes from a failing address queue for at most two seconds, and delay no other address")
+    @Test("handshakes from a failing address start 5 ms apart, and delay no other address")
     func pacing() {
         let pacer = HandshakePacer()
         for _ in 0..<100 { pacer.noteFailure(of: [1], at: 0) }
-        #expect((0..<1_000).compactMap { _ in pacer.reserve(for: [1], at: 0) } == (0...400).map { $0 * Self.second / 200 })
-        #expect(pacer.reserve(for: [2], at: 0) == 0 && pacer.reserve(for: [1], at: 20 * Self.second) == 0)
+        let starts = [1, 2].map { (address: UInt8) in
+            (Int64(0)..<100).count { millisecond in
+                pacer.noteFailure(of: [1], at: millisecond * 1_000_000)
+                return pacer.admits([address], at: millisecond * 1_000_000)
+            }
+        }
+        #expect(starts == [20, 100])
     }
 
     @Test("an address may fail 100 times in a burst, then 10 times per second")

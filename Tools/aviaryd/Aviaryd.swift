@@ -57,6 +57,9 @@ struct Aviaryd: AsyncParsableCommand {
         help: "Acknowledge writes before they are synced to disk. A crash can lose them. For benchmarks only.")
     var isUnsafe = false
 
+    @Flag(help: "Run as root in another user's data directory. That user cannot open the new files.")
+    var allowRoot = false
+
     func run() async throws {
         let output = LogOutput(format: messages.logFormat, level: messages.logLevel)
         LoggingSystem.bootstrap { _ in output }
@@ -68,7 +71,7 @@ struct Aviaryd: AsyncParsableCommand {
         DescriptorLimit.raise()
         do {
             var settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
-            try DirectoryOwner.check(settings.dataDirectory)
+            if !allowRoot { try DirectoryOwner.check(settings.dataDirectory) }
             if let path = settings.server.security.auditPath {
                 let audit = LogOutput(format: messages.logFormat, level: .info, file: try AuditFile(path))
                 settings.protection.auditLogger = Logger(label: "audit") { _ in audit }

@@ -7,13 +7,21 @@ enum DirectoryOwner {
     static func check(_ directory: String) throws(StartFailure) {
         var status = stat()
         guard geteuid() == 0, stat(directory + "/LOCK", &status) == 0 || stat(directory, &status) == 0,
-            status.st_uid != 0
+            status.st_uid != 0, createsFilesAsRoot(in: directory)
         else { return }
         let user = getpwuid(status.st_uid).map { String(cString: $0.pointee.pw_name) } ?? "\(status.st_uid)"
         throw StartFailure(
             .directory,
             "\(directory): refusing to run as root, because the directory's owner \(user) could not open the new files; "
-                + "run aviaryd as that user, for example with runuser -u \(user), or give the directory to root with chown -R"
-        )
+                + "run aviaryd as that user, for example with runuser -u \(user), or pass --allow-root")
+    }
+
+    /// False on a file system that maps root to another user, as NFS can.
+    private static func createsFilesAsRoot(in directory: String) -> Bool {
+        var (name, status) = (Array("\(directory)/.owner-XXXXXX".utf8CString), stat())
+        let descriptor = mkstemp(&name)
+        guard descriptor >= 0 else { return false }
+        defer { _ = (close(descriptor), unlink(name)) }
+        return fstat(descriptor, &status) == 0 && status.st_uid == 0
     }
 }

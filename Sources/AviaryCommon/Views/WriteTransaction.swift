@@ -220,13 +220,13 @@ public final class WriteTransaction: @unchecked Sendable {
 }
 
 extension CommitRequest {
-    /// Returns false after a conflict.
+    /// Returns the index of the read that was out of date, or nil if the transaction has committed.
     ///
     /// - Throws: the error of the operation that failed.
-    package func hasCommitted(_ reply: ResultBody) throws(AviaryError) -> Bool {
+    package func conflict(in reply: ResultBody) throws(AviaryError) -> Int? {
         switch try? outcome(reply.bytes) {
-        case .committed: return true
-        case .conflict: return false
+        case .committed: return nil
+        case .conflict(let index): return index
         case .failed(let code, let path): throw AviaryError(code, path: String(utf8: path))
         case nil: throw AviaryError(.system, "cannot decode the result of the transaction")
         }

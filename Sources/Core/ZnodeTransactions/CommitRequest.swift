@@ -13,14 +13,16 @@ package struct CommitRequest: Sendable {
 
     package enum Outcome: Equatable, Sendable {
         case committed
-        /// A read is out of date. Nothing was written.
-        case conflict
+        /// The read with this index is out of date. Nothing was written.
+        case conflict(Int)
         /// An ACL, a quota or an invalid argument stopped the commit. Nothing was written.
         case failed(ErrorCode, path: [UInt8])
     }
 
     package var reads: [(path: [UInt8], condition: ReadCondition)] = []
     package var writes: [(path: [UInt8], write: Write)] = []
+
+    private static let conflictCountMax = 256
 
     /// Appends the body of the multi.
     package func encode(into bytes: ByteBuilder) {
@@ -53,11 +55,17 @@ package struct CommitRequest: Sendable {
         MultiHeader.end.encode(into: bytes)
     }
 
-    /// The data of a priority ticket for this transaction. Lists of children come first, because they conflict most often.
-    package var claim: [UInt8] {
-        let lists = reads.filter { $0.condition.children != nil }.map { TicketQueue.entry(forChildrenOf: $0.path) }
+    /// The data of a priority ticket for this transaction. Its size is limited, so it begins with the paths that have
+    /// conflicted, and then has the lists of children, which conflict most often.
+    package func claim(conflicts: [[UInt8]]) -> [UInt8] {
+        func entries(of reads: [(path: [UInt8], condition: ReadCondition)]) -> [[UInt8]] {
+            reads.filter { $0.condition.children != nil }.map { TicketQueue.entry(forChildrenOf: $0.path) }
+                + reads.map { $0.path }
+        }
+        let all =
+            entries(of: reads.filter { conflicts.suffix(Self.conflictCountMax).contains($0.path) }) + entries(of: reads)
         var bytes: [UInt8] = []
-        for entry in lists + reads.map({ $0.path }) where bytes.count + entry.count < TicketQueue.claimByteCountMax {
+        for entry in all where bytes.count + entry.count < TicketQueue.claimByteCountMax {
             bytes += entry + [UInt8(ascii: "\n")]
         }
         return bytes
@@ -72,7 +80,7 @@ package struct CommitRequest: Sendable {
             let code = ErrorCode(rawValue: try reader.int32())
             if code != .ok {
                 guard index < reads.count else { return .failed(code, path: writes[index - reads.count].path) }
-                return code == .badVersion ? .conflict : .failed(code, path: reads[index].path)
+                return code == .badVersion ? .conflict(index) : .failed(code, path: reads[index].path)
             }
             header = try MultiHeader(from: &reader)
         }

@@ -20,11 +20,14 @@ package struct TicketClaim: Sendable {
         operation.forEachWrite(in: body) { operation, path, _ in
             let path = [UInt8](copying: path)
             conflicts =
-                conflicts || contains(path)
+                conflicts || contains(path) || operation.isCreate && contains(Self.entry(forCreationOf: path))
                 || operation != .setData && contains(TicketQueue.entry(forChildrenOf: Self.parent(of: path)))
         }
         return conflicts
     }
+
+    /// The entry that stands for a missing znode. It is no valid path.
+    package static func entry(forCreationOf path: [UInt8]) -> [UInt8] { path + "/.".utf8 }
 
     package static func parent(of path: [UInt8]) -> [UInt8] {
         Array(path.prefix(max(path.lastIndex(of: UInt8(ascii: "/")) ?? 0, 1)))

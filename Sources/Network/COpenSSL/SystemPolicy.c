@@ -12,6 +12,22 @@ int aviary_system_security_level(void) {
     return level;
 }
 
+void aviary_system_exclusions(aviary_context *context, void *taker, aviary_take_block take) {
+    SSL_CTX *system = SSL_CTX_new(TLS_method());
+    bool has_version_12 = SSL_CTX_get_min_proto_version(context) == TLS1_2_VERSION;
+    if (system && has_version_12 && SSL_CTX_get_min_proto_version(system) > TLS1_2_VERSION) {
+        take(taker, "TLSv1.2", (const uint8_t *)"", 0);
+    }
+    STACK_OF(SSL_CIPHER) *ciphers = SSL_CTX_get_ciphers(context);
+    for (int index = 0; system && index < sk_SSL_CIPHER_num(ciphers); index++) {
+        const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(ciphers, index);
+        if (sk_SSL_CIPHER_find(SSL_CTX_get_ciphers(system), cipher) >= 0) continue;
+        take(taker, SSL_CIPHER_standard_name(cipher), (const uint8_t *)"", 0);
+    }
+    SSL_CTX_free(system);
+    ERR_clear_error();
+}
+
 // OpenSSL 3.0 cannot report a context's groups or signature algorithms, so this reads its configuration file.
 void aviary_system_settings(void *taker, aviary_take_block take) {
     aviary_library();
@@ -23,7 +39,8 @@ void aviary_system_settings(void *taker, aviary_take_block take) {
     if (section) section = NCONF_get_string(file, section, "system_default");
     STACK_OF(CONF_VALUE) *settings = section ? NCONF_get_section(file, section) : NULL;
     for (int index = 0; index < sk_CONF_VALUE_num(settings); index++) {
-        take(taker, sk_CONF_VALUE_value(settings, index)->name, (const uint8_t *)path, strlen(path));
+        const CONF_VALUE *setting = sk_CONF_VALUE_value(settings, index);
+        take(taker, setting->name, (const uint8_t *)setting->value, strlen(setting->value));
     }
     NCONF_free(file);
     OPENSSL_free(path);

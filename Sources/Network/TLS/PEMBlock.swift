@@ -36,6 +36,11 @@ struct PEMBlock {
         guard lines.last?.starts(with: "-----END ".utf8) != false else {
             throw TLSError("text follows the last PEM block; remove it, or begin its lines with #")
         }
+        // Only the traditional encryption, which this header announces, makes a key's block anything but DER.
+        let keys = bytes.contains("Proc-Type:".utf8) ? [] : blocks.filter { $0.label.hasSuffix(key) }
+        guard keys.allSatisfy({ aviary_der_size($0.bytes, $0.bytes.count) == $0.bytes.count }) else {
+            throw TLSError("the private key is corrupt or has trailing bytes; export it again")
+        }
         return blocks
     }
 

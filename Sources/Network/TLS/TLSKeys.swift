@@ -47,6 +47,7 @@ package final class TLSKeys: Sendable {
             SystemPolicy.shared.note(certificate, securityBits: bits)
         }
         contexts = try TLSContexts(settings, keys)
+        withExtendedLifetime(contexts.current()) { SystemPolicy.shared.note(context: $0.pointer) }
         own = keys?.certificates.first.flatMap { X509Certificate(der: $0) }
         let authorities = (trusted + (keys?.certificates.dropFirst() ?? [])).compactMap { X509Certificate(der: $0) }
         authorityExpirySeconds =

@@ -48,16 +48,25 @@ struct SubtreeWriter {
             }
             if znode.sequenceNumber > 0 { counters.append((znode.path, znode.sequenceNumber)) }
         }
+        var isComplete = false
+        defer {
+            for change in interimACLs where !isComplete {
+                printError(
+                    "aviaryctl: \(shown(change.path.utf8)): its ACL may stay restricted until the restore completes")
+            }
+        }
         do {
             try await apply(interimACLs)
         } catch let error as AviaryError where error.code == .invalidACL {
             printError("aviaryctl: \(error)")
             printError(
                 "aviaryctl: cannot hide restored data from other clients without an identity; use --login or --tls")
+            interimACLs = []
             throw ExitCode(1)
         }
         try await commit(transaction)
         try await apply(acls)
+        isComplete = true
     }
 
     private func apply(_ changes: [ACLChange]) async throws {

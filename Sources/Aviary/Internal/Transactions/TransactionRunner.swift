@@ -23,14 +23,14 @@ final class TransactionRunner: @unchecked Sendable {
         on store: MetadataStore, _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
         let priority = store.driver.priority
-        var (conflictCount, expiries, wasTooLarge, hasYielded) = (0, ViewExpiries(), false, false)
-        defer { if conflictCount >= TicketQueue.conflictCount { priority.release() } }
+        var (conflicts, expiries, wasTooLarge, hasYielded) = ([[UInt8]](), ViewExpiries(), false, false)
+        defer { if conflicts.count >= TicketQueue.conflictCount { priority.release() } }
         while true {
             if priority.isHeld { await priority.waitForPeer() }
             try await lock.lock()
             // If the sync fails, the checks below or the commit report the cause.
-            if conflictCount >= Self.drainConflictCount || wasTooLarge { try? await store.sync() }
-            if let error = refusal(store, isRetry: conflictCount > 0) {
+            if conflicts.count >= Self.drainConflictCount || wasTooLarge { try? await store.sync() }
+            if let error = refusal(store, isRetry: !conflicts.isEmpty) {
                 lock.unlock()
                 throw error
             }
@@ -64,10 +64,10 @@ final class TransactionRunner: @unchecked Sendable {
                 continue
             }
             pipeline.append(&transaction.draft)
-            if try await commitAndUnlock(request, store) { return try result.get() }
-            conflictCount += 1
-            if conflictCount >= TicketQueue.conflictCount { priority.claim = request.claim }
-            if conflictCount == TicketQueue.conflictCount { priority.request(in: store.own) }
+            guard let index = try await commitAndUnlock(request, store) else { return try result.get() }
+            conflicts.append(request.reads[index].path)
+            if conflicts.count >= TicketQueue.conflictCount { priority.claim = request.claim(conflicts: conflicts) }
+            if conflicts.count == TicketQueue.conflictCount { priority.request(in: store.own) }
         }
     }
 
@@ -87,8 +87,8 @@ final class TransactionRunner: @unchecked Sendable {
         return (view, WriteTransaction(draft, dataByteCountMax: store.options.dataByteCountMax))
     }
 
-    /// Submits the request, which is in `encoded`. Returns false after a conflict.
-    private func commitAndUnlock(_ request: CommitRequest, _ store: MetadataStore) async throws(AviaryError) -> Bool {
+    /// Submits the request, which is in `encoded`. Returns the index of the read that conflicted, if any.
+    private func commitAndUnlock(_ request: CommitRequest, _ store: MetadataStore) async throws(AviaryError) -> Int? {
         let (tracked, isLimited) = (TrackedWrite(), CallLimit.isSet)
         commits.append(tracked)
         var shouldYield = false
@@ -107,6 +107,6 @@ final class TransactionRunner: @unchecked Sendable {
         if outcome == nil, request.writes.isEmpty { throw CallLimit.error("transaction") }
         if case .applied(.marshallingError, _) = outcome { throw .transactionsNeedUpgrade }
         let known = outcome ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")
-        return try request.hasCommitted(known.body(of: "transaction"))
+        return try request.conflict(in: known.body(of: "transaction"))
     }
 }

@@ -4,6 +4,9 @@ package import ZooKeeperWire
 /// Applies ACLs to a priority ticket, by rewriting the request that creates it before it is logged. The ticket then
 /// claims only znodes that its creator may read, and no client can read or change it.
 package enum TicketAdmission {
+    /// Each entry takes up to two lookups on the driver.
+    private static let entryCountMax = ScanCost.smallMax / 2
+
     /// Omits the final hyphen of the prefix, which a negative sequence number could supply.
     static func isTicket(_ path: RawSpan) -> Bool { path.extracting(first: 19).equals("/zookeeper/priority") }
 
@@ -17,11 +20,15 @@ package enum TicketAdmission {
         return applies
     }
 
-    /// Returns the request to log. A ticket in a multi claims nothing, which bounds the lookups of one request.
+    /// Returns the request to log.
+    ///
+    /// A ticket in a multi or in an oversized request gets an empty ACL, which the tree refuses. That bounds the lookups
+    /// of one request, and keeps it from growing beyond the limit of a command.
     package static func rewrite(_ operation: OpCode, _ body: RawSpan, identities: RawSpan, _ tree: inout ZnodeTree)
         -> ByteBuilder
     {
-        let (bytes, claimByteCountMax) = (ByteBuilder(), operation == .multi ? 0 : TicketQueue.claimByteCountMax)
+        let isValid = operation != .multi && body.byteCount <= 2 * TicketQueue.claimByteCountMax
+        let bytes = ByteBuilder()
         var copiedCount = 0
         operation.forEachWrite(in: body) { operation, path, fields in
             var reader = JuteReader(body.extracting(fields))
@@ -29,11 +36,12 @@ package enum TicketAdmission {
                 CreateMode(rawValue: request.flags)?.isEphemeral == true
             else { return }
             var claim: [UInt8] = []
-            if let data = request.data { claim = [UInt8](copying: data.extracting(first: claimByteCountMax)) }
+            if isValid, let data = request.data { claim = [UInt8](copying: data) }
+            if isValid, !AccessCheck.isSuper(identities) { claim = restricted(claim, identities, &tree) }
             bytes.append(body.extracting(copiedCount..<fields.lowerBound))
             bytes.append(juteString: path)
-            bytes.append(juteBytes: AccessCheck.isSuper(identities) ? claim : restricted(claim, identities, &tree))
-            TicketQueue.acl.encode(into: bytes)
+            bytes.append(juteBytes: claim)
+            (isValid ? TicketQueue.acl : ACL([])).encode(into: bytes)
             bytes.append(bigEndian: request.flags)
             copiedCount = fields.lowerBound + reader.offset
         }
@@ -43,15 +51,18 @@ package enum TicketAdmission {
 
     private static func restricted(_ claim: [UInt8], _ identities: RawSpan, _ tree: inout ZnodeTree) -> [UInt8] {
         var kept = [TicketClaim.separator]
-        // A truncated entry would claim another znode.
-        for entry in claim.split(separator: TicketClaim.separator)
-        where kept.count + entry.count < TicketQueue.claimByteCountMax {
+        for var entry in claim.split(separator: TicketClaim.separator).prefix(entryCountMax).map(Array.init) {
             let isList = entry.count > 1 && entry.last == UInt8(ascii: "/")
             let path = Array(entry.dropLast(isList ? 1 : 0))
-            // The parent's ACL decides for a missing znode.
-            if mayRead(path, identities, &tree) ?? mayRead(TicketClaim.parent(of: path), identities, &tree) ?? false {
-                kept += entry + [TicketClaim.separator]
+            if let isAllowed = mayRead(path, identities, &tree) {
+                guard isAllowed else { continue }
+            } else {
+                // The znode may get any ACL, so the claim covers only its creation.
+                guard mayRead(TicketClaim.parent(of: path), identities, &tree) == true else { continue }
+                entry = TicketClaim.entry(forCreationOf: path)
             }
+            // A truncated entry would claim another znode.
+            if kept.count + entry.count < TicketQueue.claimByteCountMax { kept += entry + [TicketClaim.separator] }
         }
         return kept
     }

@@ -103,7 +103,7 @@ bool aviary_trust_finds_host(const aviary_trust *trust, aviary_certificate *cert
 // MARK: The system's policy
 
 int aviary_system_security_level(void);
-/// Gives the name of each TLS setting in the system's configuration file as a label, with the file's path.
+/// Gives the name of each TLS setting in the system's configuration file as a label, with its value.
 void aviary_system_settings(void *taker, aviary_take_block take);
 
 // MARK: Connections
@@ -115,6 +115,8 @@ typedef struct ssl_ctx_st aviary_context;
 /// OpenSSL supports none of them.
 aviary_context *_Nullable aviary_context_new(const char *ciphers, bool allows_version_13);
 void aviary_context_free(aviary_context *context);
+/// Gives, as labels, the context's protocol versions and cipher suites that the system's configuration excludes.
+void aviary_system_exclusions(aviary_context *context, void *taker, aviary_take_block take);
 /// Call it with the own certificate first, then with its chain. False if the bytes are not a usable certificate.
 bool aviary_context_add_certificate(aviary_context *context, const uint8_t *bytes, size_t count);
 /// Whether one of the enabled signature algorithms fits the key. OpenSSL would load other keys too, and then fail every handshake.

@@ -42,7 +42,9 @@ final class ClientAdministration {
         var candidates = identities
         if !security.rootOwnersAdminister {
             guard security.closesRoot, !server.engine.skipsACLs else { return false }
-            candidates = identities.filter { $0.id.starts(with: RootClosing.credentialsPrefix.utf8) }
+            candidates = identities.filter {
+                $0.scheme.elementsEqual("digest".utf8) && $0.id.starts(with: RootClosing.credentialsPrefix.utf8)
+            }
         }
         let encoded = candidates.encoded
         return try server.engine.read { try $0.isOwner(identities: encoded.bytes) }

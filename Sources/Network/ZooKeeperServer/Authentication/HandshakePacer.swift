@@ -1,10 +1,9 @@
 internal import NIOCore
 internal import Synchronization
-internal import TLS
 
 /// Bounds the CPU time of TLS handshakes from addresses at which many fail.
 ///
-/// Such handshakes queue instead of being refused, because valid clients may share the address, as behind a gateway.
+/// Such handshakes wait instead of being refused, because valid clients may share the address, as behind a gateway.
 ///
 /// Threads: any.
 final class HandshakePacer: Sendable {
@@ -15,8 +14,6 @@ final class HandshakePacer: Sendable {
     }
 
     private static let intervalNanoseconds: Int64 = 5_000_000
-    /// Enough for the default number of unauthenticated connections of one address.
-    private static let delayNanosecondsMax: Int64 = 2_000_000_000
 
     private let state = Mutex(State())
 
@@ -26,25 +23,33 @@ final class HandshakePacer: Sendable {
 
     func forget(at now: Int64) { state.withLock { $0.failures.forget(at: now) } }
 
-    /// Reserves a place in the queue, and returns the nanoseconds to wait; nil if the queue is full.
-    func reserve(for address: [UInt8], at now: Int64) -> Int64? {
+    /// Whether a handshake may start now.
+    func admits(_ address: [UInt8], at now: Int64) -> Bool {
         state.withLock { state in
-            guard state.failures.isSpent(by: address, at: now) else { return 0 }
-            let start = max(state.nextStart, now)
-            guard start - now <= Self.delayNanosecondsMax else { return nil }
-            state.nextStart = start + Self.intervalNanoseconds
-            return start - now
+            guard state.failures.isSpent(by: address, at: now) else { return true }
+            guard now >= state.nextStart else { return false }
+            state.nextStart = now + Self.intervalNanoseconds
+            return true
         }
     }
 
     /// Returns the future that the channel's handshake must wait for, if any. Call it on the channel's event loop.
+    ///
+    /// A channel retries at random times and reserves nothing, so abandoned connections cannot build a backlog.
+    /// `AdmissionControl` bounds the number of channels that wait, and their time.
     func delay(_ channel: any Channel) -> EventLoopFuture<Void>? {
-        guard channel.isActive, let address = channel.remoteAddress?.addressBytes else { return nil }
-        guard let nanoseconds = reserve(for: address, at: Int64(NIODeadline.now().uptimeNanoseconds)) else {
-            channel.pipeline.fireUserInboundEventTriggered(
-                TLSEvent.refused(reason: "too many recent handshakes from this address have failed", holder: nil))
-            return channel.close()
+        guard channel.isActive, let address = channel.remoteAddress?.addressBytes,
+            !admits(address, at: Int64(NIODeadline.now().uptimeNanoseconds))
+        else { return nil }
+        var generator = SystemRandomNumberGenerator()
+        let pause = Int64.random(in: Self.intervalNanoseconds...5 * Self.intervalNanoseconds, using: &generator)
+        let promise = channel.eventLoop.makePromise(of: Void.self)
+        let retries = channel.eventLoop.scheduleRepeatedTask(
+            initialDelay: .nanoseconds(pause), delay: .nanoseconds(pause), notifying: promise
+        ) { task in
+            if self.admits(address, at: Int64(NIODeadline.now().uptimeNanoseconds)) { task.cancel() }
         }
-        return nanoseconds == 0 ? nil : channel.eventLoop.scheduleTask(in: .nanoseconds(nanoseconds)) {}.futureResult
+        channel.closeFuture.whenComplete { _ in retries.cancel() }
+        return promise.futureResult
     }
 }

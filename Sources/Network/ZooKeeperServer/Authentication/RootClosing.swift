@@ -76,7 +76,7 @@ final class RootClosing {
             let line = Array("\(Self.credentialsPrefix)\(randomSecret())\n".utf8)
             try files.replaceFile(candidate, with: line.span.bytes)
         }
-        let list = isOpen ? ACL([try candidateEntry()] + Self.keptEntries(of: root)) : root
+        let list = isOpen ? ACL([try candidateEntry()] + keptEntries(of: root)) : root
         return try (isOpen ? ["/"] : ["/zookeeper", "/zookeeper/quota"]).compactMap { path in
             let present = try access(of: path)
             guard present.list.entries.contains(where: Self.isOpen) else { return nil }
@@ -86,11 +86,14 @@ final class RootClosing {
         }
     }
 
-    /// If any client could have added the other entries, they lose the permission to appoint an administrator.
-    private static func keptEntries(of root: ACL) -> [ACLEntry] {
-        var kept = root.entries.filter { !isOpen($0) }
-        if root.entries.contains(where: { isOpen($0) && $0.permissions.contains(.admin) }) {
-            for index in kept.indices { kept[index].permissions.remove(.admin) }
+    /// Any client may have added the other entries, so they lose the permission to appoint an administrator.
+    private func keptEntries(of root: ACL) -> [ACLEntry] {
+        var kept = root.entries.filter { !Self.isOpen($0) && !$0.id.starts(with: Self.credentialsPrefix.utf8) }
+        for index in kept.indices where kept[index].permissions.remove(.admin) != nil {
+            let name = ClientIdentities.Identity(scheme: kept[index].scheme, id: kept[index].id).name
+            logger.warning(
+                "aviary.closedRoot removes an entry's admin permission on the root; the administrator can grant it again",
+                metadata: ["id": "\(ClientNames.text(name))"])
         }
         return kept
     }
