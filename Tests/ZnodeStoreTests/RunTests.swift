@@ -284,11 +284,37 @@ struct RunTests {
         }
         let driver = try StoreDriver(directory.path, options: .miniature)
         #expect(try driver.store.verify().findings != [])
-        // Only verification can find a row that vanished without a trace.
-        guard kind != .lostRow else { return }
-        let failure = #expect(throws: TreeFailure.self) { try driver.data("/dir/\(name)") }
-        #expect("\(String(describing: failure))".contains("rebuild"))
+        // A read cannot notice a row that vanished without a trace.
+        if kind != .lostRow {
+            let failure = #expect(throws: TreeFailure.self) { try driver.data("/dir/\(name)") }
+            #expect("\(String(describing: failure))".contains("rebuild"))
+        }
         let error = #expect(throws: StoreError.self) { for _ in 0..<100 { _ = try driver.store.maintain() } }
+        #expect(error?.kind == .damaged)
+    }
+
+    @Test("are not read past or dropped if a page header hides rows", arguments: [false, true])
+    func hiddenRows(compacts: Bool) throws {
+        let directory = try ScratchDirectory("runs-hidden")
+        let marker = Data("the newest value".utf8)
+        let (url, pageByteCount) = try {
+            let driver = try makeStoreWithRuns(directory.path)
+            for number in stride(from: 100, to: 700, by: 50) { try driver.set("/dir/z\(number)", Array(marker)) }
+            try driver.checkpoint(allowsRuns: true)
+            return (URL(filePath: driver.store.path), driver.store.file.environment.pageByteCount)
+        }()
+        var bytes = try Data(contentsOf: url)
+        let page = try #require(bytes.range(of: marker)).lowerBound / pageByteCount * pageByteCount
+        // This field is the end of the page's array of row offsets.
+        bytes[page + (try FileFormat.linked(for: url.path)).pageHeaderByteCount - 4] -= 2
+        try bytes.write(to: url)
+        var options = ZnodeStoreOptions.miniature
+        options.pagesCheckedByteCountMax = 0
+        let driver = try StoreDriver(directory.path, options: options)
+        #expect(throws: TreeFailure.self) { try driver.data("/dir/z650") }
+        let error = #expect(throws: StoreError.self) {
+            for _ in 0..<100 { _ = try driver.store.maintain(compacts: compacts) }
+        }
         #expect(error?.kind == .damaged)
     }
 

@@ -86,6 +86,14 @@ extension ReadTransaction {
             is_lmdb_1: environment.format == .lmdb10, cached: environment.cachedPages.bits, checks_neighbors: false)
     }
 
+    /// Whether the header of a leaf page accounts for all of its rows. Also true if the address of the map is unknown.
+    ///
+    /// - Parameter key: a cursor's key in a database that was only appended to.
+    package func isCompleteAppendedPage(holding key: RawSpan) -> Bool {
+        guard let pages = unsafe pages else { return true }
+        return unsafe key.withUnsafeBytes { unsafe aviary_lmdb_is_complete(pages, $0.baseAddress) }
+    }
+
     /// Estimates the used share of a database's leaf pages from a random sample. This may wait for the disk.
     package func leafFill(ofDatabaseNamed name: String, sampleCount: Int) -> Double {
         guard let pages = unsafe pages else { return 1 }

@@ -80,14 +80,15 @@ struct StoreView: ~Copyable {
         return nil
     }
 
-    /// Whether the rows on both sides of a missing key are intact. A corrupt key in a run would otherwise uncover an
-    /// older row, which has a valid checksum.
+    /// Whether the rows on both sides of a missing key are intact, and no rows are hidden between them. Corruption in a
+    /// run would otherwise uncover an older row, which has a valid checksum.
     private func provesAbsence(of key: RawSpan, in run: Database) throws(LMDBError) -> Bool {
         var cursor = try transaction.cursor(run)
         let hasNext = try cursor.move(toOrAfter: key)
         if hasNext, !key.precedes(cursor.key) || !ZnodeRow.verify(key: cursor.key, value: cursor.value) { return false }
         guard try hasNext ? cursor.moveToPrevious() : cursor.moveToLast() else { return hasNext }
         return cursor.key.precedes(key) && ZnodeRow.verify(key: cursor.key, value: cursor.value)
+            && transaction.isCompleteAppendedPage(holding: cursor.key)
     }
 
     /// Returns the value of a row in the system database, or nil if there is none. Does not verify its checksum.

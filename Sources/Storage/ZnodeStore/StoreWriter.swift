@@ -94,6 +94,7 @@ final class StoreWriter: @unchecked Sendable {
         }
         if let failure = compaction.failure { throw Self.abandoned(failure) }
         guard compaction.position.section == .end else { return nil }
+        try RunVerifier.countRows(StoreView(file))
         let fileSystem = RealFileSystem()
         let handle = try? fileSystem.open(location, [.write]) as? RealFile
         do throws(FileError) {

@@ -21,13 +21,9 @@ struct RunMerge {
         guard let runs = view.runs else { return 0 }
         var merge = RunMerge(table: runs.table, file: file)
         var transaction = try file.beginWriting()
-        var isIntact = false
+        let isIntact: Bool
         do throws(LMDBError) {
             isIntact = try merge.copyRows(runs, view, transaction)
-            if isIntact {
-                try merge.dropMergedRuns(&transaction)
-                try transaction.commit()
-            }
         } catch {
             throw StoreError(error)
         }
@@ -35,6 +31,18 @@ struct RunMerge {
             let key = merge.table.position
             throw unsafe StoreError(
                 .damaged, file.path, "merge, key \(hexadecimal(key.span.bytes)): a row is corrupt or missing")
+        }
+        // Runs are dropped oldest first. A newer run must outlive an older one, whose rows it hides.
+        let keptCount = merge.table.runs.lastIndex { !$0.isMerged }.map { $0 + 1 } ?? 0
+        try RunVerifier.countRows(view, from: keptCount)
+        do throws(LMDBError) {
+            for index in merge.table.runs.indices.dropFirst(keptCount).reversed() {
+                try merge.table.drop(at: index, &transaction, file)
+            }
+            try merge.table.write(&transaction, file.databases)
+            try transaction.commit()
+        } catch {
+            throw StoreError(error)
         }
         return merge.pageCount * file.environment.pageByteCount + merge.addedByteCount
     }
@@ -84,11 +92,5 @@ struct RunMerge {
         if !isStored { addedByteCount += key.byteCount + value.byteCount }
         if isRemoved { try nodes.removeFound() } else { try nodes.put(key, value) }
         return true
-    }
-
-    /// Drops runs oldest first. A newer run must outlive an older one, whose rows it hides.
-    private mutating func dropMergedRuns(_ transaction: inout WriteTransaction) throws(LMDBError) {
-        while table.runs.last?.isMerged == true { try table.drop(at: table.runs.count - 1, &transaction, file) }
-        try table.write(&transaction, file.databases)
     }
 }

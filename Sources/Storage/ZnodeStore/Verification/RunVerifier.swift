@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import LMDB
+internal import PosixIO
 internal import ZnodeTree
 
 /// Checks the rows that a scan of the znodes does not see, or does not check against the filters.
@@ -11,7 +12,7 @@ enum RunVerifier {
         guard let runs = view.runs else { return }
         var isStopped = false
         for (index, database) in runs.databases.enumerated() {
-            let (name, expected) = ("run \(runs.table.runs[index].slot)", runs.table.runs[index].rowCount)
+            let name = "run \(runs.table.runs[index].slot)"
             var count = 0
             try view.forEachRow(database, name, from: RawSpan()) { key, value throws(StorageFault) in
                 guard key.byteCount >= 8, ZnodeRow.verify(key: key, value: value) else {
@@ -26,11 +27,33 @@ enum RunVerifier {
                 return !isStopped
             }
             if isStopped { return }
-            guard count == expected else {
-                throw StorageFault(
-                    "\(count) rows were found, but \(expected) were written", at: "\(view.path), \(name)",
-                    remedy: StoreError.rebuildRemedy)
-            }
+            try check(count, of: runs.table.runs[index], view)
         }
+    }
+
+    /// Counts the rows of the runs from `first` on, before they are dropped. A corrupt page header can hide rows, and the
+    /// older rows that it uncovers have valid checksums.
+    static func countRows(_ view: borrowing StoreView, from first: Int = 0) throws(StoreError) {
+        guard let runs = view.runs else { return }
+        do throws(StorageFault) {
+            for (run, database) in zip(runs.table.runs, runs.databases).dropFirst(first) {
+                var (count, yields) = (0, YieldSchedule())
+                try view.forEachRow(database, "run \(run.slot)", from: RawSpan()) { _, _ in
+                    yields.noteRow()
+                    count += 1
+                    return count <= run.rowCount
+                }
+                try check(count, of: run, view)
+            }
+        } catch {
+            throw StoreError(error, path: view.path)
+        }
+    }
+
+    private static func check(_ count: Int, of run: RunTable.Run, _ view: borrowing StoreView) throws(StorageFault) {
+        guard count != run.rowCount else { return }
+        throw StorageFault(
+            "\(count) rows were found, but \(run.rowCount) were written", at: "\(view.path), run \(run.slot)",
+            remedy: StoreError.rebuildRemedy)
     }
 }
