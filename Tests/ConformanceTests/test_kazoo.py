@@ -249,6 +249,8 @@ def test_many_requests_at_once(client, path):
 
 def test_sync_and_four_letter_words(client, path):
     assert client.sync(path) == path
+    # With TLS, kazoo 2.11.0 fails before it sends the word: it passes the port as the host name.
+    client.use_ssl = False
     assert "Mode: standalone" in client.command(b"srvr")
     assert client.command(b"ruok") == "imok"
     assert "zk_znode_count" in client.command(b"mntr")

@@ -47,8 +47,8 @@ def observations(side):
         wait_until(lambda: outcome(anybody.reconfig, None, "99", None) == "NoAuthError", 20, "reconfig is available")
         for host in ("0.0.0.0", "192.0.2.1"):
             found[f"unauthorized {host}"] = outcome(anybody.reconfig, f"server.9={host}:1:2;3", None, None)
-        for change in (("some thing", None), ("server.9=127.0.0.1:1", None), (None, "1,2,3")):
-            found[f"unauthorized {change}"] = outcome(anybody.reconfig, *change, None)
+        for lists in (("some thing", None), ("server.9=127.0.0.1:1", None), (None, "1,2,3")):
+            found[f"unauthorized {lists}"] = outcome(anybody.reconfig, *lists, None)
         found["from the first version"] = outcome(admin.reconfig, None, "99", None, version).count("server.")
         found["from it again"] = outcome(admin.reconfig, None, "99", None, version)
         line = "server.100=0.0.0.0:2888:3888:observer;0.0.0.0:2181"

@@ -35,7 +35,8 @@ struct ZooKeeperSettingTests {
         ]
         let lines = HonoredSettings.rows.flatMap(\.names).compactMap { name -> String? in
             guard case .deferred = ConfigurationKey(name) else { return nil }
-            return "\(name)=\(values.first { name.hasSuffix($0.key) }?.value ?? "true")"
+            return
+                "\(name.replacing("User*", with: "User.1"))=\(values.first { name.hasSuffix($0.key) }?.value ?? "true")"
         }
         let file = try read(lines.joined(separator: "\n"))
         #expect(lines.count > 60 && file.warnings == [] && file.unsupported == [])
