@@ -184,6 +184,12 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("a leader whose links flap, or are cut and saturated, hands over", arguments: [71_080_133, 71_000_388])
+    func badLinks(seed: UInt64) {
+        let report = World(options(seed, steps: 20_000)).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five voters and one observer meet all guarantees")
     func manyReplicas() {
         var options = options(3)

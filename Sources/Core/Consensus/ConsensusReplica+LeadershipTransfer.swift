@@ -18,6 +18,13 @@ extension ConsensusReplica {
         transferTick(into: &effects)
     }
 
+    /// Asks the most up-to-date voter to campaign at once. The leader neither pauses nor waits for its proposals, so a lost
+    /// or declined offer costs nothing. The successor recovers those proposals as after a failure.
+    package func offerLeadership(into effects: inout Effects) {
+        guard role == .leader, let replica = mostAdvancedPeer else { return }
+        effects.send.append(Envelope(to: replica, .lead(ballot: leadership.ballot)))
+    }
+
     /// Tells the transfer target to campaign once all proposals are chosen, or abandons the transfer at its deadline. A
     /// leader that is not serving yet does not wait: no client awaits its proposals, and it may never finish recovering
     /// the inherited slots.
@@ -47,9 +54,7 @@ extension ConsensusReplica {
     package mutating func storageFailed(into effects: inout Effects) {
         guard !isFenced else { return }
         isFenced = true
-        if role == .leader, let replica = mostAdvancedPeer {
-            effects.send.append(Envelope(to: replica, .lead(ballot: leadership.ballot)))
-        }
+        offerLeadership(into: &effects)
         if role != .follower { leaveRole(following: .none, ballot: promised, into: &effects) }
     }
 

@@ -33,6 +33,9 @@ struct ElectionTimeout {
     /// heartbeats.
     mutating func disconnected(_ peer: ReplicaID) { lastHeartbeats[peer] = nil }
 
+    /// Whether heartbeats have repeatedly paused for longer than the configured timeout.
+    var hasLongGaps: Bool { gaps.count { $0.milliseconds >= configured } >= 3 }
+
     mutating func milliseconds(now: Tick) -> UInt64 {
         gaps.removeAll { now >= $0.end.adding(milliseconds: Self.memoryMilliseconds) }
         guard gaps.count >= 3 else { return configured }

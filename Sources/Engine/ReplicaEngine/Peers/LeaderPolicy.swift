@@ -17,6 +17,8 @@ final class LeaderPolicy {
         /// A chosen value is corrupt in this leader's log. Other replicas may hold the value without knowing that it is
         /// chosen, so they cannot serve a fetch. One of them recovers the value when it becomes the leader.
         case corruptValue
+        /// This leader's links carry enough heartbeats to prevent an election, but too little to serve the voters.
+        case badLinks
         case losesVote
         /// The leader has lost its vote. If it was removed while still recovering earlier slots, it can never finish,
         /// because the members withhold later values from removed servers. Its heartbeats would meanwhile prevent an
@@ -36,6 +38,8 @@ final class LeaderPolicy {
             // leadership transfer.
             case .checkpointBehind: (5_000, 5_000, "writes are waiting for a checkpoint")
             case .corruptValue: (500, 500, "a committed write is corrupt in the transaction log")
+            // Retry at every tick, because a flapping link may work only for moments.
+            case .badLinks: (500, 10, "the network links of this server are failing")
             case .losesVote: (0, 1_000, "this server is losing its vote")
             case .hasNoVote: (500, 1_000, "this server no longer has a vote")
             // Retry rarely, because writes pause during each leadership transfer.
@@ -55,6 +59,10 @@ final class LeaderPolicy {
     private var preferredAt: Tick?
     /// How often in a row it has returned soon. Servers with different configurations may each prefer another.
     private var returnCount = 0
+    /// The last pre-vote from a voter, which shows that it does not hear the leader.
+    private var lastPreVote: Tick?
+    /// When this replica last offered the leadership because of its links.
+    private var lastLinkOffer: Tick?
 
     /// A preferred server must have been up to date for this long, so that one that flaps does not get the leadership.
     private static let probationMilliseconds: UInt64 = 2_000
@@ -66,6 +74,15 @@ final class LeaderPolicy {
     /// After this many returns, each within `returnMillisecondsMax`, a configured preference is suspended.
     private static let returnCountMax = 2
     private static let returnMillisecondsMax: UInt64 = 60_000
+
+    /// A replica without a leader repeats its pre-vote more often than this.
+    private static let preVoteMilliseconds: UInt64 = 200
+    /// If the leadership returns within this time, the other voters' links are no better.
+    private static let linkOfferMilliseconds: UInt64 = 10_000
+
+    func notePreVote(from replica: ReplicaID, _ engine: ReplicaEngine) {
+        if engine.voters.contains(replica) { lastPreVote = engine.now }
+    }
 
     /// Called when a peer connects, which may have restarted with another configuration.
     func resumePreference() { (preferredAt, returnCount) = (nil, 0) }
@@ -112,6 +129,10 @@ final class LeaderPolicy {
         // Resign instead of transferring leadership. A transfer requires bringing the successor up to date, and this
         // leader lacks values itself.
         case .cannotCatchUp: engine.step { $0.resign(into: &$1) }
+        // A transfer would wait for the proposals in flight, which these links delay.
+        case .badLinks:
+            lastLinkOffer = now
+            engine.step { $0.offerLeadership(into: &$1) }
         case .preferred(let id):
             preferredAt = now
             engine.transferLeadership(to: id.replica)
@@ -146,7 +167,23 @@ final class LeaderPolicy {
         if engine.consensus.isDamaged(engine.appliedSlot.next) { return .corruptValue }
         if engine.admission.needsSuccessor { return .losesVote }
         if !engine.consensus.mayVote { return .hasNoVote }
+        if hasBadLinks(engine) { return .badLinks }
         return preferredLeader(engine).map(Reason.preferred)
+    }
+
+    /// Needs evidence of an outage, because links that are only slow may be as slow for every other leader.
+    private func hasBadLinks(_ engine: ReplicaEngine) -> Bool {
+        func isRecent(_ tick: Tick?, _ milliseconds: UInt64) -> Bool {
+            tick.map { engine.now < $0.adding(milliseconds: milliseconds) } ?? false
+        }
+        guard engine.isProposing else { return false }
+        if let offer = lastLinkOffer, offer < engine.leadingSince, isRecent(offer, Self.linkOfferMilliseconds) {
+            return false
+        }
+        if engine.consensus.hasSaturatedLinks, isRecent(lastPreVote, Self.preVoteMilliseconds) { return true }
+        guard engine.electionTimeout.hasLongGaps else { return false }
+        let staleCount = engine.voters.count { $0 != engine.options.replica && engine.health(of: $0) == .behind }
+        return staleCount >= engine.newestMembership.quorumCount
     }
 
     private func preferredLeader(_ engine: ReplicaEngine) -> ServerID? {
