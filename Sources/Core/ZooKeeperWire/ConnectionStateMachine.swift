@@ -91,7 +91,7 @@ package struct ConnectionStateMachine {
     package var readsAreLinearizable = false
     /// Whether all queued requests are linearizable reads.
     private var onlyReadsWait = false
-    private var queue = Deque<Outstanding>(minimumCapacity: 8)
+    private var queue = Deque<Outstanding>()
     private var nextSequence: UInt64 = 1
     private var nextToken: UInt64 = 1
 
