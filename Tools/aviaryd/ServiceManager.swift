@@ -55,7 +55,11 @@ final class ServiceManager: Sendable {
     /// Suspends the watchdog until the next report, because a replay or a rebuild blocks the event loop for as long as it
     /// takes.
     func noteOpening() {
-        send(["STATUS=opening the data directory"] + watchdogFields(Self.yearMicroseconds))
+        let fields = ["STATUS=opening the data directory"] + watchdogFields(Self.yearMicroseconds)
+        for _ in 0..<100 {
+            if send(fields) || errno != EAGAIN { return }
+            usleep(10_000)
+        }
     }
 
     func noteStopping() {

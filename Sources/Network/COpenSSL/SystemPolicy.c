@@ -12,15 +12,24 @@ int aviary_system_security_level(void) {
     return level;
 }
 
+static bool has_version(SSL_CTX *context, long version) {
+    long newest = SSL_CTX_get_max_proto_version(context);
+    return SSL_CTX_get_min_proto_version(context) <= version && (newest == 0 || version <= newest)
+           && !(SSL_CTX_get_options(context) & (version == TLS1_2_VERSION ? SSL_OP_NO_TLSv1_2 : SSL_OP_NO_TLSv1_3));
+}
+
 void aviary_system_exclusions(aviary_context *context, void *taker, aviary_take_block take) {
     SSL_CTX *system = SSL_CTX_new(TLS_method());
-    bool has_version_12 = SSL_CTX_get_min_proto_version(context) == TLS1_2_VERSION;
-    if (system && has_version_12 && SSL_CTX_get_min_proto_version(system) > TLS1_2_VERSION) {
+    if (system && has_version(context, TLS1_2_VERSION) && !has_version(system, TLS1_2_VERSION)) {
         take(taker, "TLSv1.2", (const uint8_t *)"", 0);
+    }
+    if (system && has_version(context, TLS1_3_VERSION) && !has_version(system, TLS1_3_VERSION)) {
+        take(taker, "TLSv1.3", (const uint8_t *)"", 0);
     }
     STACK_OF(SSL_CIPHER) *ciphers = SSL_CTX_get_ciphers(context);
     for (int index = 0; system && index < sk_SSL_CIPHER_num(ciphers); index++) {
         const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(ciphers, index);
+        if (!has_version(context, SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any ? TLS1_3_VERSION : TLS1_2_VERSION)) continue;
         if (sk_SSL_CIPHER_find(SSL_CTX_get_ciphers(system), cipher) >= 0) continue;
         take(taker, SSL_CIPHER_standard_name(cipher), (const uint8_t *)"", 0);
     }

@@ -47,8 +47,10 @@ final class SystemPolicy: Sendable {
             )
         else { return [] }
         let listed = String(decoding: setting.bytes, as: UTF8.self).lowercased().split(whereSeparator: ":/?* ".contains)
-        return algorithms.map { $0.split(separator: " ") }.filter { !$0.contains(where: listed.contains) }.map {
-            String($0[0])
+        return algorithms.compactMap { algorithm in
+            let names = algorithm.split(separator: " ")
+            let isDefault = listed.contains("default") && !names.contains { listed.contains("-" + $0) }
+            return isDefault || names.contains(where: listed.contains) ? nil : String(names[0])
         }
     }
 
