@@ -48,9 +48,6 @@ extension ConsensusReplica {
     /// Enough slots to overlap transmission, sync and acknowledgement.
     private static let backlogSlotCountMin: UInt64 = 8
 
-    /// Whether this leader has shortened its pipeline because of saturated links.
-    package var hasSaturatedLinks: Bool { leadership.backlogSlotCountMax != .max }
-
     /// Whether saturated links keep this leader from proposing until a slot is chosen.
     package var isBacklogged: Bool { unchosenSlotCount >= leadership.backlogSlotCountMax }
 

@@ -158,7 +158,6 @@ extension ReplicaEngine {
     }
 
     private func receive(_ message: Message, _ payload: RawSpan, from peer: ReplicaIdentity) {
-        if case .preVote = message { leaderPolicy.notePreVote(from: peer.replica, self) }
         if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
             // Drop the message if there is no capacity for its value, or if the payload does not match the value's
             // checksum or command count. That is safe, because the value will be sent again.

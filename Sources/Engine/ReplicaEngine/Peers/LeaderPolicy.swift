@@ -59,8 +59,6 @@ final class LeaderPolicy {
     private var preferredAt: Tick?
     /// How often in a row it has returned soon. Servers with different configurations may each prefer another.
     private var returnCount = 0
-    /// The last pre-vote from a voter, which shows that it does not hear the leader.
-    private var lastPreVote: Tick?
     /// When this replica last offered the leadership because of its links.
     private var lastLinkOffer: Tick?
 
@@ -75,14 +73,8 @@ final class LeaderPolicy {
     private static let returnCountMax = 2
     private static let returnMillisecondsMax: UInt64 = 60_000
 
-    /// A replica without a leader repeats its pre-vote more often than this.
-    private static let preVoteMilliseconds: UInt64 = 200
     /// If the leadership returns within this time, the other voters' links are no better.
     private static let linkOfferMilliseconds: UInt64 = 10_000
-
-    func notePreVote(from replica: ReplicaID, _ engine: ReplicaEngine) {
-        if engine.voters.contains(replica) { lastPreVote = engine.now }
-    }
 
     /// Called when a peer connects, which may have restarted with another configuration.
     func resumePreference() { (preferredAt, returnCount) = (nil, 0) }
@@ -173,15 +165,12 @@ final class LeaderPolicy {
 
     /// Needs evidence of an outage, because links that are only slow may be as slow for every other leader.
     private func hasBadLinks(_ engine: ReplicaEngine) -> Bool {
-        func isRecent(_ tick: Tick?, _ milliseconds: UInt64) -> Bool {
-            tick.map { engine.now < $0.adding(milliseconds: milliseconds) } ?? false
-        }
-        guard engine.isProposing else { return false }
-        if let offer = lastLinkOffer, offer < engine.leadingSince, isRecent(offer, Self.linkOfferMilliseconds) {
+        guard engine.isProposing, engine.electionTimeout.hasLongGaps else { return false }
+        if let offer = lastLinkOffer, offer < engine.leadingSince,
+            engine.now < offer.adding(milliseconds: Self.linkOfferMilliseconds)
+        {
             return false
         }
-        if engine.consensus.hasSaturatedLinks, isRecent(lastPreVote, Self.preVoteMilliseconds) { return true }
-        guard engine.electionTimeout.hasLongGaps else { return false }
         let staleCount = engine.voters.count { $0 != engine.options.replica && engine.health(of: $0) == .behind }
         return staleCount >= engine.newestMembership.quorumCount
     }
