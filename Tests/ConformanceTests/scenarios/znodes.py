@@ -51,11 +51,13 @@ def create_flags(stage: Stage):
 def create_ttl(stage: Stage):
     """Times to live: their bounds, and which flags they go with."""
     probe = stage.probe()
-    for ttl in (1, 0, -1, 1_099_511_627_775, 1_099_511_627_776, 2**63 - 1, 60_000):
+    for ttl in (0, -1, 1_099_511_627_775, 1_099_511_627_776, 2**63 - 1, 60_000):
         probe.create_ttl(f"{stage.path}/t{ttl}", ttl)
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, EPHEMERAL_SEQUENTIAL, CONTAINER, TTL_SEQUENTIAL, 7):
         probe.create_ttl(f"{stage.path}/f{flags}", 60_000, flags=flags)
     probe.children(stage.path)
+    # Last, because its expiry takes a zxid at any time.
+    probe.create_ttl(f"{stage.path}/t1", 1)
 
 
 def containers(stage: Stage):
