@@ -190,6 +190,14 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("slots that take long to apply are not mistaken for flapping links")
+    func longSlots() {
+        var options = options(208_973_572, steps: 20_000)
+        (options.voterCount, options.observerCount) = (5, 1)
+        let report = World(options).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five voters and one observer meet all guarantees")
     func manyReplicas() {
         var options = options(3)

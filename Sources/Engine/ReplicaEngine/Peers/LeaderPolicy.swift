@@ -61,6 +61,9 @@ final class LeaderPolicy {
     private var returnCount = 0
     /// When this replica last offered the leadership because of its links.
     private var lastLinkOffer: Tick?
+    private var lastCheck: Tick?
+    /// Until then, stale voters may be the result of a pause of this replica, such as a slot that took long to apply.
+    private var pauseEffectsEnd = Tick(rawValue: 0)
 
     /// A preferred server must have been up to date for this long, so that one that flaps does not get the leadership.
     private static let probationMilliseconds: UInt64 = 2_000
@@ -75,6 +78,9 @@ final class LeaderPolicy {
 
     /// If the leadership returns within this time, the other voters' links are no better.
     private static let linkOfferMilliseconds: UInt64 = 10_000
+    private static let pauseMillisecondsMin: UInt64 = 200
+    /// The voters send a new progress report within this time.
+    private static let pauseEffectsMilliseconds: UInt64 = 1_000
 
     /// Called when a peer connects, which may have restarted with another configuration.
     func resumePreference() { (preferredAt, returnCount) = (nil, 0) }
@@ -102,6 +108,7 @@ final class LeaderPolicy {
 
     func stepDownIfUnfit(_ engine: ReplicaEngine) {
         noteReturn(engine)
+        notePause(now: engine.now)
         guard engine.isLeading, engine.voters != [engine.options.replica], let reason = reason(engine) else {
             (unfitSince, loggedReason) = (nil, nil)
             return
@@ -130,6 +137,12 @@ final class LeaderPolicy {
             engine.transferLeadership(to: id.replica)
         default: engine.transferLeadership()
         }
+    }
+
+    private func notePause(now: Tick) {
+        let last = exchange(&lastCheck, with: now) ?? now
+        guard now >= last.adding(milliseconds: Self.pauseMillisecondsMin) else { return }
+        pauseEffectsEnd = now.adding(milliseconds: Self.pauseEffectsMilliseconds)
     }
 
     private func noteReturn(_ engine: ReplicaEngine) {
@@ -165,7 +178,9 @@ final class LeaderPolicy {
 
     /// Needs evidence of an outage, because links that are only slow may be as slow for every other leader.
     private func hasBadLinks(_ engine: ReplicaEngine) -> Bool {
-        guard engine.isProposing, engine.electionTimeout.hasLongGaps else { return false }
+        guard engine.isProposing, engine.now >= pauseEffectsEnd, engine.electionTimeout.hasLongGaps else {
+            return false
+        }
         if let offer = lastLinkOffer, offer < engine.leadingSince,
             engine.now < offer.adding(milliseconds: Self.linkOfferMilliseconds)
         {
