@@ -6,6 +6,7 @@ import pytest
 
 from support.clients import kazoo
 from support.cluster import Cluster
+from support.server import wait_until
 from support.slow_line import SlowLine
 
 BYTES_PER_SECOND = 3_000_000
@@ -82,3 +83,34 @@ def test_linearizable_reads_wait_where_local_ones_are_old(tmp_path):
             writer.set("/large", bytes(VALUE))
             writer.set("/small", b"newer")
             assert fresh.get("/small")[0] == b"new"
+
+
+@pytest.mark.alone
+@pytest.mark.parametrize("slow", ["leader", "all"])
+def test_a_leader_on_saturated_links_hands_over_only_to_a_faster_voter(tmp_path, slow):
+    with Cluster(tmp_path, 3) as cluster, contextlib.ExitStack() as stack:
+        lines = {}
+        for replica in cluster:
+            for other in cluster:
+                if other is not replica:
+                    line = lines[replica.number, other.number] = SlowLine(other.peer_port, 1e9)
+                    replica.detours[other.number] = line.port
+                    stack.callback(line.close)
+        leader = cluster.start().leader()
+        client = stack.enter_context(kazoo(cluster.followers()[0], timeout=30))
+        client.create("/load")
+        for ends, line in lines.items():
+            if slow == "all" or leader.number in ends:
+                line.bytes_per_second = 100_000
+        # Keep most of a second's worth of writes in flight.
+        writes = []
+        for _ in range(300):
+            writes.append(client.set_async("/load", bytes(2_000)))
+            if len(writes) > 40:
+                writes[-41].get(timeout=30)
+        assert writes[-1].get(timeout=30).version == 300
+        if slow == "all":
+            assert cluster.leader() is leader and "transferring leadership" not in leader.output()
+        else:
+            wait_until(lambda: leader.mode() == "follower", 10, "a leader change")
+            leader.wait_for_output("slower than those of another voter")

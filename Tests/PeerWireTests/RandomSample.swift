@@ -74,6 +74,9 @@ struct RandomSample {
             let identity = ReplicaIdentity(replica: ballot().replica, incarnation: incarnation)
             return Sample(.directory(identity, DirectoryFinding.allCases.randomElement(using: &random) ?? .refused))
         case .removed: return Sample(.removed(asOf: slot()))
+        case .probe: return Sample(.probes(.probe(number: number(), byteCount: 2)), bytes(2))
+        case .probeReply: return Sample(.probes(.reply(number: number())))
+        case .probeRequest: return Sample(.probes(.request(number: number(), byteCount: 70_000)))
         case .standing: return Sample(.standing(durableThrough: slot(), isCurrent: flag()))
         case .synced:
             let incarnation = Incarnation(Identifier128(high: slot().rawValue, low: slot().rawValue))

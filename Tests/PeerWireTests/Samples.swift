@@ -147,6 +147,9 @@ extension Sample {
         ("duplicateDirectory", Sample(.directory(directory, .duplicate))),
         ("formerVoter", Sample(.directory(directory, .formerVoter))),
         ("removed", Sample(.removed(asOf: slot(25)))),
+        ("probe", Sample(.probes(.probe(number: 0x0102, byteCount: 3)), [0, 0, 0])),
+        ("probeReply", Sample(.probes(.reply(number: 0x0102)))),
+        ("probeRequest", Sample(.probes(.request(number: 0x0103, byteCount: 65_536)))),
         ("standing", Sample(.standing(durableThrough: slot(24), isCurrent: true))),
         (
             "synced",

@@ -75,6 +75,15 @@ extension ByteBuilder {
         }
     }
 
+    func append(fieldsOf message: ProbeMessage) {
+        switch message {
+        case .probe(let number, let byteCount), .request(let number, let byteCount):
+            append(littleEndian: number)
+            append(littleEndian: byteCount)
+        case .reply(let number): append(littleEndian: number)
+        }
+    }
+
     func append(_ position: SyncedPosition) {
         append(littleEndian: position.incarnation.value.high)
         append(littleEndian: position.incarnation.value.low)

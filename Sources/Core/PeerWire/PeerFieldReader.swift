@@ -125,6 +125,10 @@ extension PeerFieldReader {
             }
             return .directory(ReplicaIdentity(replica: replica, incarnation: incarnation), finding)
         case .removed: return .removed(asOf: try slot())
+        case .probe: return .probes(.probe(number: try integer(), byteCount: try count(max: ProbeMessage.byteCountMax)))
+        case .probeReply: return .probes(.reply(number: try integer()))
+        case .probeRequest:
+            return .probes(.request(number: try integer(), byteCount: try count(max: ProbeMessage.byteCountMax)))
         case .standing: return .standing(durableThrough: try slot(), isCurrent: try flag())
         case .synced:
             let incarnation = Incarnation(Identifier128(high: try integer(), low: try integer()))
@@ -176,7 +180,8 @@ extension PeerFieldReader {
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced,
-            .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed:
+            .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,
+            .probeRequest:
             invariantBroken("not a consensus message", #fileID, #line)
         }
     }

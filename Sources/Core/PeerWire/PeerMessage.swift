@@ -14,6 +14,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// is the ID of a recently active session, which is how activity is reported to and by releases before 0.4.
     case touches(count: UInt32)
     case sessions(SessionMessage)
+    case probes(ProbeMessage)
     /// The digest of the sender's tree and sessions after it applied `slot`.
     case digest(slot: Slot, digest: UInt64)
     /// Requests the bytes of a snapshot file, starting at `offset`. The snapshot must include slots beyond `after`. If

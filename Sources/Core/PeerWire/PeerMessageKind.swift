@@ -44,6 +44,9 @@ enum PeerMessageKind: UInt8, CaseIterable {
 
     case directory = 80
     case removed = 81
+    case probe = 82
+    case probeReply = 83
+    case probeRequest = 84
 }
 
 extension PeerMessageKind {
@@ -66,6 +69,9 @@ extension PeerMessageKind {
         case .sessions(.confirmation): self = .confirmation
         case .sessions(.succession): self = .succession
         case .sessions(.deadlines): self = .deadlines
+        case .probes(.probe): self = .probe
+        case .probes(.reply): self = .probeReply
+        case .probes(.request): self = .probeRequest
         }
     }
 

@@ -13,7 +13,7 @@ package enum PeerWire {
     /// the newest version that both support.
     package static let version: UInt16 = 4
     package static let versionMin: UInt16 = 2
-    /// The version that added `PeerMessage.directory` and `PeerMessage.removed`.
+    /// The version that added `PeerMessage.directory`, `PeerMessage.removed` and `PeerMessage.probes`.
     package static let versionWithIdentityReports: UInt16 = 4
     /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
     package static let versionWithHistoryChecks: UInt16 = 3
@@ -39,6 +39,9 @@ package enum PeerWire {
             builder.append(littleEndian: count)
             expected = Int(count) * MemoryLayout<UInt64>.size
         case .sessions(let message):
+            builder.append(fieldsOf: message)
+            expected = message.payloadByteCount
+        case .probes(let message):
             builder.append(fieldsOf: message)
             expected = message.payloadByteCount
         case .digest(let slot, let digest), .history(let slot, let digest):
@@ -100,6 +103,8 @@ package enum PeerWire {
             try check(actual, is: Int(count) * MemoryLayout<UInt64>.size, at: reader.offset)
         case .sessions(let message):
             try check(actual, is: message.payloadByteCount, at: reader.offset)
+        case .probes(let message):
+            try check(actual, is: message.payloadByteCount, at: reader.offset)
         case .digest, .fetchSnapshot, .admission, .standing, .synced, .history, .directory, .removed:
             try check(actual, is: 0, at: reader.offset)
         case .snapshotPiece:
@@ -130,10 +135,11 @@ package enum PeerWire {
         }
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
-            .readIndexReply, .askLease, .lease, .touches, .standing, .synced, .activity, .confirmation, .succession:
+            .readIndexReply, .askLease, .lease, .touches, .standing, .synced, .activity, .confirmation, .succession,
+            .probeReply, .probeRequest:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
-            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines, .directory, .removed:
+            .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines, .directory, .removed, .probe:
             return false
         }
     }

@@ -82,6 +82,7 @@ extension ReplicaEngine {
         case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer, self)
         case .touches: receiveTouches(payload, from: peer)
         case .sessions(let message): receive(message, payload, from: sender)
+        case .probes(let message): leaderPolicy.receive(message, from: peer, self)
         case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer, self)
         case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer, self)
         case .fetchSnapshot(let after, let name, let offset):

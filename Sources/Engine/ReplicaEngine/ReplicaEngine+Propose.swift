@@ -7,7 +7,9 @@ internal import ZnodeTree
 extension ReplicaEngine {
     /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
-        while isProposing, let batch = proposals.waiting.first, hasRoom(for: batch), !consensus.isBacklogged {
+        while isProposing, let batch = proposals.waiting.first, hasRoom(for: batch), !consensus.isBacklogged,
+            !leaderPolicy.isDraining
+        {
             guard propose(batch) else { break }
         }
         noteCongestion()

@@ -118,7 +118,7 @@ package final class ReplicaEngine {
     let admission = Admission()
     let directories = KnownDirectories()
     let reports = ProgressReports()
-    let leaderPolicy = LeaderPolicy()
+    let leaderPolicy: LeaderPolicy
     let links = PeerLinks()
     let sender = ConsensusSender()
     let forwarder = Forwarder()
@@ -151,6 +151,7 @@ package final class ReplicaEngine {
         deferred = parts.deferred
         prefetcher = Prefetcher(parts.shared)
         isClustered = parts.options.cluster != nil
+        leaderPolicy = LeaderPolicy(links)
         sessions = Sessions(nextNumber: parts.nextSessionNumber)
         activity = ActivityReports(runNumber: parts.runNumber)
         handover = DeadlineHandover(promised: parts.consensus.promised)

@@ -1,6 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 internal import DurableLog
+internal import PeerWire
 
 /// Decides whether this replica should lead. There is one rule: a leader that has had a reason to step down for long enough
 /// transfers leadership, and tries again for as long as the reason lasts.
@@ -19,6 +20,8 @@ final class LeaderPolicy {
         case corruptValue
         /// This leader's links carry enough heartbeats to prevent an election, but too little to serve the voters.
         case badLinks
+        /// This leader's links are saturated, and those of this voter are much faster.
+        case slowLinks(ReplicaID)
         case losesVote
         /// The leader has lost its vote. If it was removed while still recovering earlier slots, it can never finish,
         /// because the members withhold later values from removed servers. Its heartbeats would meanwhile prevent an
@@ -40,6 +43,7 @@ final class LeaderPolicy {
             case .corruptValue: (500, 500, "a committed write is corrupt in the transaction log")
             // Retry at every tick, because a flapping link may work only for moments.
             case .badLinks: (500, 10, "the network links of this server are failing")
+            case .slowLinks: (0, 0, "the network links of this server are slower than those of another voter")
             case .losesVote: (0, 1_000, "this server is losing its vote")
             case .hasNoVote: (500, 1_000, "this server no longer has a vote")
             // Retry rarely, because writes pause during each leadership transfer.
@@ -48,6 +52,8 @@ final class LeaderPolicy {
         }
     }
 
+    private let links: PeerLinks
+    private let comparison: LinkComparison
     /// Since when this leader has had a reason to step down.
     private var unfitSince: Tick?
     private var lastAttempt: Tick?
@@ -82,6 +88,14 @@ final class LeaderPolicy {
     /// The voters send a new progress report within this time.
     private static let pauseEffectsMilliseconds: UInt64 = 1_000
 
+    /// The operator may prefer a leader that is far from the other voters.
+    private static let preferredProbeMilliseconds: UInt64 = 1_000
+
+    init(_ links: PeerLinks) { (self.links, comparison) = (links, LinkComparison(links)) }
+
+    /// Whether this leader proposes nothing more, so that its slow links deliver the proposals in flight to a successor.
+    var isDraining: Bool { comparison.successor != nil }
+
     /// Called when a peer connects, which may have restarted with another configuration.
     func resumePreference() { (preferredAt, returnCount) = (nil, 0) }
 
@@ -109,6 +123,7 @@ final class LeaderPolicy {
     func stepDownIfUnfit(_ engine: ReplicaEngine) {
         noteReturn(engine)
         notePause(now: engine.now)
+        compareLinks(engine)
         guard engine.isLeading, engine.voters != [engine.options.replica], let reason = reason(engine) else {
             (unfitSince, loggedReason) = (nil, nil)
             return
@@ -132,11 +147,44 @@ final class LeaderPolicy {
         case .badLinks:
             lastLinkOffer = now
             engine.step { $0.offerLeadership(into: &$1) }
+        case .slowLinks(let successor):
+            guard engine.pending.isEmpty else { return }
+            comparison.reset()
+            engine.transferLeadership(to: successor)
         case .preferred(let id):
             preferredAt = now
             engine.transferLeadership(to: id.replica)
         default: engine.transferLeadership()
         }
+    }
+
+    func receive(_ message: ProbeMessage, from peer: ReplicaID, _ engine: ReplicaEngine) {
+        switch message {
+        case .probe(let number, _): links.report(.probes(.reply(number: number)), to: peer)
+        case .reply(let number): comparison.receiveReply(number, from: peer, now: engine.now)
+        case .request(let number, let byteCount):
+            let (own, consensus) = (engine.options.replica, engine.consensus)
+            guard peer == engine.leader, consensus.mayVote, consensus.hasRoom, !consensus.barredLeaders.contains(own),
+                !consensus.isFar(consensus.chosenThrough, behind: consensus.announcedThrough)
+            else { return }
+            comparison.test(
+                engine.voters.filter { $0 != own && $0 != peer }, neededCount: engine.newestMembership.quorumCount - 1,
+                byteCount: byteCount, for: (peer, number), now: engine.now)
+        }
+    }
+
+    private func compareLinks(_ engine: ReplicaEngine) {
+        guard engine.isProposing, isDraining || engine.now >= pauseEffectsEnd else { return comparison.reset() }
+        let pipeline = LinkComparison.Pipeline(
+            applied: engine.appliedSlot, lastProposed: engine.pending.lastSlot,
+            appliedByteCount: engine.pending.appliedByteCount,
+            firstByteCount: Int(engine.pending[engine.appliedSlot.next]?.value.byteCount ?? 0))
+        let isPreferred = engine.policy.rank(of: engine.identity.serverID) < engine.policy.leaders.count
+        comparison.watch(
+            pipeline, voters: engine.voters.filter { $0 != engine.options.replica },
+            neededCount: engine.newestMembership.quorumCount - 1,
+            milliseconds: isPreferred ? Self.preferredProbeMilliseconds : LinkComparison.probeMilliseconds,
+            now: engine.now)
     }
 
     private func notePause(now: Tick) {
@@ -172,6 +220,7 @@ final class LeaderPolicy {
         if engine.consensus.isDamaged(engine.appliedSlot.next) { return .corruptValue }
         if engine.admission.needsSuccessor { return .losesVote }
         if !engine.consensus.mayVote { return .hasNoVote }
+        if let successor = comparison.successor { return .slowLinks(successor) }
         if hasBadLinks(engine) { return .badLinks }
         return preferredLeader(engine).map(Reason.preferred)
     }

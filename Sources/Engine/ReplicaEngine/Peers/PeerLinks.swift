@@ -39,7 +39,12 @@ final class PeerLinks {
         versions[replica].map { $0.messages < PeerWire.versionWithConfirmations } ?? false
     }
 
-    /// Sends the message `directory` or `removed`, if the peer understands it.
+    /// Whether the peer is connected, and understands `PeerMessage.probes`.
+    func answersProbes(_ replica: ReplicaID) -> Bool {
+        versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports
+    }
+
+    /// Sends the message `directory`, `removed` or `probes`, if the peer understands it.
     func report(_ message: PeerMessage, to replica: ReplicaID) {
         if versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports { send(message, to: replica) }
     }

@@ -25,6 +25,8 @@ struct PendingValues {
     private(set) var commandCount = 0
     /// The total bytes of the held values.
     private(set) var byteCount = 0
+    /// The total bytes of the values that were held and have been applied.
+    private(set) var appliedByteCount = 0
 
     init(after base: Slot) { self.base = base }
 
@@ -77,6 +79,7 @@ struct PendingValues {
         guard let first = entries.popFirst() else { return }
         commandCount -= Int(first?.value.commandCount ?? 0)
         byteCount -= Int(first?.value.byteCount ?? 0)
+        appliedByteCount += Int(first?.value.byteCount ?? 0)
     }
 
     /// Drops all slots through `slot`, which an installed snapshot covers.
