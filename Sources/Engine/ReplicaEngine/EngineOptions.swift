@@ -52,6 +52,8 @@ package struct EngineOptions: Sendable {
     package var snapshotCountKept = 3
     /// If false, the caller runs checkpoints, snapshots and scrubs with `ReplicaEngine.stepMaintenance`.
     package var runsMaintenanceThreads = true
+    /// Whether requests pass through a `Lookahead` even if the store is small enough for the page cache.
+    package var alwaysLooksAhead = false
     /// The monotonic clock. Timers follow the driver's ticks instead; see `ReplicaEngine.readClock`.
     package var clock: @Sendable () -> Tick = { MonotonicClock.tick }
     /// The schedule and rate of the scrub; nil disables scrubbing.

@@ -27,5 +27,6 @@ extension ReplicaEngine {
         prefetcher.stop()
         reads.stop()
         journal?.stop()
+        gateways.removeAll()
     }
 }

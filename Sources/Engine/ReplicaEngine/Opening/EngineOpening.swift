@@ -403,7 +403,8 @@ struct EngineOpening {
         let nextSessionNumber = firstSessionNumber(tree, time)
         var parts = EngineParts(
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
-            log: log, maintenance: maintenance, reads: BackgroundReads(onProgress: onOutcome),
+            log: log, maintenance: maintenance,
+            reads: BackgroundReads(runsThreads: options.runsMaintenanceThreads, onProgress: onOutcome),
             deferred: DeferredWork(wake: onOutcome), consensus: consensus, progress: progress, wallClock: wallClock,
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: treeTime,

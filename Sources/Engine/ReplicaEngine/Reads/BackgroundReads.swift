@@ -25,14 +25,17 @@ package final class BackgroundReads {
     /// Each scan holds a reader of the store and a copy of the active delta's names.
     private static let scanCountMax = 64
 
-    init(onProgress: @escaping @Sendable () -> Void) {
+    init(runsThreads: Bool, onProgress: @escaping @Sendable () -> Void) {
         // Together, the loaders get about the CPU share of one thread at niceness 6.
-        loaders = ReadPool(name: "aviary-load", threadCountMax: Self.loaderCount, niceness: 19, onProgress: onProgress)
-        scanner = ReadPool(name: "aviary-scan", threadCountMax: 1, niceness: 10, onProgress: onProgress)
+        loaders = ReadPool(
+            name: "aviary-load", threadCountMax: runsThreads ? Self.loaderCount : 0, niceness: 19,
+            onProgress: onProgress)
+        scanner = ReadPool(
+            name: "aviary-scan", threadCountMax: runsThreads ? 1 : 0, niceness: 10, onProgress: onProgress)
     }
 
     /// Whether no thread uses the store.
-    var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
+    package var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
     package var isWarm: Bool { warmth.isWarm }
     /// Whether a lookahead for several clients would probably find all of its pages.
     package func expectsCachedPages(_ engine: ReplicaEngine) -> Bool {
@@ -42,7 +45,8 @@ package final class BackgroundReads {
     package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
 
     func noteStoreSize(_ engine: ReplicaEngine) {
-        looksAhead = engine.options.runsMaintenanceThreads && engine.store.byteCount > Limits.auditedAtOpenByteCountMax
+        let isLarge = engine.options.runsMaintenanceThreads && engine.store.byteCount > Limits.auditedAtOpenByteCountMax
+        looksAhead = isLarge || engine.options.alwaysLooksAhead
         engine.shared.setLooksAhead(looksAhead)
         warmth.tick(now: engine.now, commandCount: engine.counters.commands)
     }
@@ -101,6 +105,15 @@ package final class BackgroundReads {
             let bytes = batch.bytes
             lookahead.add(proposal: bytes.bytes, &tree)
         }
+    }
+
+    /// Runs the waiting loads and one scan, for a driver without threads.
+    ///
+    /// - Returns: whether a job ran. If so, the caller must call `processCompletions`.
+    package func step() -> Bool {
+        var hasRun = scanner.step()
+        while loaders.step() { hasRun = true }
+        return hasRun
     }
 
     func runCompletions() {

@@ -41,7 +41,9 @@ final class ReadPool {
     /// The number of jobs whose completion has not run yet.
     @safe @exclusivity(unchecked) private(set) var count = 0
 
-    /// - Parameter onProgress: called on the pool's threads after each job; wakes the driver.
+    /// - Parameters:
+    ///   - threadCountMax: 0 if the driver runs the jobs with `step`.
+    ///   - onProgress: called on the pool's threads after each job; wakes the driver.
     init(name: String, threadCountMax: Int, niceness: Int32, onProgress: @escaping @Sendable () -> Void) {
         self.name = name
         self.threadCountMax = threadCountMax
@@ -68,6 +70,14 @@ final class ReadPool {
                     onProgress()
                 }
             })
+    }
+
+    /// Runs the oldest waiting job on this thread. Returns false if there is none.
+    func step() -> Bool {
+        guard let job = queue.waiting.withLock({ $0.jobs.popFirst() }) else { return false }
+        job.run()
+        queue.finished.withLock { $0.append(job.number) }
+        return true
     }
 
     func runCompletions() {

@@ -96,6 +96,9 @@ struct Gateways {
         all.append(gateway)
     }
 
+    /// Ends the reference cycles with the gateways that hold the engine.
+    mutating func removeAll() { all = [] }
+
     mutating func makeAttachment(for gateway: any ClientGateway) -> AttachmentID {
         guard let index = all.firstIndex(where: { $0 === gateway }) else {
             invariantBroken("an attachment for a gateway that is not registered", #fileID, #line)
