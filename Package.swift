@@ -82,11 +82,6 @@ let storage: [Target] = [
         path: "Sources/Storage/ZnodeStore", swiftSettings: strict),
 ]
 
-/// In-memory file system and store, for the tests and the simulator. No product depends on them.
-let testDoubles: Target = .target(
-    name: "TestDoubles", dependencies: ["CoreTypes", "ZooKeeperWire", "ZnodeTree", "PosixIO", system],
-    path: "Tests/TestDoubles", swiftSettings: strict)
-
 let engine: [Target] = [
     .target(
         name: "ReplicaEngine",
@@ -102,6 +97,14 @@ let engine: [Target] = [
             "PosixIO", "ReplicaEngine", system,
         ],
         path: "Sources/Engine/DirectoryTools", swiftSettings: strict),
+    .target(
+        name: "Clustering",
+        dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
+        path: "Sources/Engine/Clustering", swiftSettings: strict),
+    .target(
+        name: "Gateway",
+        dependencies: ["CoreTypes", "ZooKeeperWire", "ZnodeTree", "PosixIO", "ReplicaEngine", logging, deque],
+        path: "Sources/Engine/Gateway", swiftSettings: strict),
 ]
 
 let network: [Target] = [
@@ -118,18 +121,6 @@ let network: [Target] = [
     .target(
         name: "Login", dependencies: ["CKerberos", "Cryptography"], path: "Sources/Network/Login",
         swiftSettings: standard),
-    .target(
-        name: "Clustering",
-        dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
-        path: "Sources/Network/Clustering", swiftSettings: standard),
-    .target(
-        name: "Simulation",
-        dependencies: [
-            "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO",
-            "DurableLog", "SnapshotFile", "ReplicaEngine", "Clustering", "TestDoubles", "ZnodeTransactions", logging,
-            system,
-        ],
-        path: "Sources/Engine/Simulation", swiftSettings: strict),
     .target(
         name: "PeerTransport",
         dependencies: [
@@ -148,8 +139,8 @@ let network: [Target] = [
         name: "ZooKeeperServer",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "ReplicaEngine",
-            "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", "Cryptography", nioCore,
-            nioPosix, logging, system, deque,
+            "Gateway", "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", "Cryptography",
+            nioCore, nioPosix, logging, system, deque,
         ],
         path: "Sources/Network/ZooKeeperServer", swiftSettings: standard),
 ]
@@ -179,6 +170,20 @@ let facade: [Target] = [
         swiftSettings: standard),
 ]
 
+/// The in-memory file system and store, and the simulator. No product depends on them.
+let simulation: [Target] = [
+    .target(
+        name: "TestDoubles", dependencies: ["CoreTypes", "ZooKeeperWire", "ZnodeTree", "PosixIO", system],
+        path: "Tests/TestDoubles", swiftSettings: strict),
+    .target(
+        name: "Simulation",
+        dependencies: [
+            "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "DurableLog", "SnapshotFile",
+            "ReplicaEngine", "Clustering", "Gateway", "TestDoubles", "ZnodeTransactions", logging, system,
+        ],
+        path: "Tests/Simulation", swiftSettings: strict),
+]
+
 let tools: [Target] = [
     .target(name: "ToolOutput", path: "Tools/ToolOutput", swiftSettings: standard),
     .executableTarget(
@@ -186,7 +191,7 @@ let tools: [Target] = [
         dependencies: [
             "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "PeerTransport", "ZooKeeperServer", nioCore,
             nioPosix, logging,
-            "ToolOutput", argumentParser, unixSignals, system,
+            argumentParser, unixSignals, system,
         ],
         path: "Tools/aviaryd", swiftSettings: standard),
     .executableTarget(
@@ -275,9 +280,11 @@ let verification: [Target] = [
     tests("TLS", "CoreTypes", "PosixIO", nioCore, nioEmbedded, logging, system, data: "Golden"),
     tests("Login"),
     tests("Clustering", "CoreTypes", "Consensus", "PeerWire", "ReplicaEngine", logging),
+    tests(
+        "Gateway", "CoreTypes", "ZooKeeperWire", "ZnodeTree", "ReplicaEngine", "Simulation", "PosixIO", logging),
     tests("Simulation", "CoreTypes", "ZooKeeperWire", "Consensus"),
     tests(
-        "ZooKeeperServer", "CoreTypes", "Cryptography", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree", nioCore,
+        "ZooKeeperServer", "Gateway", "CoreTypes", "Cryptography", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree", nioCore,
         nioPosix,
         logging, system),
     tests("AviaryCommon", "CoreTypes", "ZooKeeperWire"),
@@ -321,5 +328,5 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", .upToNextMinor(from: "0.2.0")),
     ],
-    targets: core + storage + [testDoubles] + engine + network + facade + tools + verification
+    targets: core + storage + engine + network + facade + simulation + tools + verification
 )

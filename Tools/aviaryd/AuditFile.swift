@@ -21,17 +21,17 @@ final class AuditFile: Sendable {
         Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
     }
 
-    /// Appends one line to the audit log.
+    /// Appends lines to the audit log.
     ///
-    /// - Returns: false if the write failed. The caller must then log the line elsewhere.
-    func append(line: String) -> Bool {
-        let bytes = Array((line + "\n").utf8)
-        return opened.withLock { file in
+    /// - Returns: the lines that were not written whole. The caller must log them elsewhere.
+    func append(_ lines: [UInt8]) -> ArraySlice<UInt8> {
+        let count = opened.withLock { file in
             if file.second != time(nil) {
                 close(file.descriptor)
                 file = (Self.open(path), time(nil))
             }
-            return write(file.descriptor, bytes, bytes.count) == bytes.count
+            return max(write(file.descriptor, lines, lines.count), 0)
         }
+        return lines[(lines[..<count].lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0)...]
     }
 }

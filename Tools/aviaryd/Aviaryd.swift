@@ -62,6 +62,8 @@ struct Aviaryd: AsyncParsableCommand {
 
     func run() async throws {
         let output = LogOutput(format: messages.logFormat, level: messages.logLevel)
+        var audit = output
+        defer { audit.flush() }
         LoggingSystem.bootstrap { _ in output }
         let logger = Logger(label: "aviaryd")
         // Ignore SIGHUP, which would otherwise terminate the server. Scripts that rotate certificates or logs often
@@ -72,10 +74,8 @@ struct Aviaryd: AsyncParsableCommand {
         do {
             var settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
             if !allowRoot { try DirectoryOwner.check(settings.dataDirectory) }
-            if let path = settings.server.security.auditPath {
-                let audit = LogOutput(format: messages.logFormat, level: .info, file: try AuditFile(path))
-                settings.protection.auditLogger = Logger(label: "audit") { _ in audit }
-            }
+            audit = output.forAudit(file: try settings.server.security.auditPath.map(AuditFile.init))
+            settings.protection.auditLogger = Logger(label: "audit") { [audit] _ in audit }
             for warning in settings.warnings { logger.warning("\(warning)") }
             for warning in settings.protection.warnings { logger.warning("\(warning)") }
             if settings.isLocalByDefault {
@@ -87,7 +87,7 @@ struct Aviaryd: AsyncParsableCommand {
             }
             try await runUntilSignal(ServerService(settings: settings, logger: logger))
         } catch let failure as StartFailure {
-            failure.say()
+            output.write("aviaryd: \(failure.text)")
             throw ExitCode(failure.status.rawValue)
         }
     }

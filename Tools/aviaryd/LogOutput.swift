@@ -2,11 +2,10 @@ import CoreTypes
 import Glibc
 import Logging
 import Synchronization
-import ToolOutput
 import ZooKeeperServer
 
-/// Writes log messages to standard error or to a file, one per line.
-struct LogOutput: AdjustableLogHandler {
+/// Formats log messages, one per line, and queues them for standard error or for the audit file.
+struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
     enum Format: String, Sendable, CaseIterable {
         case text
         case json
@@ -17,16 +16,47 @@ struct LogOutput: AdjustableLogHandler {
     }
 
     let format: Format
-    let file: AuditFile?
+    private let standardError: LineQueue
+    /// The queue of the audit file; nil if the lines go to standard error.
+    private var file: LineQueue?
+    private var isAudit = false
     private let sharedLevel = SharedLevel()
     /// Overrides the shared level in this copy.
     private var ownLevel: Logger.Level?
     var metadata: Logger.Metadata = [:]
 
-    init(format: Format, level: Logger.Level, file: AuditFile? = nil) {
-        self.file = file
+    init(format: Format, level: Logger.Level) {
         self.format = format
+        standardError = LineQueue { Self.line(format, .warning, Self.dropMessage, [("lines", "\($0)")]) }
         setSharedLevel(level)
+    }
+
+    private static let dropMessage = "log lines were dropped, because their destination stalled"
+
+    /// The handler for audit lines. Those that the file does not take go to standard error.
+    func forAudit(file auditFile: AuditFile?) -> LogOutput {
+        var audit = self
+        (audit.isAudit, audit.ownLevel) = (true, .info)
+        audit.file = auditFile.map { auditFile in
+            LineQueue(name: "aviary-audit") { lines in
+                let rest = auditFile.append(lines)
+                if !rest.isEmpty { standardError.append(rest, isAudit: true) }
+            } reportDropped: {
+                write(Self.line(format, .error, Self.dropMessage, [("lines", "\($0)"), ("log", "audit")]))
+            }
+        }
+        return audit
+    }
+
+    var isBehind: Bool { standardError.isBehind || file?.isBehind == true }
+    var droppedLineCount: Int { standardError.droppedCount + (file?.droppedCount ?? 0) }
+
+    /// Queues text for standard error, even if ordinary lines are being dropped.
+    func write(_ text: String) { standardError.append((text + "\n").utf8, isAudit: true) }
+
+    func flush() {
+        file?.flush()
+        standardError.flush()
     }
 
     var logLevel: Logger.Level {
@@ -44,19 +74,18 @@ struct LogOutput: AdjustableLogHandler {
     func log(event: LogEvent) {
         let pairs = metadata.merging(event.metadata ?? [:]) { $1 }
             .map { (key: $0.key, value: $0.value.description) }.sorted { $0.key < $1.key }
-        let line: String
-        switch format {
-        case .text:
-            line =
-                "\(LogOutput.timestamp()) \(event.level) \(event.message.description.printable())"
-                + pairs.map { " \($0.key)=\(LogOutput.quoted($0.value))" }.joined()
-        case .json:
-            let fields =
-                [("time", LogOutput.timestamp()), ("level", "\(event.level)"), ("message", "\(event.message)")]
-                + pairs.map { ($0.key, $0.value) }
-            line = JSONValue.object(fields.map { ($0.0, .text($0.1)) }).formatted(.compact)
+        let line = Self.line(format, event.level, event.message.description, pairs)
+        (file ?? standardError).append((line + "\n").utf8, isAudit: isAudit)
+    }
+
+    private static func line(
+        _ format: Format, _ level: Logger.Level, _ message: String, _ pairs: [(key: String, value: String)]
+    ) -> String {
+        guard format == .json else {
+            return "\(timestamp()) \(level) \(message.printable())" + pairs.map { " \($0.key)=\(quoted($0.value))" }.joined()
         }
-        if file?.append(line: line) != true { printError(line) }
+        let fields = [("time", timestamp()), ("level", "\(level)"), ("message", message)] + pairs.map { ($0.key, $0.value) }
+        return JSONValue.object(fields.map { ($0.0, .text($0.1)) }).formatted(.compact)
     }
 
     /// UTC with milliseconds, as in RFC 3339.

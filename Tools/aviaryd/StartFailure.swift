@@ -1,6 +1,5 @@
 import Glibc
 import ReplicaEngine
-import ToolOutput
 import ZooKeeperServer
 
 /// A fatal error: its message and the exit status.
@@ -24,11 +23,6 @@ struct StartFailure: Error {
         } catch {
             throw StartFailure(.configuration, error.description)
         }
-    }
-
-    /// Writes the message to standard error, regardless of the log level.
-    func say() {
-        printError("aviaryd: \(text)")
     }
 }
 

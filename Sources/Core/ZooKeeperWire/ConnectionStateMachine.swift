@@ -164,12 +164,13 @@ package struct ConnectionStateMachine {
     /// Handles any request except an auth packet.
     package mutating func received(_ header: RequestHeader, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }
-        switch RequestKind(header.operation) {
+        let traits = header.operation.traits
+        switch traits.kind {
         case .write:
             if isReadOnly { return fail(header, with: .notReadOnly, at: now) }
             return submit(header, at: now)
         case .local:
-            if readsAreLinearizable, header.operation.readsZnodes { return setBarrier(header, at: now) }
+            if readsAreLinearizable, traits.readsZnodes { return setBarrier(header, at: now) }
             if queue.isEmpty { return .execute }
             append(header, .turn, at: now)
             return .keep
@@ -327,53 +328,4 @@ package struct Outstanding: Equatable {
     /// The arrival time of the request, in nanoseconds of the monotonic clock.
     package var receivedAt: Int64
     package var awaits: Awaits
-}
-
-/// How a request is served: through the replicated log, directly from this replica's tree, or not at all.
-package enum RequestKind: Equatable {
-    /// Becomes a command: logged, applied, answered with its result.
-    case write
-    /// A write that closes the connection after its reply.
-    case closeSession
-    /// Answered once this replica has applied everything accepted before the request.
-    case barrier
-    /// Answered from this replica's local state.
-    case local
-    /// Authenticates an identity, which applies to all later requests.
-    case auth
-    /// An internal or unknown operation. The server replies with an error and closes the connection.
-    case unknown
-
-    package init(_ operation: OpCode) {
-        switch operation {
-        case .setData, .create, .delete, .create2, .multi, .setACL, .createTTL, .createContainer,
-            .createIfNotExists, .removeRecursive, .tryRemove, .reconfig:
-            self = .write
-        case .getData, .exists, .getChildren, .getChildren2, .ping, .getACL, .multiRead, .setWatches, .setWatches2,
-            .addWatch, .checkWatches, .removeWatches, .getEphemerals, .getAllChildrenNumber, .whoAmI, .filteredList,
-            .filteredListWithData, .listRecursive, .checkNotExists, .checkStat:
-            self = .local
-        case .childPage, .administer: self = .local
-        case .sync: self = .barrier
-        case .changePage: self = .local
-        case .openView, .closeView, .viewZnode, .viewChildren: self = .local
-        case .closeSession: self = .closeSession
-        case .auth: self = .auth
-        default: self = .unknown
-        }
-    }
-}
-
-extension OpCode {
-    /// Whether the operation is a pure read of znodes.
-    fileprivate var readsZnodes: Bool {
-        switch self {
-        case .getData, .exists, .getChildren, .getChildren2, .getACL, .multiRead, .getEphemerals, .getAllChildrenNumber,
-            .filteredList, .filteredListWithData, .listRecursive, .checkNotExists, .checkStat:
-            true
-        case .childPage: true
-        case .openView: true
-        default: false
-        }
-    }
 }

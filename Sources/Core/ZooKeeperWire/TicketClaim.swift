@@ -16,14 +16,20 @@ package struct TicketClaim: Sendable {
 
     /// Whether a request would change a claimed znode or list of children.
     package func conflicts(with operation: OpCode, _ body: RawSpan) -> Bool {
-        var conflicts = false
-        operation.forEachWrite(in: body) { operation, path, _ in
-            let path = [UInt8](copying: path)
-            conflicts =
-                conflicts || contains(path) || operation.isCreate && contains(Self.entry(forCreationOf: path))
-                || operation != .setData && contains(TicketQueue.entry(forChildrenOf: Self.parent(of: path)))
+        var operations = RequestOperations(operation, body: body)
+        while let operation = operations.next() {
+            let path = [UInt8](copying: body.extracting(operation.path))
+            let siblings = TicketQueue.entry(forChildrenOf: Self.parent(of: path))
+            let changed: [[UInt8]] =
+                switch operation.effect {
+                case .create: [path, siblings, Self.entry(forCreationOf: path)]
+                case .delete, .deleteSubtree: [path, siblings]
+                case .setData: [path]
+                case .setACL, .check, .checkAbsence, .none: []
+                }
+            if changed.contains(where: contains) { return true }
         }
-        return conflicts
+        return false
     }
 
     /// The entry that stands for a missing znode. It is no valid path.

@@ -17,12 +17,12 @@ package struct TicketQueue: Sendable {
     package static let hold = Duration.seconds(1)
     private static let creditMax = Duration.seconds(3)
 
-    private var holder: (zxid: Int64, deadline: ContinuousClock.Instant)?
+    private var holder: (zxid: Int64, deadline: Duration)?
     /// Tickets up to this zxid have used up their time.
     package private(set) var spentZxid: Int64 = 0
     /// Falls while a ticket holds priority, and rises otherwise.
     private var credit = creditMax
-    private var updated: ContinuousClock.Instant?
+    private var updated: Duration?
 
     package init() {}
 
@@ -30,7 +30,9 @@ package struct TicketQueue: Sendable {
     package static func entry(forChildrenOf path: [UInt8]) -> [UInt8] { path + [UInt8(ascii: "/")] }
 
     /// Returns the ticket that has priority. A ticket is identified by the zxid of its creation.
-    package mutating func holder(among tickets: [Int64], at now: ContinuousClock.Instant) -> Int64? {
+    ///
+    /// - Parameter now: the monotonic clock.
+    package mutating func holder(among tickets: [Int64], at now: Duration) -> Int64? {
         let last = exchange(&updated, with: now) ?? now
         let released = holder.map { min($0.deadline, now) } ?? last
         credit = min(credit - (released - last) + (now - released), Self.creditMax)

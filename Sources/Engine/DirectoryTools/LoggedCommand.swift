@@ -72,14 +72,10 @@ package struct LoggedCommand: Sendable {
             kind = .close
         } else if operation == .reconfig {
             kind = .membership
-        } else if operation == .multi {
-            kind = .multi
-            operations = Self.operations(ofMulti: body)
         } else {
-            var reader = JuteReader(body)
-            guard let read = try? Self.read(operation, &reader) else { return }
-            operations = [read]
-            kind = Self.kinds[read.name] ?? .unknown
+            var all = RequestOperations(operation, body: body)
+            while let next = all.next(), let read = try? Self.read(next, in: body) { operations.append(read) }
+            kind = operation == .multi ? .multi : operations.first.flatMap { Self.kinds[$0.name] } ?? .unknown
         }
     }
 
@@ -105,50 +101,25 @@ package struct LoggedCommand: Sendable {
         "create": .create, "set": .set, "delete": .delete, "set access": .access,
     ]
 
-    private static func operations(ofMulti body: RawSpan) -> [Operation] {
-        var reader = JuteReader(body)
-        var found: [Operation] = []
-        while let header = try? MultiHeader(from: &reader), !header.isDone,
-            let operation = try? read(header.operation, &reader)
-        {
-            found.append(operation)
+    private static func read(_ operation: RequestOperations.Element, in body: RawSpan) throws -> Operation? {
+        var reader = JuteReader(body.extracting(operation.fields))
+        let path = [UInt8](copying: body.extracting(operation.path))
+        func make(_ name: String, _ version: Int32 = -1, bytes: Int? = nil) -> Operation {
+            Operation(name: name, path: path, byteCount: bytes, version: version == -1 ? nil : version)
         }
-        return found
-    }
-
-    @_lifetime(reader: copy reader)
-    private static func read(_ operation: OpCode, _ reader: inout JuteReader) throws -> Operation {
-        func make(_ name: String, _ path: RawSpan, _ version: Int32 = -1, bytes: Int? = nil) -> Operation {
-            Operation(
-                name: name, path: [UInt8](copying: path), byteCount: bytes, version: version == -1 ? nil : version)
-        }
-        switch operation {
-        case .create, .create2, .createContainer, .createTTL, .createIfNotExists:
-            let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
-            return make("create", request.path, bytes: request.data?.byteCount ?? 0)
+        switch operation.effect {
+        case .create: return make("create", bytes: try CreateRequest(from: &reader, hasTTL: false).data?.byteCount ?? 0)
         case .setData:
             let request = try SetDataRequest(from: &reader)
-            return make("set", request.path, request.version, bytes: request.data?.byteCount ?? 0)
-        case .delete, .tryRemove, .removeRecursive:
-            let request = try DeleteRequest(from: &reader)
-            var made = make("delete", request.path, operation == .removeRecursive ? -1 : request.version)
-            made.isRecursive = operation == .removeRecursive
-            return made
-        case .checkNotExists:
-            return make("check absence", try DeleteRequest(from: &reader).path)
-        case .checkRead:
-            let request = try CheckReadRequest(from: &reader)
-            return make(request.condition.presence == .absent ? "check absence" : "check", request.path)
-        case .checkStat:
-            let request = try CheckStatRequest(from: &reader)
-            return make("check", request.path, request.version)
-        case .check:
-            let request = try DeleteRequest(from: &reader)
-            return make("check", request.path, request.version)
-        case .setACL:
-            let request = try SetACLRequest(from: &reader)
-            return make("set access", request.path, request.version)
-        default: throw JuteError(.unreasonableCount(operation.rawValue), offset: reader.offset)
+            return make("set", request.version, bytes: request.data?.byteCount ?? 0)
+        case .setACL: return make("set access", try SetACLRequest(from: &reader).version)
+        case .delete: return make("delete", try DeleteRequest(from: &reader).version)
+        case .deleteSubtree: return Operation(name: "delete", path: path, isRecursive: true)
+        case .check where operation.traits.layout == .checkRead:
+            return make(try CheckReadRequest(from: &reader).condition.presence == .absent ? "check absence" : "check")
+        case .check: return make("check", try DeleteRequest(from: &reader).version)
+        case .checkAbsence: return make("check absence")
+        case .none: return nil
         }
     }
 }

@@ -1,3 +1,4 @@
+import Gateway
 package import Logging
 import NIOCore
 import NIOPosix
@@ -55,7 +56,7 @@ package final class AttachedServer: Sendable {
     /// Runs `body` on the event loop, and then sends the replies that it produced.
     package func perform(_ body: @escaping @Sendable () -> Void) {
         try? group.next().submit { [self] in
-            if isDetached.load(ordering: .relaxed) { body() } else { running.server.value.asOneTurn(body) }
+            if isDetached.load(ordering: .relaxed) { body() } else { running.server.value.gateway.asOneTurn(body) }
         }.wait()
     }
 

@@ -1,4 +1,5 @@
 import ControlSocket
+import Gateway
 package import Logging
 package import NIOCore
 import NIOPosix
@@ -157,12 +158,12 @@ package final class RunningServer: Sendable {
                 }
             }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // A client may half-close right after it sends a four-letter word: see `ClientConnection`.
+            // A client may half-close right after it sends a four-letter word: see `ClientChannel`.
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             // Read each socket only once per event-loop iteration. The input is then processed immediately, and no
             // second system call is wasted on finding the socket empty.
             .childChannelOption(.maxMessagesPerRead, value: 1)
-            .childChannelOption(.writeBufferWaterMark, value: ClientConnection.unreadMarks)
+            .childChannelOption(.writeBufferWaterMark, value: ClientChannel.unreadMarks)
             .childChannelInitializer(accept)
             .bind(host: place.address, port: place.port).get()
     }
@@ -176,7 +177,7 @@ package final class RunningServer: Sendable {
         await control?.stop()
         await pages.stop()
         let timeout = eventLoop.scheduleTask(in: .seconds(RunningServer.drainSeconds)) { [server] in
-            server.value.cutOffAll("the server is stopping")
+            server.value.gateway.cutOffAll("the server is stopping")
         }
         try await eventLoop.flatSubmit { [server] in server.value.drain() }.get()
         timeout.cancel()
@@ -197,7 +198,7 @@ package final class RunningServer: Sendable {
         await pages.stop()
         ticker.cancel()
         try await eventLoop.flatSubmit { [server] in
-            server.value.cutOffAll("the store is closing")
+            server.value.gateway.cutOffAll("the store is closing")
             return server.value.drain()
         }.get()
         try await eventLoop.submit { [server, opening] in

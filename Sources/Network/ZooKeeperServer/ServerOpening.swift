@@ -1,5 +1,6 @@
 import Clustering
 import CoreTypes
+import Gateway
 import Logging
 import NIOCore
 import ReplicaEngine
@@ -78,10 +79,9 @@ final class ServerOpening {
 
     private func serve(_ engine: ReplicaEngine) -> NIOLoopBound<ZooKeeperServer> {
         let server = ZooKeeperServer(
-            engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop, logger: logger)
-        server.clientLoops = clientLoops
-        server.heavyClients.start(with: pollSignal, server)
-        waker.connect(to: server)
+            engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop,
+            clientLoops: clientLoops, pollSignal: pollSignal, logger: logger)
+        waker.connect(to: server.gateway)
         peers?.connect { [unowned server] in server.peerMessagesReceived() }
         self.server = server
         return NIOLoopBound(server, eventLoop: eventLoop)
@@ -131,7 +131,6 @@ final class ServerOpening {
             return try channel.pipeline.syncOperations.addHandler(EarlyConnection(self))
         }
         guard server.admits(channel) else { throw ChannelError.operationUnsupported }
-        try channel.pipeline.syncOperations.addHandler(
-            ClientConnection(server: server, address: channel.remoteAddress, now: server.now))
+        try channel.pipeline.syncOperations.addHandler(ClientChannel(server: server, address: channel.remoteAddress))
     }
 }

@@ -1,3 +1,4 @@
+import Gateway
 import NIOCore
 import Synchronization
 
@@ -6,20 +7,20 @@ final class Waker: Sendable {
     private let eventLoop: any EventLoop
     private let isPending = Atomic<Bool>(false)
     /// Set on the event loop before the first wake-up runs.
-    private let server: NIOLoopBoundBox<ZooKeeperServer?>
+    private let gateway: NIOLoopBoundBox<WireGateway?>
 
     init(eventLoop: any EventLoop) {
         self.eventLoop = eventLoop
-        server = .makeEmptyBox(eventLoop: eventLoop)
+        gateway = .makeEmptyBox(eventLoop: eventLoop)
     }
 
-    /// Directs later wake-ups to `server`. Call it on the event loop.
-    func connect(to server: ZooKeeperServer?) { self.server.value = server }
+    /// Directs later wake-ups to `gateway`. Call it on the event loop.
+    func connect(to gateway: WireGateway?) { self.gateway.value = gateway }
 
     /// Any thread may call this.
     func wake() {
         // The engine wakes itself for the next step of a large write. The event loop must serve the sockets in between.
-        if eventLoop.inEventLoop, let server = server.value { return server.heavyClients.wakeEngine(server) }
+        if eventLoop.inEventLoop, let gateway = gateway.value { return gateway.load.wakeEngine() }
         guard !isPending.exchange(true, ordering: .acquiringAndReleasing) else { return }
         eventLoop.execute { self.run() }
     }
@@ -27,6 +28,6 @@ final class Waker: Sendable {
     private func run() {
         // Cleared before the engine checks for completions, so that a later completion triggers a new wake-up.
         isPending.store(false, ordering: .sequentiallyConsistent)
-        server.value?.processCompletions()
+        gateway.value?.processCompletions()
     }
 }

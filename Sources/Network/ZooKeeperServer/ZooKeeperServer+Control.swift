@@ -1,5 +1,6 @@
 import ControlSocket
 import CoreTypes
+import Gateway
 import Logging
 import NIOCore
 import PeerTransport
@@ -24,7 +25,7 @@ extension ZooKeeperServer {
 
     /// The `mntr` metrics without the `zk_` prefix.
     private func status() -> ControlMessage {
-        noteTime()
+        gateway.noteTime()
         return ControlMessage(
             monitor().split(separator: "\n").map { line in
                 let parts = line.split(separator: "\t", maxSplits: 1, omittingEmptySubsequences: false)
@@ -64,7 +65,7 @@ extension ZooKeeperServer {
 
     /// Lists the torn writes that keep this leader from serving. Discards them if the request has the same list.
     private func discardTornWrites(_ request: ControlMessage) -> ControlMessage {
-        noteTime()
+        gateway.noteTime()
         guard let torn = engine.tornWrites else {
             guard let outage = engine.outage(ageMax: 1_000) else {
                 return .failure("there is nothing to discard: this server is not waiting for a torn write")
@@ -81,7 +82,7 @@ extension ZooKeeperServer {
         guard ["slot", "missing"].allSatisfy({ request.values($0) == listing.values($0) }) else {
             return .failure("the torn writes or the missing servers have changed: repeat the command")
         }
-        asOneTurn { engine.discardTornWrites() }
+        gateway.asOneTurn { engine.discardTornWrites() }
         return listing
     }
 

@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 import Logging
 import NIOCore
 import ReplicaEngine
@@ -22,7 +23,7 @@ extension ZooKeeperServer {
     /// - Returns: a future that completes when this replica has stepped down and sent the sessions' deadlines, or when the transfer times out.
     func transferLeadership(to replica: ReplicaID = .none, knowsNext: Bool = false) -> EventLoopFuture<Void> {
         guard canTransferLeadership else { return eventLoop.makeSucceededVoidFuture() }
-        asOneTurn { engine.transferLeadership(to: replica) }
+        gateway.asOneTurn { engine.transferLeadership(to: replica) }
         return wait(nanoseconds: Self.leadershipTransferNanoseconds) { [engine] in
             engine.mode != .leader && !engine.isHandingOverSessions && !(knowsNext && engine.mode == .electing)
         }
@@ -40,14 +41,14 @@ extension ZooKeeperServer {
 
     /// Completes when `isDone` returns true, the timeout passes, or the engine stops.
     func wait(nanoseconds: Int64, until isDone: @escaping () -> Bool) -> EventLoopFuture<Void> {
-        noteTime()
+        gateway.noteTime()
         let promise = eventLoop.makePromise(of: Void.self)
         look(until: now + nanoseconds, isDone, promise)
         return promise.futureResult
     }
 
     private func look(until deadline: Int64, _ isDone: @escaping () -> Bool, _ promise: EventLoopPromise<Void>) {
-        noteTime()
+        gateway.noteTime()
         guard engine.stopReason == nil, now < deadline, !isDone() else { return promise.succeed() }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { self.look(until: deadline, isDone, promise) }
             .futureResult.cascadeFailure(to: promise)

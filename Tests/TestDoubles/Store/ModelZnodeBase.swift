@@ -48,6 +48,8 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
     /// The number of reads that succeed before reads throw a fault, or nil for no faults. Tests use it to inject
     /// faults.
     package var readsBeforeFault: Int?
+    /// Whether every fourth lookup reports that its page is not in the page cache.
+    package var missesPages = false
 
     /// If true, checkpoints into this base fail until its rows are replaced.
     package var isCorrupt = false

@@ -6,6 +6,7 @@ import ZooKeeperWire
 final class ModelZnodeBaseReader: ZnodeBaseReader {
     private let base: ModelZnodeBase
     private var state: ModelZnodeBase.State
+    private var probeCount = 0
 
     init(_ base: ModelZnodeBase) {
         self.base = base
@@ -13,6 +14,13 @@ final class ModelZnodeBaseReader: ZnodeBaseReader {
     }
 
     func renew() { state = base.state }
+
+    func probe(_ list: inout LookupList) {
+        for index in list.lookups.indices where base.missesPages {
+            probeCount += 1
+            if probeCount % 4 == 0 { list.lookups[index].coldPage = probeCount }
+        }
+    }
 
     func read(
         parent: NodeID, keyName: RawSpan, includingLargeData: Bool, into buffer: ZnodeBuffer

@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import PosixIO
 internal import ReplicaEngine
 internal import ZnodeTree
 internal import ZooKeeperWire
@@ -32,7 +33,8 @@ struct PriorityTickets {
     private mutating func advance(_ priority: WritePriority, _ engine: ReplicaEngine, _ gateway: EmbeddedGateway)
         -> Bool
     {
-        let (zxid, session) = (queue.holder(among: tickets.map { $0.zxid }, at: .now), priority.session)
+        let zxid = queue.holder(among: tickets.map { $0.zxid }, at: .nanoseconds(MonotonicClock.nanoseconds))
+        let session = priority.session
         if exchange(&holder, with: zxid) != zxid {
             priority.pass(to: tickets.first { $0.zxid == zxid }.map { Self.holder(of: $0, session, engine) } ?? .nobody)
         }

@@ -33,53 +33,34 @@ package enum CommandVersion {
 
     /// - Parameter kind: a ZooKeeper op code.
     package static func needed(by kind: Int32, _ body: RawSpan) -> UInt16 {
-        var reader = JuteReader(body)
         let operation = OpCode(rawValue: kind)
         // setData is the most frequent write, so decode it only if its path is under `/zookeeper/quota/`; otherwise
         // version 1 suffices. The path starts after a four-byte length.
         if operation == .setData, !body.extracting(droppingFirst: 4).isQuotaPath { return 1 }
-        guard operation == .multi else { return needed(by: operation, &reader) ?? 1 }
+        var operations = RequestOperations(operation, body: body)
         var highest: UInt16 = 1
-        while let header = try? MultiHeader(from: &reader), !header.isDone,
-            let version = needed(by: header.operation, &reader)
-        {
-            highest = max(highest, version)
+        while let next = operations.next() {
+            highest = max(highest, next.traits.commandVersion, (try? needed(byFieldsOf: next, in: body)) ?? 1)
         }
         return highest
     }
 
-    /// Advances `reader` past the request and returns its version, or nil if the request is malformed.
-    @_lifetime(reader: copy reader)
-    private static func needed(by operation: OpCode, _ reader: inout JuteReader) -> UInt16? {
-        do throws(JuteError) {
-            switch operation {
-            case .create, .create2, .createContainer, .createTTL:
-                let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
-                if operation == .createTTL { return sixth }
-                return try usesVersion4Scheme(request.acl) ? fourth : request.path.isQuotaPath ? second : 1
-            case .createIfNotExists:
-                let request = try CreateRequest(from: &reader, hasTTL: false)
-                return try usesVersion4Scheme(request.acl) ? fourth : second
-            case .setACL:
-                let request = try SetACLRequest(from: &reader)
-                return try usesVersion4Scheme(request.acl) ? fourth : 1
-            case .tryRemove, .removeRecursive, .checkNotExists:
-                _ = try DeleteRequest(from: &reader)
-                return second
-            case .checkRead:
-                _ = try CheckReadRequest(from: &reader)
-                return fifth
-            case .checkStat:
-                _ = try CheckStatRequest(from: &reader)
-                return second
-            case .delete, .check: _ = try DeleteRequest(from: &reader)
-            case .setData: return try SetDataRequest(from: &reader).path.isQuotaPath ? second : 1
-            case .reconfig: return third
-            default: break
-            }
-            return 1
-        } catch {
-            return nil
+    /// The version that an operation needs because of its path, its ACL or its TTL.
+    private static func needed(
+        byFieldsOf operation: RequestOperations.Element, in body: RawSpan
+    ) throws(JuteError) -> UInt16 {
+        var reader = JuteReader(body.extracting(operation.fields))
+        let versionOfPath = body.extracting(operation.path).isQuotaPath ? second : 1
+        switch operation.traits.layout {
+        case .createWithTTL: return sixth
+        case .create:
+            let request = try CreateRequest(from: &reader, hasTTL: false)
+            return try usesVersion4Scheme(request.acl) ? fourth : versionOfPath
+        case .setACL:
+            let request = try SetACLRequest(from: &reader)
+            return try usesVersion4Scheme(request.acl) ? fourth : 1
+        case .setData: return versionOfPath
+        case .other, .path, .pathAndWatch, .pathAndNumber, .list, .listWithData, .checkStat, .checkRead: return 1
         }
     }
 

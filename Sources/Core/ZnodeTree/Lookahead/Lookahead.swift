@@ -47,16 +47,9 @@ package struct Lookahead {
 
     /// Adds a client's request.
     package mutating func add(_ operation: OpCode, body: RawSpan, _ tree: inout ZnodeTree) {
-        var reader = JuteReader(body)
-        guard operation == .multi || operation == .multiRead else { return add(operation, reader, &tree) }
-        while !isFull, let header = try? MultiHeader(from: &reader), !header.isDone {
-            add(header.operation, reader, &tree)
-            let isSkipped =
-                operation == .multi
-                ? (try? tree.skip(header.operation, &reader)) != nil
-                : (try? Self.skip(read: header.operation, &reader)) != nil
-            guard isSkipped else { return }
-        }
+        guard operation == .multi || operation == .multiRead else { return add(operation.traits.reach, body, &tree) }
+        var operations = RequestOperations(operation, body: body)
+        while !isFull, let next = operations.next() { add(next.traits.reach, body.extracting(next.fields), &tree) }
     }
 
     /// Adds the commands of a proposal.
@@ -147,21 +140,11 @@ package struct Lookahead {
         (requests[index].parent, requests[index].hash) = (parent, hash)
     }
 
-    private mutating func add(_ operation: OpCode, _ request: JuteReader, _ tree: inout ZnodeTree) {
-        var request = request
-        guard let need = operation.need, let path = try? request.string() else { return }
-        if operation.changesParent, let parts = PathParts(path) { add(path: parts.parent, .row, &tree) }
-        add(path: path, need, &tree)
-    }
-
-    @_lifetime(reader: copy reader)
-    private static func skip(read operation: OpCode, _ reader: inout JuteReader) throws(JuteError) {
-        switch operation {
-        case .filteredList, .filteredListWithData:
-            _ = try ListRequest(from: &reader, hasData: operation == .filteredListWithData)
-        case .listRecursive: _ = try PathNumberRequest(from: &reader)
-        default: _ = try PathRequest(from: &reader, hasWatch: true)
-        }
+    private mutating func add(_ reach: OperationTraits.Reach, _ fields: RawSpan, _ tree: inout ZnodeTree) {
+        var request = JuteReader(fields)
+        guard reach != .nothing, let path = try? request.string() else { return }
+        if reach == .rowAndParent, let parts = PathParts(path) { add(path: parts.parent, .row, &tree) }
+        add(path: path, reach == .data ? .data : reach == .children ? .children : .row, &tree)
     }
 
     /// Returns the ID of the parent znode. If an ancestor is not in the page cache, adds its lookup and returns nil.
@@ -202,20 +185,5 @@ package struct Lookahead {
         if newest == nil, let frozen = tree.frozen { newest = flags(in: frozen.table) }
         guard let newest else { return true }
         return need == .children || need == .data && newest.contains(.dataBelow)
-    }
-}
-
-extension OpCode {
-    /// For a request that begins with a path: the part of that znode that it reads.
-    fileprivate var need: LookupList.Need? {
-        switch self {
-        case .getData: .data
-        case .setData, .exists, .getACL, .setACL, .check, .checkNotExists, .checkStat, .checkRead: .row
-        case .viewZnode, .viewChildren: .row
-        case .getChildren, .getChildren2, .filteredList, .filteredListWithData, .getAllChildrenNumber, .listRecursive,
-            .removeRecursive, .childPage:
-            .children
-        default: changesParent ? .row : nil
-        }
     }
 }

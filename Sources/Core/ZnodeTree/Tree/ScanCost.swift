@@ -37,20 +37,14 @@ package enum ScanCost {
 
     /// The cost of a `removeRecursive` request, or of those in a multi.
     package static func ofRemovals(_ operation: OpCode, body: RawSpan, _ tree: inout ZnodeTree) -> Int {
-        var reader = JuteReader(body)
-        guard operation == .multi else { return ofRemoval(reader, &tree) }
+        var operations = RequestOperations(operation, body: body)
         var cost = 0
-        while cost <= smallMax, let header = try? MultiHeader(from: &reader), !header.isDone {
-            if header.operation == .removeRecursive { cost += 1 + ofRemoval(reader, &tree) }
-            guard (try? tree.skip(header.operation, &reader)) != nil else { break }
+        while cost <= smallMax, let next = operations.next() {
+            let path = body.extracting(next.path)
+            guard next.effect == .deleteSubtree else { continue }
+            cost += 1 + (path.isQuotaPath ? 0 : ofListing(path, isRecursive: true, &tree))
         }
         return cost
-    }
-
-    private static func ofRemoval(_ request: JuteReader, _ tree: inout ZnodeTree) -> Int {
-        var reader = request
-        guard let path = try? reader.string(), !path.isQuotaPath else { return 0 }
-        return ofListing(path, isRecursive: true, &tree)
     }
 
     /// A list also skips the rows of deleted children, until a checkpoint and the merge have removed them.

@@ -200,20 +200,36 @@ extension ZnodeTree {
     private mutating func execute(
         _ operation: OpCode, _ body: RawSpan, context: borrowing CommandContext, output: ApplyOutput
     ) throws(TreeFailure) {
-        var reader = JuteReader(body)
+        let traits = operation.traits
+        guard traits.kind == .write, let write = traits.write else { throw .refused(.unimplemented) }
+        try execute(write, as: operation, body, context: context, output: output)
+    }
+
+    /// Executes a request of its own, or an operation of a multi.
+    mutating func execute(
+        _ write: WriteOperation, as code: OpCode, _ fields: RawSpan, context: borrowing CommandContext,
+        output: ApplyOutput
+    ) throws(TreeFailure) {
+        var reader = JuteReader(fields)
         do {
-            switch operation {
+            switch write {
             case .setData: try setData(try SetDataRequest(from: &reader), context: context, output: output)
-            case .create, .create2, .createContainer, .createTTL:
-                let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
-                try create(request, kind: operation, context: context, output: output)
+            case .create:
+                let request = try CreateRequest(from: &reader, hasTTL: code == .createTTL)
+                try create(request, kind: code, context: context, output: output)
             case .delete: try delete(try DeleteRequest(from: &reader), context: context, output: output)
             case .setACL: try setACL(try SetACLRequest(from: &reader), context: context, output: output)
-            case .multi: try multi(body, context: context, output: output)
-            case .reconfig: try reconfigure(body, context: context, output: output)
-            case .createIfNotExists, .tryRemove, .removeRecursive:
-                try executeKeeper(operation, &reader, context: context, output: output)
-            default: throw TreeFailure.refused(.unimplemented)
+            case .multi: try multi(fields, context: context, output: output)
+            case .reconfig: try reconfigure(fields, context: context, output: output)
+            case .check:
+                let request = try PathNumberRequest(from: &reader)
+                try checkVersion(at: request.path, request.number, context: context)
+                output.beginBody()
+            case .checkRead:
+                try checkRead(try CheckReadRequest(from: &reader), identities: context.identities)
+                output.beginBody()
+            case .createIfNotExists, .tryRemove, .removeRecursive, .checkNotExists, .checkStat:
+                try executeKeeper(code, &reader, context: context, output: output)
             }
         } catch let failure as TreeFailure {
             throw failure

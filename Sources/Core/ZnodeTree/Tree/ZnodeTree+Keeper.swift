@@ -46,16 +46,6 @@ extension ZnodeTree {
         }
     }
 
-    /// Advances `reader` past a Keeper operation in a multi.
-    @_lifetime(reader: copy reader)
-    static func skipKeeper(_ operation: OpCode, _ reader: inout JuteReader) throws(JuteError) {
-        switch operation {
-        case .createIfNotExists: _ = try CreateRequest(from: &reader, hasTTL: false)
-        case .checkStat: _ = try CheckStatRequest(from: &reader)
-        default: _ = try PathNumberRequest(from: &reader)
-        }
-    }
-
     /// Deletes a znode and all its descendants. A missing znode is not an error. The client needs the same permissions
     /// as for deleting the znodes one by one. If the subtree exceeds the client's limit or the per-command limit,
     /// nothing is deleted.
@@ -251,15 +241,5 @@ extension ZnodeTree {
         bytes.append(juteVectorCount: paths.count - 1)
         for path in paths.dropFirst() { bytes.append(juteBytes: path) }
         return seenCount
-    }
-}
-
-extension OpCode {
-    /// Whether this is a Keeper operation that is allowed in a write multi.
-    var isKeeperWrite: Bool {
-        switch self {
-        case .createIfNotExists, .removeRecursive, .tryRemove, .checkNotExists, .checkStat: true
-        default: false
-        }
     }
 }

@@ -16,11 +16,10 @@ extension ZnodeTree {
         beginUndo(output)
         let results = ByteBuilder()
         var failed: (index: Int, error: ErrorCode)?
-        var reader = JuteReader(body)
         for index in 0..<count {
             if index.isMultiple(of: EntryPrefetch.capacity) { prefetchEntries(of: operations[index...], in: body) }
             do throws(TreeFailure) {
-                try executeOperation(&reader, results: results, context: context, output: output)
+                try execute(operations[index], in: body, results: results, context: context, output: output)
             } catch {
                 guard case .refused(let code) = error else {
                     rollBack(output)
@@ -50,22 +49,17 @@ extension ZnodeTree {
 
     /// Decodes all operations first, so that a malformed one is detected before anything changes.
     private func operations(of body: RawSpan) throws(TreeFailure) -> [MultiOperation] {
-        var reader = JuteReader(body)
+        var all = RequestOperations(.multi, body: body)
         var operations: [MultiOperation] = []
         operations.reserveCapacity(min(body.byteCount / 32, 1_024))
-        do throws(JuteError) {
-            while true {
-                let header = try MultiHeader(from: &reader)
-                if header.isDone { return operations }
-                guard operations.count < Limits.multiOperationCountMax else {
-                    throw JuteError(.unreasonableCount(0), offset: 0)
-                }
-                operations.append(MultiOperation(kind: header.operation, offset: Int32(reader.offset)))
-                try skip(header.operation, &reader)
-            }
-        } catch {
-            throw .refused(.marshallingError)
+        while let next = all.next() {
+            guard operations.count < Limits.multiOperationCountMax, let write = next.traits.write,
+                next.traits.commandVersion <= meta.commandVersion
+            else { throw .refused(.marshallingError) }
+            operations.append(MultiOperation(kind: next.code, write: write, offset: Int32(next.fields.lowerBound)))
         }
+        guard !all.isMalformed else { throw .refused(.marshallingError) }
+        return operations
     }
 
     /// Brings the active delta's entries for the next operations into the CPU cache.
@@ -78,54 +72,15 @@ extension ZnodeTree {
         entries.finish(self)
     }
 
-    /// Skips the request of one operation of a multi.
-    @_lifetime(reader: copy reader)
-    func skip(_ operation: OpCode, _ reader: inout JuteReader) throws(JuteError) {
-        switch operation {
-        case .create, .create2, .createContainer: _ = try CreateRequest(from: &reader, hasTTL: false)
-        case .createTTL: _ = try CreateRequest(from: &reader, hasTTL: true)
-        case .delete: _ = try DeleteRequest(from: &reader)
-        case .setData: _ = try SetDataRequest(from: &reader)
-        case .check: _ = try PathNumberRequest(from: &reader)
-        case .checkRead where meta.commandVersion >= CommandVersion.fifth: _ = try CheckReadRequest(from: &reader)
-        case _ where hasKeeperOperations && operation.isKeeperWrite:
-            try Self.skipKeeper(operation, &reader)
-        default: throw JuteError(.unreasonableCount(operation.rawValue), offset: reader.offset)
-        }
-    }
-
-    @_lifetime(reader: copy reader)
-    private mutating func executeOperation(
-        _ reader: inout JuteReader, results: ByteBuilder, context: borrowing CommandContext, output: ApplyOutput
+    private mutating func execute(
+        _ operation: MultiOperation, in body: RawSpan, results: ByteBuilder, context: borrowing CommandContext,
+        output: ApplyOutput
     ) throws(TreeFailure) {
-        do {
-            let operation = try MultiHeader(from: &reader).operation
-            var resultKind = operation
-            switch operation {
-            case .create, .create2, .createContainer, .createTTL:
-                let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
-                try create(request, kind: operation, context: context, output: output)
-                if operation != .create { resultKind = .create2 }
-            case .delete: try delete(try DeleteRequest(from: &reader), context: context, output: output)
-            case .setData: try setData(try SetDataRequest(from: &reader), context: context, output: output)
-            case .check:
-                let request = try PathNumberRequest(from: &reader)
-                try checkVersion(at: request.path, request.number, context: context)
-                output.beginBody()
-            case .checkRead:
-                try checkRead(try CheckReadRequest(from: &reader), identities: context.identities)
-                output.beginBody()
-            case _ where operation.isKeeperWrite:
-                try executeKeeper(operation, &reader, context: context, output: output)
-            default: throw TreeFailure.refused(.marshallingError)
-            }
-            MultiHeader(operation: resultKind, error: .ok).encode(into: results)
-            output.moveBody(to: results)
-        } catch let failure as TreeFailure {
-            throw failure
-        } catch {
-            throw .refused(.marshallingError)
-        }
+        let kind = operation.kind
+        try execute(operation.write, as: kind, operation.request(in: body), context: context, output: output)
+        let hasStat = operation.write == .create && kind != .create
+        MultiHeader(operation: hasStat ? .create2 : kind, error: .ok).encode(into: results)
+        output.moveBody(to: results)
     }
 
     /// Appends the results of a failed multi. Earlier operations get 0 (rolled back), and later ones get -2 (not
@@ -142,6 +97,7 @@ extension ZnodeTree {
 /// One well-formed operation of a multi.
 struct MultiOperation {
     var kind: OpCode
+    var write: WriteOperation
     var offset: Int32
 
     /// The bytes from the start of this operation's request to the end of the multi. Every request begins with a path.

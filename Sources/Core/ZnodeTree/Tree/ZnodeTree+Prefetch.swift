@@ -29,7 +29,7 @@ extension ZnodeTree {
             }
             var body = JuteReader(proposal.extracting(command.body))
             guard let path = try? body.string() else { continue }
-            if operation.changesParent, let parts = PathParts(path) { _ = try? node(at: parts.parent) }
+            if operation.traits.reach == .rowAndParent, let parts = PathParts(path) { _ = try? node(at: parts.parent) }
             _ = try? node(at: path)
         }
         return (reader.offset, leftCount)
@@ -52,17 +52,7 @@ extension ZnodeTree {
 extension OpCode {
     /// Whether this is a write whose request starts with the path of the znode that it changes.
     fileprivate var beginsWithPath: Bool {
-        switch self {
-        case .setData, .setACL: true
-        default: changesParent
-        }
-    }
-
-    var changesParent: Bool {
-        switch self {
-        case .create, .create2, .createContainer, .createTTL, .delete, .createIfNotExists, .tryRemove:
-            true
-        default: false
-        }
+        let traits = traits
+        return traits.kind == .write && (traits.reach == .row || traits.reach == .rowAndParent)
     }
 }

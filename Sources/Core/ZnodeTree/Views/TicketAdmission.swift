@@ -13,11 +13,11 @@ package enum TicketAdmission {
     /// Whether a request must pass through `rewrite`.
     package static func applies(to operation: OpCode, _ body: RawSpan) -> Bool {
         guard operation == .multi else { return operation.isCreate && isTicket(body.extracting(droppingFirst: 4)) }
-        var applies = false
-        operation.forEachWrite(in: body) { operation, path, _ in
-            if operation.isCreate, isTicket(path) { applies = true }
+        var operations = RequestOperations(operation, body: body)
+        while let operation = operations.next() {
+            if operation.effect == .create, isTicket(body.extracting(operation.path)) { return true }
         }
-        return applies
+        return false
     }
 
     /// Returns the request to log.
@@ -30,11 +30,15 @@ package enum TicketAdmission {
         let isValid = operation != .multi && body.byteCount <= 2 * TicketQueue.claimByteCountMax
         let bytes = ByteBuilder()
         var copiedCount = 0
-        operation.forEachWrite(in: body) { operation, path, fields in
+        var operations = RequestOperations(operation, body: body)
+        while let operation = operations.next() {
+            let path = body.extracting(operation.path)
+            let fields = operation.fields
             var reader = JuteReader(body.extracting(fields))
-            guard operation.isCreate, isTicket(path), let request = try? CreateRequest(from: &reader, hasTTL: false),
+            guard operation.effect == .create, isTicket(path),
+                let request = try? CreateRequest(from: &reader, hasTTL: false),
                 CreateMode(rawValue: request.flags)?.isEphemeral == true
-            else { return }
+            else { continue }
             var claim: [UInt8] = []
             if isValid, let data = request.data { claim = [UInt8](copying: data) }
             if isValid, !AccessCheck.isSuper(identities) { claim = restricted(claim, identities, &tree) }

@@ -1,3 +1,5 @@
+import Gateway
+
 /// Measures the current read and write rates.
 struct ActivityMeter {
     private(set) var readsPerSecond: UInt64 = 0

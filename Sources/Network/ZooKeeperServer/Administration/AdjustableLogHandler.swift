@@ -4,3 +4,11 @@ package import Logging
 package protocol AdjustableLogHandler: LogHandler {
     func setSharedLevel(_ level: Logger.Level)
 }
+
+/// A log handler that queues its lines for another thread, so that the server never waits for their destination.
+package protocol QueuedLogHandler: LogHandler {
+    /// Whether so many audit lines are unwritten that the server must hold back the writes that would add more.
+    var isBehind: Bool { get }
+    /// The lines that the queue has had no room for.
+    var droppedLineCount: Int { get }
+}

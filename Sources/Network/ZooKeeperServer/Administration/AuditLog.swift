@@ -1,5 +1,6 @@
 import CoreTypes
 import DequeModule
+import Gateway
 import Logging
 import NIOCore
 import ReplicaEngine
@@ -14,6 +15,7 @@ import ZooKeeperWire
 final class AuditLog: ApplyObserver {
     private let replica: ReplicaID
     private var logger: Logger
+    private let queue: (any QueuedLogHandler)?
     /// The lines of the executed commands that are not written yet. One command can have millions.
     private var pending: Deque<Lines> = []
 
@@ -29,9 +31,13 @@ final class AuditLog: ApplyObserver {
     init(replica: ReplicaID, logger: Logger) {
         self.replica = replica
         self.logger = logger
+        queue = logger.handler as? any QueuedLogHandler
         // Audit lines are written even if the server's log level is above `info`.
         self.logger.logLevel = min(logger.logLevel, .info)
     }
+
+    /// Whether so many lines are unwritten that clients' writes must wait.
+    var isBehind: Bool { queue?.isBehind == true }
 
     /// Records an action of the server itself.
     func note(server operation: String, _ result: String = "success") {
@@ -46,10 +52,10 @@ final class AuditLog: ApplyObserver {
     }
 
     /// Records an authentication attempt of a known user.
-    func note(login connection: ClientConnection, scheme: String, user: String, hasSucceeded: Bool) {
+    func note(login connection: Connection, scheme: String, user: String, hasSucceeded: Bool) {
         write([
-            "session": "\(hexadecimal(connection.machine.session))", "user": "\(scheme):\(user)",
-            "ip": "\(connection.address?.ipAddress ?? "")", "operation": "login",
+            "session": "\(hexadecimal(connection.session))", "user": "\(scheme):\(user)",
+            "ip": "\(connection.address.ip)", "operation": "login",
             "result": hasSucceeded ? "success" : "failure",
         ])
     }
@@ -118,13 +124,13 @@ final class AuditLog: ApplyObserver {
         }
 
         /// The paths that the next operation changed; empty if it succeeded without a change.
-        mutating func take(_ operation: OpCode, _ path: String) -> ArraySlice<String> {
-            if operation.isCreate {
+        mutating func take(_ effect: WriteOperation.Effect, _ path: String) -> ArraySlice<String> {
+            if effect == .create {
                 guard nextCreated < created.count, created[nextCreated] == path else { return [] }
                 nextCreated += 1
                 return [path]
             }
-            guard operation.deletes else { return [path] }
+            guard effect == .delete || effect == .deleteSubtree else { return [path] }
             let start = nextDeleted
             guard start < deleted.count, deleted[start] == path || deleted[start].hasPrefix(path + "/") else {
                 return []
@@ -141,39 +147,37 @@ final class AuditLog: ApplyObserver {
         _ result: CommandResult, _ output: ApplyOutput, _ body: RawSpan, _ happened: Happened,
         by who: Logger.Metadata
     ) {
-        let operation = OpCode(rawValue: result.kind)
-        var (request, answer) = (JuteReader(body), JuteReader(output.body(of: result)))
-        guard operation == .multi else {
-            guard var change = try? Self.change(operation, &request) else { return }
-            guard result.error == .ok else {
+        let request = OpCode(rawValue: result.kind)
+        var (operations, answer) = (RequestOperations(request, body: body), JuteReader(output.body(of: result)))
+        var (changes, effects): ([Logger.Metadata], [WriteOperation.Effect]) = ([], [])
+        while let operation = operations.next() {
+            guard var change = try? Self.change(operation, in: body) else { return }
+            var told = operation.code
+            if request == .multi {
+                guard let header = try? MultiHeader(from: &answer) else { return }
+                told = header.operation
+                if told == .error { change = ["operation": "multiOperation"] }
+            }
+            guard result.error == .ok, told != .error else {
                 change["result"] = "failure"
                 return pending.append(.one(who.merging(change) { $1 }))
             }
-            if operation.isCreate, let path = try? answer.string() { change["znode"] = "\(Self.text(path))" }
-            return write([change], of: [operation], happened, by: who)
-        }
-        var (changes, operations): ([Logger.Metadata], [OpCode]) = ([], [])
-        while let asked = try? MultiHeader(from: &request), !asked.isDone, let told = try? MultiHeader(from: &answer) {
-            if told.operation == .error {
-                return pending.append(.one(who.merging(["operation": "multiOperation", "result": "failure"]) { $1 }))
-            }
-            guard var change = try? Self.change(asked.operation, &request) else { return }
-            if told.operation.isCreate, let path = try? answer.string() { change["znode"] = "\(Self.text(path))" }
-            if told.operation == .create2 || told.operation == .setData { _ = try? Stat(from: &answer) }
+            if told.isCreate, let path = try? answer.string() { change["znode"] = "\(Self.text(path))" }
+            if told == .create2 || told == .setData { _ = try? Stat(from: &answer) }
             changes.append(change)
-            operations.append(asked.operation)
+            effects.append(operation.effect)
         }
-        write(changes, of: operations, happened, by: who)
+        write(changes, of: effects, happened, by: who)
     }
 
     /// Records the changes that took effect. Some operations, such as `createIfNotExists`, can succeed without a
     /// change.
     private func write(
-        _ changes: [Logger.Metadata], of operations: [OpCode], _ happened: Happened, by who: Logger.Metadata
+        _ changes: [Logger.Metadata], of effects: [WriteOperation.Effect], _ happened: Happened, by who: Logger.Metadata
     ) {
         var happened = happened
-        for (change, operation) in zip(changes, operations) where !change.isEmpty {
-            let paths = happened.take(operation, change["znode"]?.description ?? "")
+        for (change, effect) in zip(changes, effects) where !change.isEmpty {
+            let paths = happened.take(effect, change["znode"]?.description ?? "")
             pending.append(.forPaths(who.merging(change) { $1 }.merging(["result": "success"]) { $1 }, paths))
         }
     }
@@ -183,21 +187,16 @@ final class AuditLog: ApplyObserver {
     // MARK: Fields
 
     /// The audit fields of a request; empty for a request that changes nothing.
-    @_lifetime(reader: copy reader)
-    private static func change(_ operation: OpCode, _ reader: inout JuteReader) throws -> Logger.Metadata {
-        switch operation {
-        case _ where operation.isCreate:
-            let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
-            let mode = operation == .createContainer ? .container : CreateMode(rawValue: request.flags)
-            return [
-                "operation": "create", "znode": "\(text(request.path))",
-                "znode_type": "\(mode?.auditName ?? "unknown")",
-            ]
-        case .setData:
-            let request = try SetDataRequest(from: &reader)
-            return ["operation": "setData", "znode": "\(text(request.path))"]
-        case _ where operation.deletes:
-            return ["operation": "delete", "znode": "\(text(try DeleteRequest(from: &reader).path))"]
+    private static func change(_ operation: RequestOperations.Element, in body: RawSpan) throws -> Logger.Metadata {
+        var reader = JuteReader(body.extracting(operation.fields))
+        let path = text(body.extracting(operation.path))
+        switch operation.effect {
+        case .create:
+            let flags = try CreateRequest(from: &reader, hasTTL: false).flags
+            let mode = operation.code == .createContainer ? .container : CreateMode(rawValue: flags)
+            return ["operation": "create", "znode": "\(path)", "znode_type": "\(mode?.auditName ?? "unknown")"]
+        case .setData: return ["operation": "setData", "znode": "\(path)"]
+        case .delete, .deleteSubtree: return ["operation": "delete", "znode": "\(path)"]
         case .setACL:
             let request = try SetACLRequest(from: &reader)
             var list = JuteReader(request.acl)
@@ -211,16 +210,10 @@ final class AuditLog: ApplyObserver {
                 return String(decoding: entry.scheme + [UInt8(ascii: ":")] + id, as: UTF8.self) + ":"
                     + String(letters)
             }
-            return [
-                "operation": "setAcl", "znode": "\(text(request.path))", "acl": "\(entries.joined(separator: ","))",
-            ]
-        case .reconfig: return ["operation": "reconfig", "znode": "/zookeeper/config"]
-        case .checkRead: _ = try CheckReadRequest(from: &reader)
-        case .checkStat: _ = try CheckStatRequest(from: &reader)
-        case .check, .checkNotExists: _ = try DeleteRequest(from: &reader)
-        default: throw JuteError(.unreasonableCount(operation.rawValue), offset: reader.offset)
+            return ["operation": "setAcl", "znode": "\(path)", "acl": "\(entries.joined(separator: ","))"]
+        case .none: return operation.code == .reconfig ? ["operation": "reconfig", "znode": "/zookeeper/config"] : [:]
+        case .check, .checkAbsence: return [:]
         }
-        return [:]
     }
 
     /// The `user` and `ip` fields: the authenticated names and the client's address.
@@ -251,10 +244,6 @@ final class AuditLog: ApplyObserver {
     fileprivate static func text(_ bytes: RawSpan) -> String {
         String(decoding: [UInt8](copying: bytes), as: UTF8.self)
     }
-}
-
-extension OpCode {
-    fileprivate var deletes: Bool { self == .delete || self == .tryRemove || self == .removeRecursive }
 }
 
 extension CreateMode {

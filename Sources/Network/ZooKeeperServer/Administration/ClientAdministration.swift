@@ -1,5 +1,6 @@
 import ControlSocket
 import CoreTypes
+import Gateway
 import Logging
 import ReplicaEngine
 import ZnodeTree
@@ -21,18 +22,19 @@ final class ClientAdministration {
     private static let readEphemeralCountMax = 10_000
 
     /// Answers the `administer` extension, if the client is an administrator.
-    func answer(_ body: RawSpan, of connection: ClientConnection, into bytes: ByteBuilder) throws -> LocalAnswer {
-        let server = connection.server
+    func answer(
+        _ body: RawSpan, of connection: Connection, into bytes: ByteBuilder, _ server: ZooKeeperServer
+    ) throws -> ErrorCode {
         guard try Self.isAdministrator(connection.identities, server) else {
-            server.endings.note("admin request refused", "the client is no administrator", client: connection.endpoint)
-            return .failed(.noAuth)
+            server.gateway.endings.note("admin request refused", "the client is no administrator", client: connection.endpoint)
+            return .noAuth
         }
         var reader = JuteReader(body, byteCountMax: ControlMessage.byteCountMax)
         let text = String(decoding: [UInt8](copying: try reader.requiredString()), as: UTF8.self)
-        guard let request = ControlMessage(text) else { return .failed(.marshallingError) }
+        guard let request = ControlMessage(text) else { return .marshallingError }
         let caller = "\(ClientNames.of(connection).userList) at \(connection.endpoint)"
         bytes.append(juteString: answer(request, from: caller, server).text)
-        return .body
+        return .ok
     }
 
     /// The root's ACL alone proves nothing, because any client can add itself to it while it is open or not checked.
@@ -75,9 +77,9 @@ final class ClientAdministration {
         }
         var fields: Fields = [
             ("server", "\(server.configuration.serverNumber)"),
-            ("milliseconds", "\(server.usage.milliseconds(at: server.now))"),
+            ("milliseconds", "\(server.gateway.usage.milliseconds(at: server.now))"),
         ]
-        for (subject, table) in server.usage.tables {
+        for (subject, table) in server.gateway.usage.tables {
             for (name, usage) in table.busiest(min(Int(count), Self.rowCountMax), by: measure) {
                 fields.append(
                     (subject, "\(usage.requestCount) \(usage.byteCount) \(usage.nanoseconds) \(ClientNames.text(name))")
@@ -108,16 +110,16 @@ final class ClientAdministration {
 
     private func fields(of session: Session, _ server: ZooKeeperServer) -> Fields {
         let replicated: Fields = [
-            ("session", hexadecimal(session.id)), ("server", server.serverID(of: session.replica)),
+            ("session", hexadecimal(session.id)), ("server", server.gateway.serverID(of: session.replica)),
             ("timeout_ms", "\(session.timeoutMilliseconds)"),
             ("ephemerals", "\(server.engine.read { $0.ephemeralCount(of: session.id) })"),
         ]
-        guard let connection = server.connection(of: session.attachment), connection.machine.session == session.id
+        guard let connection = server.connections[session.attachment], connection.session == session.id
         else { return replicated }
         let local: Fields = [
             ("watches", "\(server.engine.watches.count(of: session.attachment))"),
             ("requests", "\(connection.statistics.received)"),
-            ("outstanding", "\(connection.machine.outstandingCount)"),
+            ("outstanding", "\(connection.outstandingCount)"),
             ("connected_ms", "\((server.now - connection.acceptedAt) / 1_000_000)"), ("client", connection.endpoint),
             ("users", ClientNames.of(connection).userList),
         ]
@@ -139,14 +141,7 @@ final class ClientAdministration {
             server.audit?.note(expiryOf: session.id, by: caller)
         }
         server.engine.requestExpiry(of: session)
-        server.noteInput()
+        server.gateway.noteInput()
         return ControlMessage(fields(of: session, server))
-    }
-}
-
-extension ZooKeeperServer {
-    /// The ID of a replica as operators know it, which is 0 for a standalone server.
-    func serverID(of replica: ReplicaID) -> String {
-        engine.isClustered ? "\(engine.serverID(of: replica))" : "\(configuration.serverNumber)"
     }
 }

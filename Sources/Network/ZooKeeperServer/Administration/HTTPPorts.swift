@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 import HTTPPort
 import Logging
 import NIOCore
@@ -70,8 +71,8 @@ struct HTTPPorts: Sendable {
         guard place.tls != nil else { return nil }
         guard let keys else { invariantBroken("the keys of HTTPS port \(place.port) were not loaded", #fileID, #line) }
         return HTTPListener.Encryption(keys: keys, allowsPlain: place.allowsPlain) { reason, client in
-            opening.value.server?.endings.note(
-                "HTTPS client refused", reason, client: client?.endpoint ?? "unknown", level: .warning)
+            opening.value.server?.gateway.endings.note(
+                "HTTPS client refused", reason, client: client.map { ClientAddress($0).endpoint } ?? "unknown", level: .warning)
         }
     }
 }

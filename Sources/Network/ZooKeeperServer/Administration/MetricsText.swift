@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 import PosixIO
 import ReplicaEngine
 import SystemPackage

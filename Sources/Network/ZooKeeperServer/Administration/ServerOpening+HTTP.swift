@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 import HTTPPort
 import Logging
 import NIOCore
@@ -76,9 +77,9 @@ extension ServerOpening {
         guard let server = serving else {
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: Self.notServing, status: 500))
         }
-        let client = request.client?.endpoint ?? "local"
+        let client = ClientAddress(request.client).endpoint
         func refuse(_ error: String, _ status: Int) -> EventLoopFuture<HTTPResponse> {
-            server.endings.note("HTTP snapshot request refused", error, client: client)
+            server.gateway.endings.note("HTTP snapshot request refused", error, client: client)
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: error, status: status))
         }
         // This command checks only the `Authorization` header. If the client port requires authentication or a

@@ -1,5 +1,6 @@
 import Consensus
 import CoreTypes
+import Gateway
 import Login
 import NIOCore
 import ReplicaEngine
@@ -36,10 +37,10 @@ extension ZooKeeperServer {
         case .stats, .connections, .watches, .watchesByPath, .dump: return nil
         case .leader, .observers, .votingView, .zabState: return clusterMembers(of: command)
         case .connectionStatReset:
-            resetConnectionStatistics()
+            gateway.resetConnectionStatistics()
             return []
         case .statReset:
-            resetStatistics()
+            gateway.statistics = ServerStatistics()
             return []
         }
     }

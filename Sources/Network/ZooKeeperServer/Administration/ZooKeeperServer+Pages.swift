@@ -1,5 +1,6 @@
 import Consensus
 import CoreTypes
+import Gateway
 import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
@@ -69,12 +70,12 @@ extension ZooKeeperServer {
         page.heading("Busiest clients and paths")
         let links = Usage.Measure.allCases.map { $0 == measure ? "<b>\($0)</b>" : "<a href=\"/?by=\($0)\">\($0)</a>" }
         page.paragraph(
-            html: "Totals of the last \(usage.milliseconds(at: now) / 1_000) s, by \(links.joined(separator: " · "))")
-        for (subject, table) in usage.tables {
+            html: "Totals of the last \(gateway.usage.milliseconds(at: now) / 1_000) s, by \(links.joined(separator: " · "))")
+        for (subject, table) in gateway.usage.tables {
             let rows: [[String]] = table.busiest(5, by: measure).map { name, total in
                 let isShown =
-                    table === usage.paths
-                    ? shows(earlierPath: name) : table !== usage.users || configuration.security.showsAllNames
+                    table === gateway.usage.paths
+                    ? shows(earlierPath: name) : table !== gateway.usage.users || configuration.security.showsAllNames
                 return [
                     isShown ? Page.escaped(ClientNames.text(name)) : "<i>not public; see aviaryctl top</i>",
                     "\(total.requestCount)",
@@ -126,7 +127,7 @@ extension ZooKeeperServer {
             addChildren(of: path, stat, names, to: &page)
         } catch {
             let (status, reason) =
-                switch (error as? TreeFailure).map({ code(of: $0) }) {
+                switch (error as? TreeFailure).map({ gateway.code(of: $0) }) {
                 case .noAuth: (403, "this page shows only world-readable znodes")
                 case .noNode, .badArguments: (404, "no such znode")
                 default: (500, "cannot read the znode; see the server log")

@@ -1,3 +1,4 @@
+internal import Gateway
 internal import Logging
 internal import Login
 internal import NIOCore
@@ -11,7 +12,7 @@ internal import ZooKeeperWire
 /// Thread: the server's event loop.
 final class AdmissionControl {
     private struct Check {
-        var connection: ClientConnection
+        var login: ConnectionLogin
         var work: @Sendable () -> LoginOutcome
         var header: RequestHeader
         /// Nil if the user is unknown.
@@ -19,7 +20,7 @@ final class AdmissionControl {
     }
 
     let protection: Protection
-    private(set) var unauthenticated: UnauthenticatedConnections<ClientConnection>
+    private(set) var unauthenticated: UnauthenticatedConnections<ConnectionLogin>
     /// By address, which only orders the checks, and by user and address, which limits password guessing.
     private var failures = FailureBudget()
     private var waiting: [Check] = []
@@ -37,8 +38,8 @@ final class AdmissionControl {
 
     func start(_ server: ZooKeeperServer) {
         reloading = protection.clientKeys?.watch(on: server.eventLoop, logger: server.logger) { keys in
-            for connection in server.connections.all where connection.login.certificate.map(keys.hasRevoked) == true {
-                connection.reject("certificate revoked", holder: connection.login.certificate?.holder)
+            for login in server.sockets.all.map(\.login) where login.certificate.map(keys.hasRevoked) == true {
+                login.reject("certificate revoked", holder: login.certificate?.holder)
             }
         }
     }
@@ -67,26 +68,26 @@ final class AdmissionControl {
     /// Registers a connection that starts a TLS handshake or an authentication, or that must authenticate.
     ///
     /// - Returns: false if the connection was closed instead.
-    func admit(_ connection: ClientConnection) -> Bool {
-        let (address, now) = (connection.identities.address, connection.server.now)
-        if connection.login.isUnauthenticated { return true }
-        let loser = unauthenticated.add(connection, from: address, at: now)
-        connection.login.isUnauthenticated = loser !== connection
+    func admit(_ login: ConnectionLogin) -> Bool {
+        let (address, now) = (login.connection.address.bytes, login.server.now)
+        if login.isUnauthenticated { return true }
+        let loser = unauthenticated.add(login, from: address, at: now)
+        login.isUnauthenticated = loser !== login
         loser?.reject(
             "too many unauthenticated connections (aviary.maxUnauthenticated, aviary.maxUnauthenticatedPerAddress)")
-        return loser !== connection
+        return loser !== login
     }
 
     /// Unregisters a connection that has authenticated or closed.
-    func release(_ connection: ClientConnection) {
-        guard connection.login.isUnauthenticated else { return }
-        connection.login.isUnauthenticated = false
-        unauthenticated.remove(connection)
+    func release(_ login: ConnectionLogin) {
+        guard login.isUnauthenticated else { return }
+        login.isUnauthenticated = false
+        unauthenticated.remove(login)
         // A remembered password needs no check, so a client that abandons one has learned that its guess was wrong.
-        for check in waiting where check.connection === connection { noteFailure(of: connection, as: check.user) }
-        waiting.removeAll { $0.connection === connection }
-        guard connection.login.isInHandshake else { return }
-        protection.handshakes.noteFailure(of: connection.identities.address, at: connection.server.now)
+        for check in waiting where check.login === login { noteFailure(of: login, as: check.user) }
+        waiting.removeAll { $0.login === login }
+        guard login.isInHandshake else { return }
+        protection.handshakes.noteFailure(of: login.connection.address.bytes, at: login.server.now)
     }
 
     // MARK: Failed authentications
@@ -95,21 +96,21 @@ final class AdmissionControl {
     /// are not affected.
     ///
     /// - Returns: false if the connection was closed.
-    func mayAuthenticate(_ connection: ClientConnection, as user: String?) -> Bool {
-        guard let user, failures.isSpent(by: Self.key(user, connection), at: connection.server.now) else { return true }
-        connection.reject(
+    func mayAuthenticate(_ login: ConnectionLogin, as user: String?) -> Bool {
+        guard let user, failures.isSpent(by: Self.key(user, login), at: login.server.now) else { return true }
+        login.reject(
             "too many recent authentication failures of this user from this address", holder: String(user.prefix(200)))
         return false
     }
 
-    func noteFailure(of connection: ClientConnection, as user: String?) {
-        for key in [connection.identities.address, Self.key(user, connection)] {
-            failures.noteFailure(of: key, at: connection.server.now)
+    func noteFailure(of login: ConnectionLogin, as user: String?) {
+        for key in [login.connection.address.bytes, Self.key(user, login)] {
+            failures.noteFailure(of: key, at: login.server.now)
         }
     }
 
-    private static func key(_ user: String?, _ connection: ClientConnection) -> [UInt8] {
-        let address = connection.identities.address
+    private static func key(_ user: String?, _ login: ConnectionLogin) -> [UInt8] {
+        let address = login.connection.address.bytes
         return address + repeatElement(UInt8(address.count), count: 17 - address.count) + (user ?? "").utf8.prefix(256)
     }
 
@@ -118,19 +119,19 @@ final class AdmissionControl {
     /// Verifies credentials on another thread, one check at a time. Meanwhile the connection counts as unauthenticated
     /// and processes no request.
     func check(
-        _ connection: ClientConnection, _ header: RequestHeader, user: String?,
+        _ login: ConnectionLogin, _ header: RequestHeader, user: String?,
         _ work: @escaping @Sendable () -> LoginOutcome
     ) {
-        waiting.append(Check(connection: connection, work: work, header: header, user: user))
-        beginNext(connection.server)
+        waiting.append(Check(login: login, work: work, header: header, user: user))
+        beginNext(login.server)
     }
 
     private func beginNext(_ server: ZooKeeperServer) {
         guard running == nil else { return }
         // Addresses and users with fewer recent failures go first, so that password guessing does not delay other clients.
         let debts = waiting.map {
-            failures.debtNanoseconds(of: $0.connection.identities.address, at: server.now)
-                + failures.debtNanoseconds(of: Self.key($0.user, $0.connection), at: server.now)
+            failures.debtNanoseconds(of: $0.login.connection.address.bytes, at: server.now)
+                + failures.debtNanoseconds(of: Self.key($0.user, $0.login), at: server.now)
         }
         guard let index = debts.min().flatMap(debts.firstIndex) else { return }
         let check = waiting.remove(at: index)
@@ -144,9 +145,9 @@ final class AdmissionControl {
 
     private func ended(_ outcome: LoginOutcome) {
         guard let check = running.take() else { return }
-        check.connection.server.noteTime()
-        check.connection.checked(check.header, outcome)
-        beginNext(check.connection.server)
+        check.login.server.gateway.noteTime()
+        check.login.checked(check.header, outcome)
+        beginNext(check.login.server)
     }
 }
 

@@ -1,4 +1,5 @@
 internal import Cryptography
+internal import Gateway
 
 /// Turns an auth packet into the identities that it proves.
 ///

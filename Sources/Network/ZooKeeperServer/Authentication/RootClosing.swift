@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import Cryptography
+internal import Gateway
 internal import Logging
 internal import Login
 internal import PosixIO

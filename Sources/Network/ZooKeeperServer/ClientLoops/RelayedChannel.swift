@@ -1,7 +1,7 @@
 import NIOCore
 internal import TLS
 
-/// A proxy, on the engine's loop, for a socket on one of the `ClientLoops`. It lets `ClientConnection` work the same
+/// A proxy, on the engine's loop, for a socket on one of the `ClientLoops`. It lets `ClientChannel` work the same
 /// with and without client loops: it delivers input on demand, and reports when the client reads too slowly.
 final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Sendable {
     // Confined to the engine's event loop: only its channel handler, which runs there, uses this channel.
@@ -130,7 +130,7 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
 
     private func noteUnwritten(_ change: Int) {
         unwrittenByteCount += change
-        let marks = ClientConnection.unreadMarks
+        let marks = ClientChannel.unreadMarks
         guard isWritable ? unwrittenByteCount > marks.high : unwrittenByteCount < marks.low else { return }
         isWritable.toggle()
         pipeline.syncOperations.fireChannelWritabilityChanged()

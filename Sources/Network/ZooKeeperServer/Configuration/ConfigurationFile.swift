@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 package import ReplicaEngine
 
 /// A parsed ZooKeeper configuration file: its settings, warnings and errors.

@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 internal import TLS
 
 /// The settings for serving clients.

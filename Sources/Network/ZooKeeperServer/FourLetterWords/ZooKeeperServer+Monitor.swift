@@ -1,5 +1,6 @@
 import Consensus
 import CoreTypes
+import Gateway
 import PosixIO
 import ReplicaEngine
 import ZnodeTree

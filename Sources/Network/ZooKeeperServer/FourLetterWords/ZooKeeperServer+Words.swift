@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 import ReplicaEngine
 import ZooKeeperWire
 
@@ -24,10 +25,10 @@ extension ZooKeeperServer {
             return "\(replica.watchingConnectionCount) connections watching \(replica.watchedPathCount) paths\n"
                 + "Total watches:\(replica.watchCount)\n"
         case .crst:
-            resetConnectionStatistics()
+            gateway.resetConnectionStatistics()
             return "Connection stats reset.\n"
         case .srst:
-            resetStatistics()
+            gateway.statistics = ServerStatistics()
             return "Server stats reset.\n"
         }
     }

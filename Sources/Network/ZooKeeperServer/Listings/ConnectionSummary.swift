@@ -1,5 +1,5 @@
 import CoreTypes
-import NIOCore
+import Gateway
 import ZooKeeperWire
 
 /// A copy of the facts that `stat`, `cons` and `dump` show about a connection.
@@ -7,22 +7,23 @@ struct ConnectionSummary: Sendable {
     let session: SessionID
     let attachment: AttachmentID
     let isEncrypted: Bool
-    private let address: SocketAddress?
+    private let address: ClientAddress
     private let isReadHeld: Bool
     private let outstandingCount: Int
     private let timeoutMilliseconds: UInt32
     private let acceptedAt: Int64
     private let statistics: ConnectionStatistics
 
-    init(_ connection: ClientConnection) {
-        (session, attachment, address) = (connection.machine.session, connection.attachment, connection.address)
-        (isEncrypted, isReadHeld) = (connection.login.isEncrypted, connection.isReadHeld)
-        outstandingCount = connection.machine.outstandingCount
-        timeoutMilliseconds = connection.machine.timeoutMilliseconds
+    init(_ channel: ClientChannel) {
+        let connection = channel.connection
+        (session, attachment, address) = (connection.session, connection.attachment, connection.address)
+        (isEncrypted, isReadHeld) = (channel.login.isEncrypted, connection.isReadHeld)
+        outstandingCount = connection.outstandingCount
+        timeoutMilliseconds = connection.timeoutMilliseconds
         (acceptedAt, statistics) = (connection.acceptedAt, connection.statistics)
     }
 
-    var endpoint: String { address?.endpoint ?? "local" }
+    var endpoint: String { address.endpoint }
 
     /// `/address:port[interest](queued=,recved=,sent=)`
     var shortDescription: String {
@@ -74,34 +75,5 @@ struct ConnectionSummary: Sendable {
             ("max_latency", .signed(latency.maxMilliseconds)),
         ]
         return members
-    }
-}
-
-extension OpCode {
-    /// As ZooKeeper's `Request.op2String` names it.
-    var shortName: String {
-        switch self {
-        case .create: "CREA"
-        case .delete: "DELE"
-        case .exists: "EXIS"
-        case .getData: "GETD"
-        case .setData: "SETD"
-        case .getACL: "GETA"
-        case .setACL: "SETA"
-        case .getChildren: "GETC"
-        case .getChildren2: "GETC"
-        case .sync: "SYNC"
-        case .ping: "PING"
-        case .multi: "MULT"
-        case .multiRead: "MULTR"
-        case .create2: "CREA"
-        case .createContainer: "CREC"
-        case .createTTL: "CRTT"
-        case .closeSession: "CLOS"
-        case .setWatches: "SETW"
-        case .setWatches2: "SETW"
-        case .auth: "AUTH"
-        default: "OP\(rawValue)"
-        }
     }
 }

@@ -46,7 +46,7 @@ struct Listing: Sendable {
         let engine = server.engine
         (self.kind, now) = (kind, server.now)
         connectTimeoutMilliseconds = server.configuration.connectTimeoutMilliseconds
-        connections = server.connections.all.map(ConnectionSummary.init)
+        connections = server.sockets.all.map(ConnectionSummary.init)
         switch kind {
         case .connections: break
         case .stats: statistics = (server.heading, server.statisticsText(), server.statisticsMembers())

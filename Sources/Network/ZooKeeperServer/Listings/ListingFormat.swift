@@ -1,4 +1,5 @@
 import CoreTypes
+import Gateway
 import NIOCore
 import ZnodeTree
 

@@ -1,3 +1,4 @@
+import Gateway
 import NIOCore
 import ReplicaEngine
 import ZnodeTree
@@ -77,7 +78,7 @@ final class ListingQueue {
     ) {
         server.engine.reads.scan(server.engine, job) { value in
             // The clients' large reads wait for the same thread, so they go first.
-            server.heavyClients.schedule(server)
+            server.gateway.load.scheduleStep()
             server.eventLoop.assumeIsolated().scheduleTask(in: .microseconds(200)) { next(value) }
         }
     }

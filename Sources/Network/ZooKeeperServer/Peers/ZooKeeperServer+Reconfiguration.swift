@@ -1,10 +1,11 @@
 import Consensus
 import ControlSocket
 import CoreTypes
+package import Gateway
 import Logging
 import NIOCore
-import ReplicaEngine
-import ZnodeTree
+package import ReplicaEngine
+package import ZnodeTree
 import ZooKeeperWire
 
 /// Reconfiguration, requested by clients with `reconfig` or by `aviaryctl` over the control socket.
@@ -23,7 +24,7 @@ extension ZooKeeperServer {
     }
 
     /// Converts a `reconfig` request to a command. The tree checks the ACL when it applies the command.
-    func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
+    package func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         guard configuration.isReconfigurable else {
             throw ServerChangeRefusal(.reconfigDisabled, "reconfig is disabled; set reconfigEnabled=true")
         }
@@ -66,19 +67,17 @@ extension ZooKeeperServer {
     /// Holds back the reply to a `reconfig` until the new membership is active, because the client may then shut down
     /// the removed servers. If that takes a third of the session timeout, the server drops the connection rather than
     /// report success.
-    func holdAnswers(of connection: ClientConnection) {
-        guard !connection.isOutputHeld else { return }
-        connection.isOutputHeld = true
+    package func reconfigured(by connection: Connection) {
+        guard connection.holdOutput() else { return }
         let isDone = { self.engine.hasReleasedLeavers }
-        let patience = Int64(connection.machine.timeoutMilliseconds) * 1_000_000 / 3
+        let patience = Int64(connection.timeoutMilliseconds) * 1_000_000 / 3
         wait(nanoseconds: patience) {
             isDone() && !self.areClientsMoving
                 && !self.engine.learners.contains { self.engine.health(of: $0) == .current }
         }
         .assumeIsolated().whenComplete { _ in
             if !isDone() { connection.cutOff("the server list changed, but the new membership is not active yet") }
-            connection.isOutputHeld = false
-            self.mark(connection)
+            connection.releaseOutput()
         }
     }
 
@@ -103,22 +102,19 @@ extension ZooKeeperServer {
     /// another server.
     func disconnectClientsIfRemoved() {
         guard listAgeNanoseconds >= Self.noticeNanoseconds, engine.isLeftOut else { return }
-        for connection in connections.all where connection.machine.phase == .served {
-            connection.machine.close()
-            mark(connection)
-        }
+        for connection in connections.all where connection.phase == .served { connection.finish() }
     }
 
     // MARK: The control socket
 
     /// The server list, and the state of each server as this one sees it.
     func describeCluster() -> ControlMessage {
-        noteTime()
+        gateway.noteTime()
         guard let list = engine.servers else { return .failure("this server is standalone, not part of a cluster") }
         var fields = [("own", "\(engine.identity.serverID)"), ("version", "\(list.version)")]
         if engine.leader != .none { fields.append(("leader", "\(engine.serverID(of: engine.leader))")) }
         let isAnyCurrent = engine.serverStates.contains { $0.health == .current }
-        let clusterOutage = isAnyCurrent || sessionRefusal == nil ? nil : outage
+        let clusterOutage = isAnyCurrent || gateway.sessions.refusal == nil ? nil : outage
         if let awaited = engine.changeInProgress
             ?? (areClientsMoving ? "clients to move to the remaining servers" : nil)
         {
@@ -162,7 +158,7 @@ extension ZooKeeperServer {
             guard engine.listedVersion == plan.present.version else { return true }
             guard now >= sendAt else { return false }
             sendAt = now + 500_000_000
-            asOneTurn { engine.submit(plan) }
+            gateway.asOneTurn { engine.submit(plan) }
             return false
         }.assumeIsolated().map { [self] in
             guard engine.listedVersion != plan.present.version else {

@@ -1,3 +1,4 @@
+import Gateway
 internal import Login
 internal import TLS
 package import ZnodeTree

@@ -1,4 +1,5 @@
 internal import Cryptography
+internal import Gateway
 internal import Login
 internal import TLS
 internal import ZnodeTree

@@ -1,0 +1,52 @@
+internal import ZooKeeperWire
+
+/// A FIFO queue of the bodies of waiting requests, stored in one contiguous buffer.
+struct KeptRequests {
+    /// Each body is preceded by its length.
+    private var bytes: [UInt8] = []
+    /// The offset of the first entry.
+    private var offset = 0
+    private(set) var count = 0
+    /// The number of reads of many values. Each can take as long as eight reads of the largest value.
+    private var bulkCount = 0
+    private(set) var syncCount = 0
+
+    var byteCount: Int { bytes.count - offset }
+
+    /// Whether the connection must take no more requests. The reads that wait for a write are all answered at once when
+    /// it completes, because the engine does not delay later commands for them.
+    func isFull(countMax: Int) -> Bool { count >= countMax || bulkCount >= 8 || byteCount >= 4 << 20 }
+
+    mutating func append(_ body: RawSpan, of operation: OpCode) {
+        count += 1
+        if operation.traits.size == .manyValues { bulkCount += 1 }
+        if operation == .sync { syncCount += 1 }
+        if byteCount == 0 {
+            bytes.removeAll(keepingCapacity: true)
+            offset = 0
+        }
+        unsafe withUnsafeBytes(of: UInt32(truncatingIfNeeded: body.byteCount)) { unsafe bytes.append(contentsOf: $0) }
+        unsafe body.withUnsafeBytes { unsafe bytes.append(contentsOf: $0) }
+    }
+
+    mutating func popFirst(of operation: OpCode) -> ArraySlice<UInt8> {
+        count -= 1
+        if operation.traits.size == .manyValues { bulkCount -= 1 }
+        if operation == .sync { syncCount -= 1 }
+        let start = offset + 4
+        offset = unsafe start + Int(bytes.span.bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt32.self))
+        let body = bytes[start..<offset]
+        if byteCount == 0 ? bytes.capacity > 1 << 10 : offset > 1 << 20 {
+            bytes = Array(bytes[offset...])
+            offset = 0
+        }
+        return body
+    }
+
+    /// Calls `body` with all requests and their lengths.
+    func withBytes<Result>(_ body: (RawSpan) -> Result) -> Result {
+        unsafe body(bytes.span.bytes.extracting(droppingFirst: offset))
+    }
+
+    mutating func removeAll() { self = KeptRequests() }
+}

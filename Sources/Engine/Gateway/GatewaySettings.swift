@@ -1,0 +1,48 @@
+internal import CoreTypes
+internal import ZnodeTree
+
+/// The limits of a `WireGateway`. The first group comes from the server's configuration, which documents it.
+package struct GatewaySettings: Sendable {
+    package var sessionTimeoutMilliseconds = 6_000...60_000
+    package var connectTimeoutMilliseconds = 10_000
+    package var frameByteCountMax = Limits.frameByteCountDefault
+    package var outstandingRequestCountMax = Int.max
+    package var outstandingRequestsPerConnectionMax = Limits.outstandingRequestsPerConnectionMax
+    package var unreadReplyByteCountMax = Limits.unreadReplyByteCountMax
+    package var watchesPerConnectionMax = Limits.watchesPerConnectionMax
+    package var rateLimits = RateLimitSettings()
+    package var slowRequestMilliseconds = 500
+    package var usesBackoff = true
+    package var readsAreLinearizable = false
+    package var allowsReadOnlyMode = false
+    package var isAudited = false
+    package var serverNumber = 0
+    /// False if writing to a socket early gains nothing, because another thread does it.
+    package var answersAtOnce = true
+    /// The gateway's thread syncs the transaction log itself only if a sync takes less than this. For such a fast sync,
+    /// handing the work to the log's thread and back would be a large share of the latency.
+    package var fastSyncNanoseconds: UInt64 = 500_000
+
+    // The simulator lowers these, so that its small requests reach every kind of `Wait`.
+
+    /// The cost after which a connection yields, and that cost while another client sends single requests.
+    package var shareCost = 2_048
+    package var contendedShareCost = 32
+    /// With this much pending output, a connection answers no more requests until the client has read it, because a few
+    /// bytes of requests can ask for a gigabyte of replies.
+    package var outputByteCountPause = 2 << 20
+    /// The requests of a connection that may wait for its earlier writes.
+    package var keptRequestCountMax = 64
+    /// A read that costs more is encoded on another thread.
+    package var smallReadCostMax = ScanCost.smallMax
+
+    package init() {}
+
+    /// The frame size limit of a client that has yet to authenticate. It is large enough for a Kerberos ticket that lists
+    /// many groups.
+    package static let loginFrameByteCountMax = 65_536
+
+    /// The frame size limit of a ClickHouse Keeper client. ClickHouse does not split a `multiRead`, and one may list every
+    /// part of a table: 100,000 paths of about 130 bytes.
+    var keeperFrameByteCountMax: Int { max(frameByteCountMax, 16 << 20) }
+}

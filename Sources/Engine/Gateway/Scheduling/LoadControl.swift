@@ -1,0 +1,183 @@
+internal import CoreTypes
+internal import ReplicaEngine
+internal import ZnodeTree
+internal import ZooKeeperWire
+
+/// Keeps heavy clients and long work from delaying the other clients. It decides whether a request must wait, and ends the
+/// shared waits.
+///
+/// Long work continues one step per poll. A step is a share of one connection's requests, and one step of the engine.
+package final class LoadControl {
+    private let engine: ReplicaEngine
+    private let scheduler: Scheduler
+    private let host: any GatewayHost
+    private let usesBackoff: Bool
+    @safe @exclusivity(unchecked) var share: FairShare
+    @safe @exclusivity(unchecked) private(set) var backoff = Backoff()
+    @safe @exclusivity(unchecked) private var sample: WriteSample?
+    let priority: TransactionPriority
+    /// The connection that may start the next large read.
+    private var admitted: Connection?
+    /// The connection whose large linearizable read is next.
+    private var awaitingBarrier: Connection?
+    /// Whether the engine has asked for its next step.
+    private var isEngineDue = false
+    /// Whether a timer will end the pause of `backoff`.
+    private(set) var isPauseEndScheduled = false
+
+    init(_ engine: ReplicaEngine, _ scheduler: Scheduler, _ host: any GatewayHost, _ settings: GatewaySettings) {
+        (self.engine, self.scheduler, self.host, usesBackoff) = (engine, scheduler, host, settings.usesBackoff)
+        share = FairShare(cost: settings.shareCost, contendedCost: settings.contendedShareCost)
+        priority = TransactionPriority(engine)
+    }
+
+    // MARK: Decisions
+
+    /// The wait of a connection that has used its share of a turn.
+    func waitAfterShare(at now: Int64) -> Wait {
+        sample?.isContended = true
+        guard let end = backoff.pauseEnd(at: now) else { return .poll }
+        if !exchange(&isPauseEndScheduled, with: true) {
+            host.schedule(atNanoseconds: end) { [self] in
+                isPauseEndScheduled = false
+                scheduler.wake(.backoff)
+            }
+        }
+        return .backoff
+    }
+
+    /// Whether a connection has as many writes in flight as it may.
+    func hasFilledWriteShare(_ writes: WritesInFlight, of attachment: AttachmentID, at now: Int64) -> Bool {
+        guard writes.count >= Backoff.writeCountMin || writes.byteCount >= FairShare.queuedByteCountMin else {
+            return false
+        }
+        return writes.byteCount >= share.queuedByteCount(for: attachment, at: now)
+            || writes.count >= backoff.writeCountMax(at: now)
+    }
+
+    /// Whether any request may have to wait for `wait(forSlow:)` or for its pages.
+    var mayBeSlow: Bool { engine.reads.looksAhead || engine.hasDeferredWork || priority.isHeld }
+
+    /// The wait of a request that a large write or a transaction with priority holds back.
+    func wait(forSlow operation: OpCode, _ body: RawSpan, of connection: Connection) -> Wait? {
+        if engine.isDeliveryPaused, !scheduler.ignoresDelivery,
+            engine.awaitsDelivery(connection.attachment, maySetWatch: ZnodeRead.maySetWatch(operation, body))
+        {
+            return .delivery
+        }
+        if engine.shouldPostpone(body) { return .poll }
+        // One holder is enough. The client's pings wait too, and a series of holders could exceed its timeout.
+        guard priority.conflicts(with: operation, body, of: connection.session),
+            !exchange(&connection.writes.hasAwaitedPriority, with: true)
+        else { return nil }
+        return .priority
+    }
+
+    /// The wait of a read that may be large. Only one large read at a time has a view of the tree.
+    func wait(forLarge operation: OpCode, _ body: RawSpan, of connection: Connection) -> Wait? {
+        let reads = connection.reads
+        if reads.awaitsCleanup(operation, body) { return .cleanup }
+        let isQueued = isScannerBusy || scheduler.hasWaiting(.scanner) && admitted !== connection
+        // A read that has waited for an earlier request must take its view at once, and so cannot queue any more.
+        let followsRequest = connection.outstandingCount > 0 && operation != .changePage
+        let needsBarrier = inPlace(&connection.machine) { $0.readsAreLinearizable }
+        guard isQueued || followsRequest || needsBarrier, reads.isLarge(operation, body) else { return nil }
+        if followsRequest { return .replies }
+        if !isQueued { awaitingBarrier = connection }
+        return isQueued ? .scanner : nil
+    }
+
+    /// Whether a large read is running, or waits only for its barrier.
+    var isScannerBusy: Bool {
+        if awaitingBarrier?.kept.count == 0 || awaitingBarrier?.phase != .served { awaitingBarrier = nil }
+        return engine.reads.isScanning || awaitingBarrier != nil
+    }
+
+    // MARK: Events
+
+    /// Called when a connection's input was one request.
+    ///
+    /// - Parameter isOnlyWrite: the request was a write, and the connection had no other in flight.
+    func noteSingleRequest(of connection: Connection, isOnlyWrite: Bool, at now: Int64) {
+        share.noteSingleRequest(from: connection.attachment, at: now)
+        guard isOnlyWrite, sample == nil, usesBackoff else { return }
+        sample = WriteSample(of: connection, isContended: scheduler.hasWaiting(.poll), at: now)
+    }
+
+    func readStarted(on connection: Connection) { if awaitingBarrier === connection { awaitingBarrier = nil } }
+
+    func connectionClosed(_ connection: Connection) {
+        if sample?.connection === connection { sample = nil }
+        if awaitingBarrier === connection { awaitingBarrier = nil }
+    }
+
+    func tick(at now: Int64) {
+        scheduler.wake(.cleanup)
+        if sample?.isValid == false { sample = nil }
+        if priority.changesHands(at: now) { scheduler.wake(.priority) }
+        scheduleStep()
+    }
+
+    /// Called after the engine has delivered results.
+    func batchEnded(at now: Int64) {
+        engine.preferShortSteps(share.hasLightClient(at: now))
+        if priority.changesHands(at: now) { scheduler.wake(.priority) }
+        if sample?.connection.writes.count == 0, let sample = sample.take(), sample.isValid {
+            let end = host.nanoseconds
+            backoff.noteWrite(latency: end - sample.receivedAt, wasContended: sample.isContended, at: end)
+        }
+        if !engine.isDeliveryPaused { scheduler.wake(.delivery) }
+    }
+
+    // MARK: Steps
+
+    /// Called when the engine wakes itself for the next step of a large write. The sockets are served in between.
+    package func wakeEngine() {
+        isEngineDue = true
+        scheduleStep()
+    }
+
+    /// Requests a poll if a step is due. Call it when the scanner may have become idle.
+    package func scheduleStep() {
+        if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue { scheduler.schedulePoll() }
+    }
+
+    private var isScanDue: Bool { scheduler.hasWaiting(.scanner) && !isScannerBusy }
+
+    func step(_ gateway: WireGateway) {
+        if exchange(&isEngineDue, with: false) { gateway.processCompletions(resumes: true) }
+        admitted = isScanDue ? scheduler.popFirst(.scanner) : nil
+        if let connection = admitted ?? scheduler.popFirst(.poll) {
+            gateway.asOneTurn {
+                if admitted == nil, connection.wait == .poll, connection.hasInputOfThisTurn {
+                    // That input waits for the peer messages of the same poll.
+                    connection.wait = nil
+                    return scheduler.suspend(connection, on: .turnEnd)
+                }
+                engine.catchUpForReads()
+                scheduler.wake(connection, from: admitted == nil ? .poll : .scanner)
+            }
+        }
+        admitted = nil
+        scheduler.pollEnded()
+        scheduleStep()
+    }
+}
+
+/// A small write whose latency is being measured for `Backoff`.
+private struct WriteSample {
+    let connection: Connection
+    let receivedAt: Int64
+    /// Whether a connection has used up its share meanwhile.
+    var isContended: Bool
+    private let requestCount: UInt64
+
+    init?(of connection: Connection, isContended: Bool, at now: Int64) {
+        guard connection.writes.byteCount < 16 << 10 else { return nil }
+        (self.connection, self.isContended) = (connection, isContended)
+        (receivedAt, requestCount) = (now, connection.statistics.received)
+    }
+
+    /// False once the connection has sent more.
+    var isValid: Bool { connection.statistics.received == requestCount }
+}

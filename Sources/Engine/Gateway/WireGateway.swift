@@ -1,0 +1,422 @@
+package import CoreTypes
+package import Logging
+internal import PosixIO
+package import ReplicaEngine
+package import ZnodeTree
+package import ZooKeeperWire
+
+/// Serves ZooKeeper's client protocol from one replica, and drives its engine. It has no socket, clock or thread.
+///
+/// A *turn* is one iteration of the host's event loop. Requests are submitted as they are decoded, and at the end of the
+/// turn they pass to the transaction log as one proposal. The results become replies, and each connection writes once. A
+/// standalone server with few active clients answers reads immediately.
+///
+/// Thread: the one that created it. Exclusivity checks are off for the reason given in `Connection`.
+package final class WireGateway {
+    let engine: ReplicaEngine
+    let settings: GatewaySettings
+    let host: any GatewayHost
+    let logger: Logger
+    package let scheduler: Scheduler
+    package let load: LoadControl
+    package let sessions: SessionAdmission
+    package let usage: UsageMeter
+    let rateLimits: RateLimits?
+    let largeFrames = LargeFrames()
+    let log: ClientLog
+    package var endings = ConnectionEndings()
+    @safe @exclusivity(unchecked) package var statistics = ServerStatistics()
+    @safe @exclusivity(unchecked) var traffic = ClientTraffic()
+    /// For encoding one reply; used and emptied within one call.
+    let scratch = ByteBuilder(capacity: 4_096)
+
+    @safe @exclusivity(unchecked) package private(set) var connections = ConnectionList()
+    /// Caches the last lookup by attachment, because consecutive results usually belong to one connection.
+    @safe @exclusivity(unchecked) private var recent: Connection?
+    /// The connections to flush at the end of this turn.
+    @safe @exclusivity(unchecked) private var marked: [Connection] = []
+    /// The connections whose next reads run once all results of the current slot have been delivered.
+    private(set) var awaitingSlotEnd: [Connection] = []
+    /// The connections whose output waits until the leader confirms their client's activity.
+    package private(set) var withheld: [Connection] = []
+
+    /// The monotonic clock, read once per batch of input or results, in nanoseconds.
+    @safe @exclusivity(unchecked) package private(set) var now: Int64
+    @safe @exclusivity(unchecked) private(set) var turnNumber: UInt64 = 0
+    /// The number of submitted commands that have not been answered, over all connections.
+    @safe @exclusivity(unchecked) package private(set) var outstandingCount = 0
+    /// The total size of the commands that have not been passed to the transaction log.
+    @safe @exclusivity(unchecked) private var takenByteCount = 0
+    private var congestion = (ofEngine: false, wasSeen: false)
+    /// When the connections are next checked for timeouts.
+    private var connectionCheckAt: Int64 = 0
+    /// Why the engine has stopped; nil while it runs.
+    package private(set) var stopReason: String?
+    private let thread = DedicatedThread.current
+
+    private static let connectionCheckNanoseconds: Int64 = 100_000_000
+    /// Commands are passed to the transaction log before the end of the turn once they total this many bytes. Writing that
+    /// much takes longer than syncing it, so the additional sync costs little. A smaller threshold increases tail latency.
+    private static let partByteCount = 96 << 10
+
+    package init(_ engine: ReplicaEngine, settings: GatewaySettings, host: any GatewayHost, logger: Logger) {
+        (self.engine, self.settings, self.host, self.logger) = (engine, settings, host, logger)
+        now = host.nanoseconds
+        scheduler = Scheduler(host)
+        load = LoadControl(engine, scheduler, host, settings)
+        sessions = SessionAdmission(engine, settings, host)
+        usage = UsageMeter(slowMilliseconds: settings.slowRequestMilliseconds, now: host.nanoseconds)
+        let isThrottled = !settings.rateLimits.limits.isEmpty || settings.isAudited
+        rateLimits = isThrottled ? RateLimits(settings.rateLimits, host) : nil
+        log = ClientLog(logger)
+        engine.register(self)
+        engine.reads.isDrivenByServer = true
+    }
+
+    @inline(__always)
+    func assertOwningThread() { assert(DedicatedThread.current == thread, "a gateway is used by another thread") }
+
+    /// `now` in the engine's unit.
+    var nowTick: Tick { Tick(nanoseconds: now) }
+
+    /// Reads the clock for a batch of input or results.
+    package func noteTime() { now = host.nanoseconds }
+
+    // MARK: Turns
+
+    /// Call this after passing anything to the engine from outside, such as a peer's message.
+    package func noteInput() { scheduler.scheduleTurnEnd() }
+
+    /// Whether input waits for the end of the turn.
+    ///
+    /// A cluster member takes requests only after the peer messages of the same turn, to avoid a stale read. A client may
+    /// have learned of a write from a client of another server, and the message that marks this write as chosen may arrive
+    /// together with the request that reads it.
+    func defersInput(ofByteCount byteCount: Int) -> Bool {
+        engine.isClustered || ColdRequests.isWorthSharing(byteCount: byteCount, on: self)
+    }
+
+    /// Called after a standalone server has taken input. Once enough commands have accumulated, this passes them to the
+    /// transaction log, so that the disk works while the other sockets are read. Otherwise the writes of nearly all
+    /// clients would share one sync, and this thread and the disk would take turns being idle.
+    func inputTaken() { if takenByteCount >= Self.partByteCount { handToLog() } }
+
+    private func handToLog() {
+        takenByteCount = 0
+        engine.endOfInput()
+    }
+
+    /// Passes the submitted commands to the transaction log, then writes the replies, so that the log's thread works
+    /// meanwhile. If this thread writes the log itself, and therefore blocks, the replies go first.
+    package func endTurn() {
+        assertOwningThread()
+        turnNumber += 1
+        if !scheduler.due.isEmpty {
+            engine.catchUpForReads()
+            ColdRequests.examineTogether(scheduler.due, for: self)
+            scheduler.wakeDue { if !engine.isClustered { inputTaken() } }
+        }
+        scheduler.isTurnEndScheduled = false
+        traffic.turnEnded(answeringCount: marked.count)
+        let writesLog = mayWriteLog
+        if writesLog { writeOutput() }
+        takenByteCount = 0
+        if engine.endOfInput(writesLog: writesLog) {
+            // The sync may have stalled for longer than a session's lease.
+            noteTime()
+            engine.processCompletions(resumes: false)
+        }
+        writeOutput()
+        engine.reads.loadPending(engine)
+    }
+
+    /// Whether this thread may write and sync the transaction log itself. The disk must be fast, and any active client must
+    /// be waiting for that sync anyway. A leader never blocks, because it can commit as soon as a quorum of the other
+    /// replicas has synced, without waiting for its own disk (article *0007*).
+    private var mayWriteLog: Bool {
+        guard traffic.isQuiet(at: now, outstandingCount: outstandingCount), engine.mode != .leader else { return false }
+        let expected = engine.syncNanoseconds
+        return expected > 0 && expected < settings.fastSyncNanoseconds
+    }
+
+    /// Runs `body` as if it were a whole turn: the commands that it submits are passed to the transaction log, and its
+    /// output is written, before this call returns.
+    package func asOneTurn(_ body: () -> Void) {
+        assertOwningThread()
+        noteTime()
+        let wasScheduled = exchange(&scheduler.isTurnEndScheduled, with: true)
+        body()
+        handToLog()
+        writeOutput()
+        engine.reads.loadPending(engine)
+        scheduler.isTurnEndScheduled = wasScheduled
+        if !scheduler.due.isEmpty { scheduler.scheduleTurnEnd() }
+    }
+
+    /// Called when another thread has completed work for the engine.
+    package func processCompletions(resumes: Bool = false) {
+        asOneTurn {
+            // Pass the requests that were just read to the transaction log first, so that its thread writes them while
+            // this thread applies the completed slots.
+            if takenByteCount > 0 { handToLog() }
+            engine.processCompletions(resumes: resumes)
+        }
+    }
+
+    /// Answers `GatewayHost.schedulePoll`.
+    package func poll() { if engine.stopReason == nil { load.step(self) } else { scheduler.removeAll() } }
+
+    /// Advances the timers. Call it many times a second.
+    ///
+    /// - Parameter check: the host's own periodic work, which runs ten times a second.
+    package func tick(check: () -> Void = {}) {
+        asOneTurn {
+            engine.tick(now: nowTick)
+            for connection in exchange(&withheld, with: []) { retry(withheld: connection) }
+            sessions.updateMode(self)
+            load.tick(at: now)
+            guard now >= connectionCheckAt else { return }
+            connectionCheckAt = now + Self.connectionCheckNanoseconds
+            usage.passTime(now)
+            check()
+            scheduler.wake(.zxid)
+            sessions.endLateConnections(self)
+            endings.write(to: logger, at: now)
+        }
+    }
+
+    // MARK: Output
+
+    /// Schedules a connection to be flushed at the end of the turn.
+    @inline(__always)
+    func mark(_ connection: Connection) {
+        guard !exchange(&connection.outbox.isMarked, with: true) else { return }
+        marked.append(connection)
+        scheduler.scheduleTurnEnd()
+    }
+
+    /// Whether a connection's replies are written now instead of at the end of the turn. They are not if other work already
+    /// waits for that, because commands should reach the transaction log first.
+    func takeAnswerAtOnce() -> Bool {
+        settings.answersAtOnce && !scheduler.isTurnEndScheduled && traffic.takeAnswerAtOnce()
+    }
+
+    private func writeOutput() {
+        guard !marked.isEmpty else { return }
+        host.willWrite(toSocketCount: marked.count)
+        // Flushing can close connections, which can mark others.
+        var index = 0
+        while index < marked.count {
+            let connection = marked[index]
+            connection.outbox.isMarked = false
+            connection.flush()
+            index += 1
+        }
+        marked.removeAll(keepingCapacity: true)
+        host.didWrite()
+    }
+
+    /// Keeps a connection's output until the next tick, because its lease does not allow sending now.
+    func withhold(_ connection: Connection) {
+        if !exchange(&connection.outbox.isWithheld, with: true) { withheld.append(connection) }
+    }
+
+    private func retry(withheld connection: Connection) {
+        connection.outbox.isWithheld = false
+        connection.checkUnreadEvents()
+        guard connection.lease?.verdict(at: nowTick) == .close else { return mark(connection) }
+        connection.cutOff("the session may expire, because the client is silent or no leader confirms its activity")
+    }
+
+    func awaitSlotEnd(_ connection: Connection) {
+        awaitingSlotEnd.append(connection)
+        engine.isSlotEndAwaited = true
+    }
+
+    // MARK: Commands
+
+    var isWriteQueueFull: Bool { outstandingCount >= settings.outstandingRequestCountMax }
+
+    /// While this is true, connections that have outstanding requests are not read.
+    var isCongested: Bool { congestion.ofEngine || isWriteQueueFull }
+
+    private func noteCongestion() {
+        guard exchange(&congestion.wasSeen, with: isCongested), !congestion.wasSeen else { return }
+        for connection in connections.all { connection.resumeReading() }
+    }
+
+    /// Submits a connection's write. Returns the error to reply with if it was refused.
+    func submit(_ operation: OpCode, _ body: RawSpan, sequence: UInt64, from connection: Connection) -> ErrorCode? {
+        guard operation == .reconfig else { return submit(operation, command: body, sequence, connection) }
+        do throws(ServerChangeRefusal) {
+            let (command, identities) = (ByteBuilder(), connection.reads.identities)
+            try host.reconfiguration(body, identities: identities.bytes).append(to: command)
+            return submit(operation, command: command.bytes, sequence, connection)
+        } catch {
+            log.refusedReconfiguration(error.reason, of: connection)
+            return error.code
+        }
+    }
+
+    private func submit(_ operation: OpCode, command: RawSpan, _ sequence: UInt64, _ connection: Connection) -> ErrorCode? {
+        let identities = connection.reads.identities
+        let result = engine.submit(
+            kind: operation.rawValue, session: connection.session, attachment: connection.attachment,
+            sequence: sequence, identities: identities.bytes, body: command)
+        scheduler.scheduleTurnEnd()
+        connection.writes.hasAwaitedPriority = false
+        switch result {
+        case .accepted:
+            if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined(engine) }
+            outstandingCount += 1
+            takenByteCount += command.byteCount
+            connection.writes.add(byteCount: command.byteCount + queueShare(ofRemovals: operation, command))
+            if isWriteQueueFull { congestion.wasSeen = true }
+            return nil
+        case .diskFull: log.refusedWrite(engine.writeRefusal, at: now)
+        case .stopped: connection.cutOff("the replica stopped")
+        }
+        return .systemError
+    }
+
+    /// A recursive delete fills the write queue like a request that lists all of its znodes.
+    private func queueShare(ofRemovals operation: OpCode, _ body: RawSpan) -> Int {
+        guard operation == .removeRecursive || operation == .multi else { return 0 }
+        return 256 * engine.read { ScanCost.ofRemovals(operation, body: body, &$0) }
+    }
+
+    /// The error code for a failed read. Logs and reports a store fault.
+    package func code(of failure: TreeFailure) -> ErrorCode {
+        switch failure {
+        case .refused(let error): return error
+        case .fault(let fault):
+            log.failedRead(fault, at: now)
+            // Report the fault later, because the caller is a connection in the middle of a read.
+            host.schedule(atNanoseconds: now) { [self] in asOneTurn { engine.corruptionFound("\(fault)") } }
+            return .systemError
+        }
+    }
+
+    // MARK: Connections
+
+    func connectionOpened(_ connection: Connection) { connections.add(connection) }
+
+    /// Gives a connection the attachment through which it holds its session.
+    func attach(_ connection: Connection) -> AttachmentID {
+        let attachment = engine.makeAttachment(for: self)
+        (connection.attachment, connection.reads.watches.attachment) = (attachment, attachment)
+        connections.noteAttachment(of: connection)
+        return attachment
+    }
+
+    func connectionClosed(_ connection: Connection) {
+        connections.remove(connection)
+        recent = nil
+        load.connectionClosed(connection)
+        sessions.forget(connection)
+        connection.reads.views.closeAll(engine)
+        if connection.attachment != .none { engine.detach(connection.attachment) }
+    }
+
+    private func connection(of attachment: AttachmentID) -> Connection? {
+        if recent?.attachment != attachment { recent = connections[attachment] }
+        return recent
+    }
+
+    /// The ID of a replica as operators know it, which is 0 for a standalone server.
+    package func serverID(of replica: ReplicaID) -> String {
+        engine.isClustered ? "\(engine.serverID(of: replica))" : "\(settings.serverNumber)"
+    }
+
+    package func resetConnectionStatistics() {
+        for connection in connections.all { connection.statistics = ConnectionStatistics() }
+    }
+
+    package func cutOffAll(_ reason: String) {
+        for connection in connections.all { connection.cutOff(reason) }
+    }
+
+    /// Logs what is still unlogged, and releases the connections. Call it last.
+    package func stop() {
+        endings.write(to: logger, at: now, isLast: true)
+        scheduler.removeAll()
+        for connection in exchange(&connections, with: ConnectionList()).all { load.connectionClosed(connection) }
+        (marked, awaitingSlotEnd, withheld, recent) = ([], [], [], nil)
+    }
+}
+
+extension WireGateway: ClientGateway {
+    package func commandApplied(_ result: CommandResult, body: RawSpan) {
+        // Commands that open or attach a session have no sequence number. A session event reports their result.
+        guard result.sequence > 0 else { return }
+        outstandingCount -= 1
+        connection(of: result.attachment)?.applied(result, body: body)
+    }
+
+    package func sessionEvent(_ event: SessionEvent) {
+        if let connection = connection(of: event.attachment) { sessions.handle(event, of: connection) }
+    }
+
+    package func sessionExpired(_ event: SessionEvent) {
+        log.expired(event, server: serverID(of: event.attachment.replica), at: now)
+    }
+
+    package func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {
+        for watcher in watchers {
+            guard let connection = connection(of: watcher) else { continue }
+            // A client that may not read the znode gets no event for it (ZooKeeper's CVE-2024-23944).
+            let identities = connection.reads.identities
+            guard AccessCheck.allows(.read, acl, identities.bytes) else { continue }
+            connection.sendEvent(event.type, path: path, zxid: event.zxid.wireValue)
+        }
+    }
+
+    package func slotEnded() {
+        for connection in awaitingSlotEnd {
+            scheduler.wake(connection, from: .session)
+            connection.proceed()
+        }
+        awaitingSlotEnd.removeAll(keepingCapacity: true)
+    }
+
+    package var hasReadAwaitingQuota: Bool {
+        connections.all.contains { $0.kept.count > 0 && $0.kept.withBytes(engine.shouldPostpone) }
+    }
+
+    package func barrierReached(_ attachment: AttachmentID, token: UInt64) {
+        connection(of: attachment)?.reached(token: token)
+    }
+
+    package func congestionChanged(_ isCongested: Bool) {
+        congestion.ofEngine = isCongested
+        noteCongestion()
+    }
+
+    package func servingChanged(_ isServing: Bool) {
+        // A connection that has not sent a connect request stays open: it may be a monitor with a four-letter word.
+        for connection in connections.all where !isServing && connection.phase != .awaitingConnect {
+            connection.cutOff("this server is installing a snapshot")
+        }
+    }
+
+    package func commandsDropped() {
+        outstandingCount = 0
+        noteCongestion()
+    }
+
+    package func batchEnded() {
+        noteCongestion()
+        scheduler.wake(.zxid)
+        load.batchEnded(at: now)
+        sessions.reviewReadOnlySessions(self)
+        writeOutput()
+    }
+
+    package func engineStopped(_ reason: String) {
+        guard stopReason == nil else { return }
+        stopReason = reason
+        logger.critical("the replica stopped; no more requests are served", metadata: ["reason": "\(reason)"])
+        cutOffAll("the replica stopped")
+        host.engineStopped(reason)
+    }
+}
