@@ -142,7 +142,7 @@ def test_metrics(server):
 
 def check_described(metrics: str):
     undescribed = [family.name for family in text_string_to_metric_families(metrics) if not family.documentation]
-    assert undescribed == [], "add them to MetricCatalog"
+    assert undescribed == []
 
 
 def test_metrics_have_help_and_counters_keep_their_names(server):

@@ -51,7 +51,7 @@ final class StoreReporter {
         guard metrics != nil else { return }
         record("znode_count", "\(status.znodeCount)")
         record("watch_count", "\(watchCount)")
-        for (key, value) in status.figures { record(key, value) }
+        for metric in status.metrics { record(metric.name, metric.value) }
     }
 
     /// Records a gauge. Non-numeric values are skipped.

@@ -18,10 +18,6 @@ extension ZooKeeperServer {
         summary.watchingConnectionCount = engine.watches.watcherCount
         summary.storeByteCount = status.storeByteCount
         summary.logByteCount = Int(status.logByteCount)
-        summary.more = status.figures
-        if let left = admissionControl.protection.authoritySecondsLeft {
-            summary.more.append(("ca_certificate_seconds_left", "\(left)"))
-        }
         return summary
     }
 
@@ -50,8 +46,6 @@ struct ReplicaSummary {
     var storeByteCount = 0
     /// Bytes on disk of the transaction log.
     var logByteCount = 0
-    /// Additional metrics for `mntr`; the keys lack the `zk_` prefix.
-    var more: [(key: String, value: String)] = []
 }
 
 /// The facts that the server logs when it has started.

@@ -50,92 +50,6 @@ extension EngineStatus {
 
     /// The current health warning: a storage problem, or else a problem with `skipACL`. Nil if there is none.
     package var healthWarning: String? { counters.storageWarning(log) ?? acls.warning ?? replay.storeWarning }
-
-    /// The metrics, most important first. Keys are lower case with underscores, and end with their unit.
-    package var figures: [(key: String, value: String)] {
-        [
-            ("applied_slot", "\(appliedSlot.rawValue)"),
-            ("checkpoint_slot", "\(checkpointSlot.rawValue)"),
-            ("snapshot_slot", "\(snapshotSlot.rawValue)"),
-            ("checkpoint_count", "\(counters.checkpoints)"),
-            ("checkpoint_failures", "\(counters.failedCheckpoints)"),
-            ("checkpoint_last_ms", "\(counters.lastCheckpointMilliseconds)"),
-            ("checkpoints_hurried", "0"),
-            ("store_cold_lookups", "\(counters.coldLookups)"),
-            ("large_reads", "\(counters.largeReads)"),
-            ("large_write_steps", "\(counters.largeWriteSteps)"),
-            ("checkpoints_held", "\(counters.heldCheckpoints)"),
-            ("snap_count", "\(counters.snapshots)"),
-            ("snapshot_error_count", "\(counters.failedSnapshots)"),
-            ("scrub_count", "\(counters.scrubs)"),
-            ("scrub_findings", "\(counters.scrubFindings.count)"),
-            ("delta_bytes", "\(deltaByteCount)"),
-            ("pending_bytes", "\(pendingByteCount)"),
-            ("congested", isCongested ? "1" : "0"),
-            ("congestion_count", "\(counters.congestions)"),
-            ("proposal_count", "\(counters.proposals)"),
-            ("commit_count", "\(counters.commands)"),
-            ("leader_changes", "\(counters.leaderChanges)"),
-            ("forwarded_batches", "\(counters.forwardedBatches)"),
-            ("repeated_commands", "\(counters.repeatedCommands)"),
-            ("refused_gaps", "\(counters.refusedGaps)"),
-            ("agreed_digests", "\(counters.agreedDigests)"),
-            ("damaged_slots", "\(counters.damagedSlots)"),
-            ("snapshot_needs", "\(counters.snapshotNeeds)"),
-            ("store_repairs", "\(counters.storeRepairs)"),
-            ("snapshots_installed", "\(counters.installations)"),
-            ("last_installation_ms", "\(counters.lastInstallationMilliseconds)"),
-            ("snapshot_bytes_received", "\(counters.installedByteCount)"),
-            ("snapshot_bytes_sent", "\(counters.sentSnapshotByteCount)"),
-            ("snapshot_taking", receiving.step.rawValue),
-            ("snapshot_taking_done_bytes", "\(receiving.doneByteCount)"),
-            ("snapshot_taking_total_bytes", "\(receiving.byteCount)"),
-            ("snapshot_giving", sending.step.rawValue),
-            ("snapshot_giving_done_bytes", "\(sending.doneByteCount)"),
-            ("snapshot_giving_total_bytes", "\(sending.byteCount)"),
-            ("voting", isVoting ? "1" : "0"),
-            ("lease_held", holdsLease ? "1" : "0"),
-            ("readmissions", "\(counters.readmissions)"),
-            ("refused_admissions", "\(counters.refusedAdmissions)"),
-            ("stale_sessions_expired", "\(counters.expiredSessions)"),
-            ("reaped_znodes", "\(counters.reapedNodes)"),
-            ("clock_steps", "\(counters.clockSteps)"),
-            ("clock_behind_ms", "\(counters.clockBehindMilliseconds)"),
-            ("clock_skew_ms", "\(counters.clockSkewMilliseconds)"),
-        ] + logMetrics + archiveMetrics + journal.figures + storeMetrics
-    }
-
-    /// The metrics of the transaction log, of startup and of unsafe settings.
-    private var logMetrics: [(key: String, value: String)] {
-        let sync = log.syncTime
-        func microseconds(_ quantile: Double) -> String { "\(sync.nanoseconds(quantile: quantile) / 1_000)" }
-        return [
-            ("log_mode", logMode),
-            ("unsafe_no_sync", isUnsafeNoSync ? "1" : "0"),
-            ("skip_acl", acls.isSkipping ? "1" : "0"),
-            ("skip_acl_mismatch", acls.isMismatch ? "1" : "0"),
-            ("log_group_count", "\(log.groupCount)"),
-            ("log_written_bytes", "\(log.writtenByteCount)"),
-            ("log_segments", "\(log.segmentCount)"),
-            ("log_segments_recycled", "\(log.recycledSegmentCount)"),
-            ("log_segments_created", "\(log.createdSegmentCount)"),
-            ("log_waiting_bytes", "\(log.pendingByteCount)"),
-            ("disk_behind", isDiskBehind ? "1" : "0"),
-            ("state_age_ms", "\(unconfirmedMilliseconds)"),
-            ("log_stalls", "\(log.stallCount)"),
-            ("log_short_of_space", log.isShortOfSpace ? "1" : "0"),
-            ("cnt_fsynctime", "\(sync.count)"),
-            ("p50_fsynctime_us", microseconds(0.5)),
-            ("p99_fsynctime_us", microseconds(0.99)),
-            ("max_fsynctime_us", "\(sync.maxNanoseconds / 1_000)"),
-            ("startup_slots_replayed", "\(replay.slotCount)"),
-            ("startup_replay_time_ms", "\(replay.replayNanoseconds / 1_000_000)"),
-            ("dbinittime_ms", "\(replay.openNanoseconds / 1_000_000)"),
-            ("maintenance_trouble", healthWarning ?? "none"),
-        ]
-    }
-
-    private var archiveMetrics: [(key: String, value: String)] { [("archive_lag_ms", "\(log.archiveLagMilliseconds)")] }
 }
 
 extension ReplicaEngine {
@@ -148,5 +62,181 @@ extension EngineCounters {
         if let corruption = storeCorruption ?? scrubFindings.first { return corruption }
         if let failure = log.archiveFailure { return "cannot archive the transaction log: \(failure)" }
         return lastMaintenanceError.isEmpty ? lastSnapshotError ?? log.shortage.map { "\($0)" } : lastMaintenanceError
+    }
+}
+
+/// The engine's metrics.
+extension EngineStatus {
+    /// The metrics, most important first.
+    package var metrics: [Metric] { progressMetrics + clusterMetrics + logMetrics + journalMetrics + diskStoreMetrics }
+
+    private var progressMetrics: [Metric] {
+        [
+            .gauge("applied_slot", appliedSlot.rawValue, "Last log slot applied."),
+            .gauge("checkpoint_slot", checkpointSlot.rawValue, "Log slot of the newest checkpoint."),
+            .gauge("snapshot_slot", snapshotSlot.rawValue, "Log slot of the newest snapshot."),
+            .counter("checkpoint_count", counters.checkpoints, "Checkpoints written."),
+            .counter("checkpoint_failures", counters.failedCheckpoints, "Checkpoints that failed."),
+            .gauge(
+                "checkpoint_last_ms", counters.lastCheckpointMilliseconds,
+                "Duration of the last checkpoint in milliseconds."),
+            .counter("checkpoints_hurried", 0, "Always 0. Kept for existing dashboards."),
+            .counter("store_cold_lookups", counters.coldLookups, "Lookups of znodes that were not in the page cache."),
+            .counter(
+                "large_reads", counters.largeReads, "Reads of many znodes or bytes that ran on a background thread."),
+            .counter(
+                "large_write_steps", counters.largeWriteSteps,
+                "Times that applying writes paused, so that other clients could be served."),
+            .counter(
+                "checkpoints_held", counters.heldCheckpoints,
+                "Checkpoints that waited for the merge of runs, which slows writers down."),
+            .counter("snap_count", counters.snapshots, "Snapshots written."),
+            .counter("snapshot_error_count", counters.failedSnapshots, "Snapshots that failed."),
+            .counter("scrub_count", counters.scrubs, "Completed scrubs."),
+            .gauge("scrub_findings", counters.scrubFindings.count, "Problems found by the last scrub."),
+            .gauge("delta_bytes", deltaByteCount, "Bytes of changes held in memory since the last checkpoint."),
+            .gauge("pending_bytes", pendingByteCount, "Bytes of commands that wait for a log slot."),
+            .flag("congested", isCongested, "1 while requests wait for a checkpoint or for the transaction log."),
+            .counter(
+                "congestion_count", counters.congestions,
+                "Times that requests had to wait for a checkpoint or for the transaction log."),
+            .counter("proposal_count", counters.proposals, "Batches of commands proposed."),
+            .counter("commit_count", counters.commands, "Commands applied."),
+        ]
+    }
+
+    private var clusterMetrics: [Metric] {
+        [
+            .counter("leader_changes", counters.leaderChanges, "Leader changes seen by this server."),
+            .counter(
+                "forwarded_batches", counters.forwardedBatches,
+                "Batches of commands that other servers forwarded to this one as leader."),
+            .counter("repeated_commands", counters.repeatedCommands, "Duplicate commands that were skipped."),
+            .counter(
+                "refused_gaps", counters.refusedGaps,
+                "Commands refused because an earlier command of their session was lost."),
+            .counter(
+                "agreed_digests", counters.agreedDigests, "Tree digests on which this server agreed with a quorum."),
+            .counter(
+                "damaged_slots", counters.damagedSlots, "Corrupt log slots that were fetched from another server."),
+            .counter("snapshot_needs", counters.snapshotNeeds, "Times that this server needed a snapshot to catch up."),
+            .counter(
+                "store_repairs", counters.storeRepairs,
+                "Times that the store was found corrupt or divergent and had to be replaced."),
+            .counter("snapshots_installed", counters.installations, "Snapshots installed from other servers."),
+            .gauge(
+                "last_installation_ms", counters.lastInstallationMilliseconds,
+                "Duration of the last snapshot installation in milliseconds."),
+            .counter(
+                "snapshot_bytes_received", counters.installedByteCount, "Snapshot bytes received from other servers."),
+            .counter("snapshot_bytes_sent", counters.sentSnapshotByteCount, "Snapshot bytes sent to other servers."),
+            .text("snapshot_taking", alias: "snapshot_receiving", receiving.step.rawValue),
+            .gauge(
+                "snapshot_taking_done_bytes", alias: "snapshot_receiving_done_bytes", receiving.doneByteCount,
+                "Bytes done of the snapshot being received."),
+            .gauge(
+                "snapshot_taking_total_bytes", alias: "snapshot_receiving_total_bytes", receiving.byteCount,
+                "Size in bytes of the snapshot being received."),
+            .text("snapshot_giving", alias: "snapshot_sending", sending.step.rawValue),
+            .gauge(
+                "snapshot_giving_done_bytes", alias: "snapshot_sending_done_bytes", sending.doneByteCount,
+                "Bytes done of the snapshot being sent."),
+            .gauge(
+                "snapshot_giving_total_bytes", alias: "snapshot_sending_total_bytes", sending.byteCount,
+                "Size in bytes of the snapshot being sent."),
+            .flag("voting", isVoting, "1 if this server's votes count."),
+            .flag("lease_held", holdsLease, "1 if this server can answer linearizable reads without asking another."),
+            .counter("readmissions", counters.readmissions, "Members that rejoined as voters."),
+            .counter(
+                "refused_admissions", counters.refusedAdmissions,
+                "Requests to rejoin as a voter that this server refused as leader."),
+            .counter("stale_sessions_expired", counters.expiredSessions, "Sessions that expired."),
+            .counter("reaped_znodes", counters.reapedNodes, "Container and TTL znodes deleted automatically."),
+            .counter("clock_steps", counters.clockSteps, "Times that the wall clock jumped by more than a second."),
+            .gauge(
+                "clock_behind_ms", counters.clockBehindMilliseconds,
+                "How far the wall clock is behind the timestamp of the last write."),
+            .gauge(
+                "clock_skew_ms", counters.clockSkewMilliseconds,
+                "The largest difference between this server's wall clock and a peer's."),
+        ]
+    }
+
+    /// The metrics of the transaction log, of startup and of unsafe settings.
+    private var logMetrics: [Metric] {
+        let sync = log.syncTime
+        func microseconds(_ quantile: Double) -> UInt64 { sync.nanoseconds(quantile: quantile) / 1_000 }
+        return [
+            .text("log_mode", logMode),
+            .flag("unsafe_no_sync", isUnsafeNoSync, "1 if writes are acknowledged before they are synced."),
+            .flag("skip_acl", acls.isSkipping, "1 if ACLs are not checked."),
+            .flag(
+                "skip_acl_mismatch", acls.isMismatch, "1 if the cluster does not follow this server's skipACL setting."),
+            .counter("log_group_count", log.groupCount, "Groups of records written to the transaction log."),
+            .counter("log_written_bytes", log.writtenByteCount, "Bytes written to the transaction log."),
+            .gauge("log_segments", log.segmentCount, "Transaction log segments on disk."),
+            .counter("log_segments_recycled", log.recycledSegmentCount, "Transaction log segments reused."),
+            .counter("log_segments_created", log.createdSegmentCount, "Transaction log segments created."),
+            .gauge("log_waiting_bytes", log.pendingByteCount, "Bytes that wait to be written to the transaction log."),
+            .flag("disk_behind", isDiskBehind, "1 while the disk is too far behind to accept more from other servers."),
+            .gauge(
+                "state_age_ms", unconfirmedMilliseconds,
+                "Milliseconds since this server last knew that it was up to date."),
+            .counter("log_stalls", log.stallCount, "Times that the transaction log had to wait for a new segment."),
+            .flag("log_short_of_space", log.isShortOfSpace, "1 while the transaction log lacks disk space."),
+            Metric.Summary.syncTime.count(sync.count),
+            .gauge("p50_fsynctime_us", microseconds(0.5), "Median sync time of the transaction log in microseconds."),
+            .gauge(
+                "p99_fsynctime_us", microseconds(0.99),
+                "99th percentile of the transaction log's sync time in microseconds."),
+            .gauge(
+                "max_fsynctime_us", sync.maxNanoseconds / 1_000,
+                "Highest sync time of the transaction log in microseconds."),
+            .gauge("startup_slots_replayed", replay.slotCount, "Log slots replayed at start-up."),
+            .gauge(
+                "startup_replay_time_ms", replay.replayNanoseconds / 1_000_000,
+                "Duration of the replay at start-up in milliseconds."),
+            .gauge(
+                "dbinittime_ms", replay.openNanoseconds / 1_000_000, "Time to open the data directory in milliseconds."),
+            .text("maintenance_trouble", alias: "health_warning", healthWarning ?? "none"),
+            .gauge(
+                "archive_lag_ms", log.archiveLagMilliseconds,
+                "Upper bound on the age of the oldest write that the archive cannot restore."),
+        ]
+    }
+
+    private var journalMetrics: [Metric] {
+        [
+            .gauge("journal_bytes", journal.byteCount, "Size of the journal's files."),
+            .gauge(
+                "journal_unwritten_bytes", journal.unwrittenByteCount, "Bytes of the journal that are only in memory."),
+            .gauge("feed_oldest_zxid", journal.oldestZxid, "The oldest zxid after which the change feed can resume."),
+            .counter("feed_pages", journal.pageCount, "Pages of the change feed that consumers have fetched."),
+            .counter("feed_sent_bytes", journal.sentByteCount, "Bytes of changes that consumers have fetched."),
+            .counter(
+                "feed_file_reads", journal.fileReadCount, "Pages of the change feed that were read from a journal file."
+            ),
+            .counter(
+                "feed_positions_too_old", journal.tooOldCount, "Requests for changes that this server no longer has."),
+        ]
+    }
+
+    /// Describes the values that the store reports. A closed or simulated store reports none.
+    private var diskStoreMetrics: [Metric] {
+        func stored(_ kind: Metric.Kind, _ name: String, _ help: String) -> Metric? {
+            storeMetrics.first { $0.key == name }.map { Metric(name: name, kind: kind, value: $0.value, help: help) }
+        }
+        return [
+            stored(.gauge, "store_used_bytes", "Bytes used in the store file."),
+            stored(.gauge, "store_live_bytes", "Bytes of the store file's pages that hold rows."),
+            stored(.gauge, "store_runs", "Runs in the store that are not yet merged."),
+            stored(.counter, "store_merge_steps", "Transactions that merged runs into the store's main database."),
+            stored(.counter, "store_compactions", "Completed compactions of the store file."),
+            stored(.gauge, "store_map_bytes", "Address space reserved for the store in bytes."),
+            stored(.gauge, "store_resident_bytes", "Bytes of the store that are resident in memory."),
+            stored(.gauge, "store_readers", "Open read transactions of the store."),
+            stored(.gauge, "store_oldest_reader_ms", "Age of the oldest read transaction in milliseconds."),
+            stored(.gauge, "store_checkpoint_rows", "Rows written by the last checkpoint."),
+        ].compactMap { $0 }
     }
 }

@@ -8,28 +8,35 @@ import SystemPackage
 extension ZooKeeperServer {
     func metrics() -> String {
         var text = ""
-        var quantiles: [(name: String, lines: String)] = []
-        for (key, value) in metricValues() {
-            guard let number = Double(value) else { continue }
-            guard let (part, name) = Self.summaryPart(key) else {
-                text += MetricCatalog.header(key) + "\(key) \(number)\n"
-                continue
+        var summaries: [String: String] = [:]
+        for metric in allMetrics() {
+            guard let number = Double(metric.value) else { continue }
+            if case .summary(let name, let suffix) = metric.kind {
+                summaries[name, default: Self.header(name, "summary", metric.help)] += "\(name)\(suffix) \(number)\n"
+            } else {
+                text += Self.lines(of: metric, value: "\(number)")
             }
-            if quantiles.last?.name != name { quantiles.append((name, "")) }
-            quantiles[quantiles.count - 1].lines += "\(name)\(part) \(number)\n"
         }
-        for name in Set(quantiles.map(\.name)).sorted() {
-            text += MetricCatalog.header(name, type: "summary")
-            text += quantiles.filter { $0.name == name }.map(\.lines).joined()
+        text += summaries.sorted { $0.key < $1.key }.map(\.value).joined()
+        for (key, quotas) in Dictionary(grouping: quotaMetrics(), by: \.key).sorted(by: { $0.key < $1.key }) {
+            text += Self.header(key, "gauge", quotas[0].help)
+            for quota in quotas { text += "\(key){key=\(Self.quoted(quota.namespace))} \(quota.value)\n" }
         }
-        for (key, figures) in Dictionary(grouping: quotaMetrics(), by: \.key).sorted(by: { $0.key < $1.key }) {
-            text += MetricCatalog.header(key)
-            for figure in figures { text += "\(key){key=\(Self.quoted(figure.namespace))} \(figure.value)\n" }
-        }
-        text += histogram("aviary_read_seconds", statistics.readTimes)
-        text += histogram("aviary_write_seconds", statistics.writeTimes)
-        text += histogram("aviary_durable_write_seconds", engine.status.syncTimes)
-        return text + Self.processMetrics()
+        text += histogram("aviary_read_seconds", statistics.readTimes, "Read latency in seconds.")
+        text += histogram("aviary_write_seconds", statistics.writeTimes, "Write latency in seconds.")
+        text += histogram(
+            "aviary_durable_write_seconds", engine.status.syncTimes, "Sync time of the transaction log in seconds.")
+        return text + Self.processMetrics().map { Self.lines(of: $0, value: $0.value) }.joined()
+    }
+
+    private static func header(_ name: String, _ type: String, _ help: String) -> String {
+        "# HELP \(name) \(help)\n# TYPE \(name) \(type)\n"
+    }
+
+    /// The lines of a counter or a gauge.
+    private static func lines(of metric: Metric, value: String) -> String {
+        let type = if case .counter = metric.kind { "counter" } else { "gauge" }
+        return header(metric.name, type, metric.help) + "\(metric.name) \(value)\n"
     }
 
     /// Quotes and escapes a label value.
@@ -44,7 +51,7 @@ extension ZooKeeperServer {
     }
 
     /// Process metrics, under the standard names of the Prometheus client libraries.
-    private static func processMetrics() -> String {
+    private static func processMetrics() -> [Metric] {
         func words(_ file: FilePath) -> [Substring] {
             let bytes = (try? RealFileSystem().readStream(file, byteCountMax: 65_536)) ?? []
             return String(decoding: bytes, as: UTF8.self).split { $0 == " " || $0 == "\t" || $0 == "\n" }
@@ -53,35 +60,21 @@ extension ZooKeeperServer {
         let fields = words("/proc/self/stat").drop { !$0.hasSuffix(")") }.dropFirst()
         let processor = fields.dropFirst(11).prefix(2).compactMap { Double($0) }.reduce(0, +) / 100
         let memory = words("/proc/self/status").drop { $0 != "VmRSS:" }.dropFirst().first.flatMap { Int($0) } ?? 0
-        let samples = [
-            ("process_resident_memory_bytes", "\(memory * 1_024)"), ("process_cpu_seconds_total", "\(processor)"),
-            ("process_open_fds", "\(DescriptorLimit.openCount)"),
+        return [
+            .gauge("process_resident_memory_bytes", memory * 1_024, "Resident memory in bytes."),
+            .counter("process_cpu_seconds_total", processor, "User and system CPU time in seconds."),
+            .gauge("process_open_fds", DescriptorLimit.openCount, "Open file descriptors."),
         ]
-        return samples.map { name, value in MetricCatalog.header(name) + "\(name) \(value)\n" }.joined()
-    }
-
-    /// Splits a `mntr` key that is part of a summary into the sample's suffix and the summary's name; nil for other
-    /// keys.
-    private static func summaryPart(_ key: String) -> (String, name: String)? {
-        let parts = [
-            ("cnt_", "_count"), ("sum_", "_sum"), ("p50_", "{quantile=\"0.5\"}"), ("p95_", "{quantile=\"0.95\"}"),
-            ("p99_", "{quantile=\"0.99\"}"), ("p999_", "{quantile=\"0.999\"}"),
-        ]
-        guard let (prefix, part) = parts.first(where: { key.hasPrefix($0.0) }) else { return nil }
-        let name = String(key.dropFirst(prefix.count))
-        // Quantiles in microseconds (`_us`) are not exported as a summary: they have no matching sum, and a histogram
-        // already exports the same times.
-        return name.hasSuffix("_us") ? nil : (part, name)
     }
 
     private static let bounds: [Double] = [
         0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5,
     ]
 
-    private func histogram(_ name: String, _ times: TimeHistogram) -> String {
+    private func histogram(_ name: String, _ times: TimeHistogram, _ help: String) -> String {
         let counts = times.counts(upTo: Self.bounds.map { UInt64($0 * 1e9) })
         let buckets = zip(Self.bounds, counts).map { "\(name)_bucket{le=\"\($0)\"} \($1)\n" }.joined()
-        return MetricCatalog.header(name, type: "histogram") + "\(buckets)\(name)_bucket{le=\"+Inf\"} \(times.count)\n"
+        return Self.header(name, "histogram", help) + "\(buckets)\(name)_bucket{le=\"+Inf\"} \(times.count)\n"
             + "\(name)_sum \(Double(times.sumNanoseconds) / 1e9)\n\(name)_count \(times.count)\n"
     }
 }

@@ -13,7 +13,7 @@ extension ZooKeeperServer {
     }
 
     /// Metrics for the first thousand quotas, summed by top-level znode, as in ZooKeeper.
-    func quotaMetrics() -> [(key: String, namespace: String, value: Int64)] {
+    func quotaMetrics() -> [(key: String, namespace: String, value: Int64, help: String)] {
         let quotas =
             (try? engine.shared.withLock { tree throws(TreeFailure) in try tree.quotas(countMax: 1_000) }) ?? []
         let namespaces = Dictionary(grouping: quotas.filter { shows($0.path) }) { quota in
@@ -33,77 +33,133 @@ extension ZooKeeperServer {
                 }
             }
             return [
-                ("quota_count_limit_per_namespace", name, sum(quotas, \.nodeCountMax)),
-                ("quota_bytes_limit_per_namespace", name, sum(quotas, \.byteCountMax)),
-                ("quota_count_usage_per_namespace", name, sum(outermost, \.nodeCount)),
-                ("quota_bytes_usage_per_namespace", name, sum(outermost, \.byteCount)),
+                (
+                    "quota_count_limit_per_namespace", name, sum(quotas, \.nodeCountMax),
+                    "Quota on znodes by top-level znode; -1 for none."
+                ),
+                (
+                    "quota_bytes_limit_per_namespace", name, sum(quotas, \.byteCountMax),
+                    "Quota on bytes by top-level znode; -1 for none."
+                ),
+                (
+                    "quota_count_usage_per_namespace", name, sum(outermost, \.nodeCount),
+                    "Znodes that count against quotas, by top-level znode."
+                ),
+                (
+                    "quota_bytes_usage_per_namespace", name, sum(outermost, \.byteCount),
+                    "Bytes that count against quotas, by top-level znode."
+                ),
             ]
         }
     }
 
-    /// All metrics, without the `zk_` prefix. Most values are numbers.
-    func metricValues() -> [(key: String, value: String)] {
-        let replica = replicaSummary()
-        var pairs: [(key: String, value: String)] = [
-            ("version", ServerConfiguration.versionLine),
-            ("server_state", serverState),
-            ("read_only", isReadOnly ? "1" : "0"),
-            ("avg_latency", statistics.latency.meanMilliseconds),
-            ("min_latency", "\(statistics.latency.minMilliseconds)"),
-            ("max_latency", "\(statistics.latency.maxMilliseconds)"),
-            ("packets_received", "\(statistics.received)"),
-            ("packets_sent", "\(statistics.sent)"),
-            ("num_alive_connections", "\(connections.count)"),
-            ("outstanding_requests", "\(outstandingCount)"),
-            ("client_loops", "\(clientLoops?.lines.count ?? 0)"),
-            ("connection_yields", "\(statistics.yieldCount)"),
-            ("connection_backoff_pauses", "\(statistics.backoffPauseCount)"),
-            ("direct_read_count", "\(statistics.directReadCount)"),
-            ("client_loop_crossings", "\(clientLoops?.crossingCount ?? 0)"),
-            ("znode_count", "\(replica.znodeCount)"),
-            ("watch_count", "\(replica.watchCount)"),
-            ("ephemerals_count", "\(replica.ephemeralCount)"),
-            ("approximate_data_size", "\(replica.dataByteCount)"),
-            ("open_file_descriptor_count", "\(DescriptorLimit.openCount)"),
-            ("max_file_descriptor_count", "\(DescriptorLimit.countMax)"),
-            ("global_sessions", "\(replica.sessionCount)"),
-            ("local_sessions", "\(readOnlySessionCount)"),
-            ("uptime", "\((now - startedAt) / 1_000_000)"),
-            ("bytes_received_count", "\(statistics.receivedByteCount)"),
-            ("response_bytes", "\(statistics.sentByteCount)"),
-            ("connection_request_count", "\(statistics.connectRequests)"),
-            ("connection_rejected", "\(statistics.rejectedConnections)"),
-            ("connection_drop_count", "\(statistics.droppedConnections)"),
-            ("slow_requests", "\(statistics.slowRequests)"), ("rate_limit_delays", "\(statistics.rateLimitDelays)"),
-            ("auth_failed_count", "\(statistics.failedAuthentications)"),
-            ("tls_handshake_count", "\(statistics.handshakes)"),
-            ("unsuccessful_handshake", "\(statistics.failedHandshakes)"),
-            ("strangers", "\(admissionControl.unauthenticated.entries.count)"),
-            ("watch_events_sent_count", "\(statistics.events)"),
-            ("data_dir_size", "\(replica.storeByteCount)"),
-            ("log_dir_size", "\(replica.logByteCount)"),
-        ]
-        if let left = admissionControl.protection.certificateSecondsLeft {
-            pairs.append(("certificate_seconds_left", "\(left)"))
+    /// The name and the value of each metric. Most values are numbers.
+    func metricValues() -> [(key: String, value: String)] { allMetrics().map { ($0.name, $0.value) } }
+
+    /// All metrics in the order of `mntr`. Those with an alias are repeated under it at the end.
+    func allMetrics() -> [Metric] {
+        let (status, protection) = (engine.status, admissionControl.protection)
+        var metrics = requestMetrics() + resourceMetrics()
+        if let left = protection.certificateSecondsLeft {
+            metrics.append(
+                .gauge(
+                    "certificate_seconds_left", left, "Seconds until the first of this server's certificates expires."))
         }
-        let outage = outage
-        pairs += [("ready", outage == nil ? "1" : "0"), ("not_ready_reason", outage?.kind.rawValue ?? "none")]
-        if let outage { pairs.append(("not_ready_detail", "\(outage)")) }
-        pairs += clusterMetrics()
-        pairs += summary("readlatency", statistics.readLatency) + quantiles("readlatency", statistics.readTimes)
-        pairs += summary("updatelatency", statistics.writeLatency) + quantiles("updatelatency", statistics.writeTimes)
-        let syncTimes = engine.status.syncTimes
-        pairs += [
-            ("avg_fsynctime", decimal(syncTimes.count == 0 ? 0 : syncTimes.sumNanoseconds / syncTimes.count)),
-            ("max_fsynctime", "\(syncTimes.maxNanoseconds / 1_000_000)"),
-            ("sum_fsynctime", "\(syncTimes.sumNanoseconds / 1_000_000)"),
+        metrics += readinessMetrics() + clusterMetrics() + latencyMetrics(syncTimes: status.syncTimes) + status.metrics
+        if let left = protection.authoritySecondsLeft {
+            metrics.append(
+                .gauge(
+                    "ca_certificate_seconds_left", left,
+                    "Seconds until the first CA in the trust stores or the server's certificate chains expires."))
+        }
+        for var metric in metrics {
+            guard let alias = metric.alias else { continue }
+            metric.name = alias
+            metrics.append(metric)
+        }
+        return metrics
+    }
+
+    private func requestMetrics() -> [Metric] {
+        [
+            .text("version", ServerConfiguration.versionLine),
+            .text("server_state", serverState),
+            .flag("read_only", isReadOnly, "1 if the server is in read-only mode."),
+            .mean("avg_latency", statistics.latency.meanMilliseconds, "Mean request latency in milliseconds."),
+            .gauge("min_latency", statistics.latency.minMilliseconds, "Lowest request latency in milliseconds."),
+            .gauge("max_latency", statistics.latency.maxMilliseconds, "Highest request latency in milliseconds."),
+            .counter("packets_received", statistics.received, "Requests and pings received from clients."),
+            .counter("packets_sent", statistics.sent, "Responses and watch events sent to clients."),
+            .gauge("num_alive_connections", connections.count, "Open client connections."),
+            .gauge("outstanding_requests", outstandingCount, "Requests that have not been answered yet."),
+            .gauge(
+                "client_loops", clientLoops?.lines.count ?? 0,
+                "Event loops that serve client sockets, in addition to the engine's."),
+            .counter(
+                "connection_yields", statistics.yieldCount,
+                "Times that a connection used up its share of an event-loop iteration."),
+            .counter(
+                "connection_backoff_pauses", statistics.backoffPauseCount,
+                "Times that a busy connection was paused to protect other clients' writes."),
+            .counter(
+                "direct_read_count", statistics.directReadCount, "Socket reads that bypassed the channel pipeline."),
+            .counter(
+                "client_loop_crossings", clientLoops?.crossingCount ?? 0,
+                "Hand-offs between the client event loops and the engine's event loop."),
         ]
-        pairs += quantiles("fsynctime", syncTimes)
-        return MetricAliases.added(to: pairs + replica.more)
+    }
+
+    private func resourceMetrics() -> [Metric] {
+        let replica = replicaSummary()
+        return [
+            .gauge("znode_count", replica.znodeCount, "Znodes, counted as ZooKeeper does."),
+            .gauge("watch_count", replica.watchCount, "Watches set on this server."),
+            .gauge("ephemerals_count", replica.ephemeralCount, "Ephemeral znodes."),
+            .gauge("approximate_data_size", replica.dataByteCount, "Bytes in the paths and data of all znodes."),
+            .gauge("open_file_descriptor_count", DescriptorLimit.openCount, "Open file descriptors."),
+            .gauge("max_file_descriptor_count", DescriptorLimit.countMax, "Limit on open file descriptors."),
+            .gauge("global_sessions", replica.sessionCount, "Sessions in the cluster."),
+            .gauge("local_sessions", readOnlySessionCount, "Sessions that this server serves in read-only mode."),
+            .gauge("uptime", (now - startedAt) / 1_000_000, "Milliseconds since the server started."),
+            .counter("bytes_received_count", statistics.receivedByteCount, "Bytes received from clients."),
+            .counter("response_bytes", statistics.sentByteCount, "Bytes sent to clients."),
+            .counter("connection_request_count", statistics.connectRequests, "Connections that asked for a session."),
+            .counter(
+                "connection_rejected", statistics.rejectedConnections,
+                "Connections refused by a limit or during authentication."),
+            .counter(
+                "connection_drop_count", statistics.droppedConnections,
+                "Connections closed by the server for a protocol error, silence or unread responses."),
+            .counter(
+                "slow_requests", statistics.slowRequests, "Requests that took at least aviary.slowRequestMilliseconds."),
+            .counter(
+                "rate_limit_delays", statistics.rateLimitDelays, "Times that a connection had to wait for a rate limit."
+            ),
+            .counter("auth_failed_count", statistics.failedAuthentications, "Failed authentication attempts."),
+            .counter("tls_handshake_count", statistics.handshakes, "Completed TLS handshakes on the client ports."),
+            .counter(
+                "unsuccessful_handshake", statistics.failedHandshakes, "Failed TLS handshakes on the client ports."),
+            .gauge(
+                "strangers", alias: "unauthenticated_connections", admissionControl.unauthenticated.entries.count,
+                "Connections that have not finished their TLS handshake or login."),
+            .counter("watch_events_sent_count", statistics.events, "Watch events sent to clients."),
+            .gauge("data_dir_size", replica.storeByteCount, "Bytes on disk of the store."),
+            .gauge("log_dir_size", replica.logByteCount, "Bytes on disk of the transaction log."),
+        ]
+    }
+
+    private func readinessMetrics() -> [Metric] {
+        let outage = outage
+        var metrics: [Metric] = [
+            .flag("ready", outage == nil, "1 if the server is ready to serve clients."),
+            .text("not_ready_reason", outage?.kind.rawValue ?? "none"),
+        ]
+        if let outage { metrics.append(.text("not_ready_detail", "\(outage)")) }
+        return metrics
     }
 
     /// The metrics that ZooKeeper reports only in a cluster.
-    private func clusterMetrics() -> [(key: String, value: String)] {
+    private func clusterMetrics() -> [Metric] {
         guard engine.isClustered else { return [] }
         let state =
             switch mode {
@@ -112,39 +168,57 @@ extension ZooKeeperServer {
             case .observer: "observing - broadcast"
             case .electing, .standalone: "looking"
             }
-        var pairs = [
-            (key: "peer_state", value: state), ("quorum_size", "\(engine.members.count(where: \.isVoter))"),
-            ("leader_id", "\(engine.reportedLeaderID)"),
-            ("pending_syncs", "\(connections.all.reduce(0) { $0 + $1.pendingSyncCount })"),
+        let pendingSyncCount = connections.all.reduce(0) { $0 + $1.pendingSyncCount }
+        let metrics: [Metric] = [
+            .text("peer_state", state),
+            .gauge("quorum_size", engine.members.count(where: \.isVoter), "Voters in the cluster."),
+            .gauge(
+                "leader_id", engine.reportedLeaderID,
+                "Server ID of the leader; 0 if none is known, or -1 if a server has the ID 0."),
+            .gauge(
+                "pending_syncs", pendingSyncCount,
+                "Sync requests of this server's clients that have not been answered yet."),
         ]
-        if let following = engine.following {
-            pairs += [
-                ("learners", "\(following.followerCount + following.observerCount)"),
-                ("synced_followers", "\(following.followerCount)"),
-                ("synced_observers", "\(following.observerCount)"), ("synced_non_voting_followers", "0"),
-                ("leader_uptime", "\(following.leadingMilliseconds)"),
-            ]
-        }
-        return pairs
+        guard let following = engine.following else { return metrics }
+        return metrics + [
+            .gauge(
+                "learners", following.followerCount + following.observerCount, "Followers and observers of this leader."
+            ),
+            .gauge("synced_followers", following.followerCount, "Followers that are in sync with this leader."),
+            .gauge("synced_observers", following.observerCount, "Observers that are in sync with this leader."),
+            .gauge("synced_non_voting_followers", 0, "Always 0; reported for ZooKeeper's tools."),
+            .gauge("leader_uptime", following.leadingMilliseconds, "Milliseconds since this server became leader."),
+        ]
     }
 
-    private func quantiles(_ name: String, _ times: TimeHistogram) -> [(key: String, value: String)] {
-        [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)].map { prefix, quantile in
-            ("\(prefix)_\(name)", "\(times.nanoseconds(quantile: quantile) / 1_000_000)")
-        }
+    private func latencyMetrics(syncTimes: TimeHistogram) -> [Metric] {
+        let meanNanoseconds = syncTimes.count == 0 ? 0 : syncTimes.sumNanoseconds / syncTimes.count
+        let meanMilliseconds = Double(meanNanoseconds / 100) / 10_000
+        let syncs: [Metric] = [
+            .gauge("avg_fsynctime", meanMilliseconds, "Mean sync time of the transaction log in milliseconds."),
+            .gauge(
+                "max_fsynctime", syncTimes.maxNanoseconds / 1_000_000,
+                "Highest sync time of the transaction log in milliseconds."),
+            Metric.Summary.syncTime.sum(syncTimes.sumNanoseconds / 1_000_000),
+        ]
+        return summary("readlatency", of: "read", statistics.readLatency, statistics.readTimes)
+            + summary("updatelatency", of: "write", statistics.writeLatency, statistics.writeTimes)
+            + syncs + Metric.Summary.syncTime.quantiles(syncTimes)
     }
 
-    /// Milliseconds, as ZooKeeper prints a mean.
-    private func decimal(_ nanoseconds: UInt64) -> String { "\(Double(nanoseconds / 100) / 10_000)" }
-
-    /// The five lines of one of ZooKeeper's summaries.
-    private func summary(_ name: String, _ latency: LatencySummary) -> [(key: String, value: String)] {
-        [
-            ("avg_\(name)", latency.meanMilliseconds),
-            ("min_\(name)", "\(latency.minMilliseconds)"),
-            ("max_\(name)", "\(latency.maxMilliseconds)"),
-            ("cnt_\(name)", "\(latency.count)"),
-            ("sum_\(name)", "\(latency.sumMilliseconds)"),
+    /// The lines of one of ZooKeeper's latency summaries.
+    private func summary(_ name: String, of request: String, _ latency: LatencySummary, _ times: TimeHistogram)
+        -> [Metric]
+    {
+        let meaning = "\(request) latency in milliseconds."
+        let summary = Metric.Summary(name, meaning.prefix(1).uppercased() + meaning.dropFirst())
+        let metrics: [Metric] = [
+            .mean("avg_\(name)", latency.meanMilliseconds, "Mean \(meaning)"),
+            .gauge("min_\(name)", latency.minMilliseconds, "Lowest \(meaning)"),
+            .gauge("max_\(name)", latency.maxMilliseconds, "Highest \(meaning)"),
+            summary.count(latency.count),
+            summary.sum(latency.sumMilliseconds),
         ]
+        return metrics + summary.quantiles(times)
     }
 }
