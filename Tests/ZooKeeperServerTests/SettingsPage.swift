@@ -4,10 +4,11 @@
 enum SettingsPage {
     static var text: String {
         var (honored, ignored, unsupported, protections) = ("", "", "", "")
-        for row in ZooKeeperSetting.all {
+        for row in ConfigurationKey.all {
             let names = row.names.map { "`\($0)`" }.joined(separator: ", ")
             switch row.treatment {
-            case .honored(_, let note): honored += "| \(names) | \(note) |\n"
+            case .own: break
+            case .honored(let note): honored += "| \(names) | \(note) |\n"
             case .ignored(let reason): ignored += "| \(names) | \(reason) |\n"
             case .unsupported(let setting):
                 let line = "| \(names) | \(condition(of: setting)) | \(setting.cause) | \(setting.remedy) |\n"
@@ -17,7 +18,7 @@ enum SettingsPage {
         return """
             # ZooKeeper settings
 
-            <!-- Generated from Sources/Network/ZooKeeperServer/Configuration/Table by ZooKeeperSettingTests with REWRITE=1. -->
+            <!-- Generated from Sources/Network/ZooKeeperServer/Configuration by ZooKeeperSettingTests with REWRITE=1. -->
 
             Every key and system property in ZooKeeper 3.9's administrator guide is honored, ignored or unsupported. This page
             also lists common keys that the guide omits. Any other key is ignored with a warning.

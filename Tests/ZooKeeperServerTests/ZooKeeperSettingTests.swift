@@ -12,9 +12,9 @@ struct ZooKeeperSettingTests {
 
     @Test("every key of the administrator guide has exactly one class")
     func guide() {
-        let names = ZooKeeperSetting.all.flatMap(\.names)
+        let names = ConfigurationKey.all.flatMap(\.names)
         #expect(Set(names).count == names.count)
-        #expect(administratorGuideKeys.filter { ZooKeeperSetting.treatment(of: $0) == nil } == [])
+        #expect(administratorGuideKeys.filter { ConfigurationKey.find($0) == nil } == [])
     }
 
     @Test("the manual's page is current")
@@ -25,18 +25,17 @@ struct ZooKeeperSettingTests {
         #expect(isCurrent, "run this test with REWRITE=1")
     }
 
-    @Test("the parser reads every honored key that depends on others")
+    @Test("the parser reads every key that depends on others")
     func deferredKeysAreRead() throws {
         let values = [
             "Port": "1", "limit": "1", "clientAuth": "need", "schemes": "sasl", "digestAlg": "SHA1",
             "superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU=", "className": "PrometheusMetricsProvider",
             "Protocols": "TLSv1.3", "ciphersuites": "TLS_AES_128_GCM_SHA256", "crl": "false", "SASLAuth": "false",
-            "skipACL": "yes",
+            "skipACL": "yes", "x509Identity": "cn", "closedRoot": "false", "Strangers": "1", "Unauthenticated": "1",
+            "PerAddress": "1", "requests": "1", "bytes": "1", "Milliseconds": "1",
         ]
-        let lines = HonoredSettings.rows.flatMap(\.names).compactMap { name -> String? in
-            guard case .deferred = ConfigurationKey(name) else { return nil }
-            return
-                "\(name.replacing("User*", with: "User.1"))=\(values.first { name.hasSuffix($0.key) }?.value ?? "true")"
+        let lines = ConfigurationKey.all.filter { $0.atEnd != nil }.flatMap(\.names).map { name in
+            "\(name.replacing("User*", with: "User.1"))=\(values.first { name.hasSuffix($0.key) }?.value ?? "true")"
         }
         let file = try read(lines.joined(separator: "\n"))
         #expect(lines.count > 60 && file.warnings == [] && file.unsupported == [])
@@ -44,7 +43,7 @@ struct ZooKeeperSettingTests {
 
     @Test("an ignored key gets its reason")
     func ignored() throws {
-        for row in ZooKeeperSetting.all {
+        for row in ConfigurationKey.all {
             guard case .ignored(let reason) = row.treatment else { continue }
             for name in row.names {
                 #expect(try read("\(name)=1").warnings.map(\.text) == ["ignoring \(name): \(reason)"])
@@ -83,6 +82,12 @@ struct ZooKeeperSettingTests {
         #expect(try read("", flags: flags).unsupported.count == 1)
         #expect(try read("", flags: flags).server.allowsReadOnlyMode)
         #expect(try read("readonlymode.enabled=false", flags: flags).server.allowsReadOnlyMode == false)
+    }
+
+    @Test("a key of the cluster's policy is unknown with ZooKeeper's prefix")
+    func prefixedPolicy() throws {
+        let file = try read("zookeeper.aviary.leaders=1")
+        #expect(file.warnings.map { $0.text.hasPrefix("zookeeper.aviary.leaders is not known") } == [true])
     }
 
     @Test("hierarchical quorums are found in the dynamic file")

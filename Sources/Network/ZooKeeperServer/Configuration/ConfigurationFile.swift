@@ -9,66 +9,66 @@ package import ReplicaEngine
 /// line and the remedy. All errors are reported together.
 package struct ConfigurationFile: Equatable, Sendable {
     /// `dataDir`.
-    package private(set) var dataDirectory: String?
+    package internal(set) var dataDirectory: String?
     /// `dataLogDir`.
-    package private(set) var logDirectory: String?
+    package internal(set) var logDirectory: String?
     /// `datadir.autocreate`: whether missing directories are created.
-    package private(set) var createsDirectories = true
+    package internal(set) var createsDirectories = true
     /// The client-facing settings, with defaults for those that the file omits.
-    package private(set) var server = ServerConfiguration()
+    package internal(set) var server = ServerConfiguration()
     /// `autopurge.snapRetainCount`: snapshots kept.
-    package private(set) var snapshotCountKept: Int?
+    package internal(set) var snapshotCountKept: Int?
     /// `snapCount`: commands after which a checkpoint is made.
-    package private(set) var commandsPerCheckpointMax: Int?
-    package private(set) var groupWaitMicroseconds: Int?
+    package internal(set) var commandsPerCheckpointMax: Int?
+    package internal(set) var groupWaitMicroseconds: Int?
     /// `aviary.peerLogMegabytes`: MiB of transaction log kept for lagging servers to catch up from.
-    package private(set) var peerLogMegabytes: Int?
+    package internal(set) var peerLogMegabytes: Int?
     /// The retention of the change feed, which is disabled without a time.
-    package private(set) var feedRetentionMinutes: Int?
-    package private(set) var feedRetentionMegabytes: Int?
+    package internal(set) var feedRetentionMinutes: Int?
+    package internal(set) var feedRetentionMegabytes: Int?
     /// `aviary.snapshotMegabytes`: MiB of transaction log between snapshots.
-    package private(set) var snapshotMegabytes: Int?
+    package internal(set) var snapshotMegabytes: Int?
     /// `aviary.storeGigabytes`: GiB of address space for the store.
-    package private(set) var storeGigabytes: Int?
+    package internal(set) var storeGigabytes: Int?
     /// `aviary.archiveDir`: the directory in which transaction log segments are archived.
-    package private(set) var archiveDirectory: String?
+    package internal(set) var archiveDirectory: String?
     /// `aviary.archiveIntervalSeconds`: how often the archive is brought up to date.
-    package private(set) var archiveIntervalSeconds: Int?
+    package internal(set) var archiveIntervalSeconds: Int?
     /// `aviary.archiveRetentionDays`: how far back the archive must reach; 0 keeps everything.
-    package private(set) var archiveRetentionDays: Int?
+    package internal(set) var archiveRetentionDays: Int?
     /// `enforceQuota`: whether writes that exceed a hard quota are refused.
-    package private(set) var enforcesQuotas = false
+    package internal(set) var enforcesQuotas = false
     /// The `server.N` lines, in file order. `ClusterSettings` validates them as a cluster.
-    package private(set) var servers: [ServerEntry] = []
+    package internal(set) var servers: [ServerEntry] = []
     /// `aviary.peerSecretFile`.
-    package private(set) var peerSecretFile: String?
+    package internal(set) var peerSecretFile: String?
     /// The line number of `aviary.peerSecretFile`, for error messages; 0 if it is not set.
-    package private(set) var peerSecretLine = 0
+    package internal(set) var peerSecretLine = 0
     /// `quorumListenOnAllIPs`.
-    package private(set) var listensForPeersEverywhere = false
+    package internal(set) var listensForPeersEverywhere = false
     /// `electionPortBindRetry`; 0 for no limit.
-    package private(set) var peerListenRetryCount: Int?
+    package internal(set) var peerListenRetryCount: Int?
     /// Whether `admin.serverAddress` is set.
     package private(set) var namesAdminAddress = false
     /// The line number of `clientPort`; 0 if it is not set.
-    package private(set) var clientPortLine = 0
+    package internal(set) var clientPortLine = 0
     /// The line number of `secureClientPort`; 0 if it is not set.
     private var securePortLine = 0
     /// The line number of `clientPortAddress`, for error messages; 0 if it is not set.
-    package private(set) var clientAddressLine = 0
+    package internal(set) var clientAddressLine = 0
     /// The warnings, in the order of the lines that caused them.
     package private(set) var warnings: [ConfigurationNote] = []
     /// Settings that are not supported. The caller refuses them on a new data directory, and warns on an existing one.
     package private(set) var unsupported: [ConfigurationNote] = []
 
     /// `dynamicConfigFile`: the file with the `server.N` lines. Pass its contents to `addServers`.
-    package private(set) var dynamicConfigurationFile: String?
-    package private(set) var policy = ClusterPolicy()
+    package internal(set) var dynamicConfigurationFile: String?
+    package internal(set) var policy = ClusterPolicy()
 
     /// The file's name, for messages.
     let file: String
     /// The origin of the entries that are being parsed: this file, the dynamic file or a source of system properties.
-    private var source: String
+    private(set) var source: String
     private var problems: [ConfigurationNote] = []
     /// The parsed entries by key name. They are cleared after parsing, because they include passwords.
     private var entries: [String: SettingValues.Entry] = [:]
@@ -105,7 +105,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         for property in properties where property.isOfServer || property.source == "-D" { take(property) }
         source = file
         for entry in PropertiesText(parsing: text).entries {
-            if let earlier = lineOfKey[entry.key], !ConfigurationKey.namesServer(entry.key) {
+            if let earlier = lineOfKey[entry.key], !ConfigurationKey.name(of: entry.key).hasPrefix("server.") {
                 warn(entry.line, "\(entry.key) is already set on line \(earlier); this line overrides it")
             }
             lineOfKey[entry.key] = entry.line
@@ -126,7 +126,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         if let ownEntry, let port = ownEntry.secureClientPort, entries["secureClientPort"]?.value.isEmpty != false {
             entries["secureClientPort"] = .init(value: "\(port)", file: ownEntry.file, line: ownEntry.line)
         }
-        parseDeferred(forcesAdminPort: forcesAdminPort)
+        readFinalValues(forcesAdminPort: forcesAdminPort)
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
         // Clear the line numbers, so that files with the same settings on different lines compare as equal.
         lineOfKey = [:]
@@ -141,14 +141,14 @@ package struct ConfigurationFile: Equatable, Sendable {
         source = name
         defer { source = file }
         for entry in PropertiesText(parsing: PropertiesText.characters(of: bytes)).entries {
-            switch ConfigurationKey(entry.key) {
-            case .server: takeServer(entry)
+            let key = ConfigurationKey.find(entry.key)
+            switch key?.treatment {
             case .ignored(let reason): warn(entry.line, "ignoring \(entry.key): \(reason)")
             case .unsupported(let setting) where !setting.isProtection:
                 guard setting.trigger.matches(entry.value) else { continue }
                 let text = "\(entry.key)=\(entry.value) \(setting.message)"
                 unsupported.append(ConfigurationNote(file: name, line: entry.line, text: text))
-            case .policy: takePolicy(entry)
+            case _ where key?.eachLine?.allowsDynamicFile == true: key?.eachLine?.read(&self, entry)
             default:
                 refuse(entry.line, "\(entry.key) is not allowed in the dynamic configuration file: move it to \(file)")
             }
@@ -174,12 +174,9 @@ package struct ConfigurationFile: Equatable, Sendable {
     /// warning.
     private mutating func take(_ property: SystemProperty) {
         source = property.source
-        switch ConfigurationKey(property.name) {
-        case .frameByteCount, .outstandingRequests, .fourLetterWords, .directoryCreation, .commandsPerCheckpoint,
-            .connectionCount, .listenBacklog, .quotaEnforcement, .audit, .peerListenRetries, .deferred, .ignored,
-            .unsupported:
+        if let key = ConfigurationKey.find(property.name), key.eachLine?.allowsProperty != false {
             take(PropertiesText.Entry(line: 0, key: property.name, value: property.value))
-        default:
+        } else {
             warn(
                 0,
                 """
@@ -190,12 +187,11 @@ package struct ConfigurationFile: Equatable, Sendable {
     }
 
     private mutating func take(_ entry: PropertiesText.Entry) {
-        let key = ConfigurationKey(entry.key)
+        let key = ConfigurationKey.find(entry.key)
         entries[ConfigurationKey.name(of: entry.key)] = .init(value: entry.value, file: source, line: entry.line)
         // As in Java, whitespace may replace `=`. But a line with an unknown key and no `=` is probably a comment
         // without its `#`.
-        var isSlip = !entry.hasSeparator && entry.value.isEmpty
-        if !entry.hasSeparator, case .unknown = key { isSlip = true }
+        let isSlip = !entry.hasSeparator && (entry.value.isEmpty || key == nil)
         guard !isSlip, !entry.key.isEmpty else {
             let line =
                 entry.value.isEmpty || entry.key.lowercased().contains("password")
@@ -204,98 +200,23 @@ package struct ConfigurationFile: Equatable, Sendable {
         }
         if entry.key == "initLimit", let ticks = Int(entry.value) { server.initLimit = ticks }
         if entry.key == "syncLimit", let ticks = Int(entry.value) { server.syncLimit = ticks }
-        take(entry, as: key)
-    }
-
-    private mutating func take(_ entry: PropertiesText.Entry, as key: ConfigurationKey) {
-        switch key {
-        case .dataDirectory: dataDirectory = text(entry, "the directory for the store, for example /var/lib/aviary")
-        case .logDirectory: logDirectory = text(entry, "the directory for the transaction log")
-        case .directoryCreation: createsDirectories = flag(entry)
-        case .clientPort:
-            number(entry, 0...65_535, "a port", into: \.clientPort)
-            clientPortLine = entry.line
-        case .clientAddress:
-            guard let address = text(entry, "an address to listen on, for example 127.0.0.1") else { return }
-            server.clientAddress = hostWithoutBrackets(address)
-            clientAddressLine = entry.line
-        case .listenBacklog: number(entry, -1...65_535, "a number of connections", into: \.listenBacklog)
-        case .tickTime:
-            number(entry, 1...3_600_000, "a number of milliseconds, for example 2000", into: \.tickTimeMilliseconds)
-        case .sessionTimeoutMin: timeout(entry, into: \.sessionTimeoutMillisecondsMin)
-        case .sessionTimeoutMax: timeout(entry, into: \.sessionTimeoutMillisecondsMax)
-        case .connectionsPerAddress:
-            number(entry, 0...1_000_000, "a number of connections, 0 for no limit", into: \.connectionsPerAddressMax)
-        case .connectionCount: takeConnectionCount(entry)
-        case .frameByteCount: takeFrameByteCount(entry)
-        case .outstandingRequests:
-            integer(entry, 1...100_000_000, "a number of requests").map { server.outstandingRequestCountMax = $0 }
-        case .fourLetterWords: takeWords(entry)
-        case .snapshotsKept: snapshotCountKept = integer(entry, 1...1_000_000, "a number of snapshots")
-        case .commandsPerCheckpoint:
-            commandsPerCheckpointMax = integer(entry, 2...1_000_000_000, "a number of commands")
-        case .peerSecretFile:
-            peerSecretFile = text(entry, "the path of the peer secret file")
-            peerSecretLine = entry.line
-        case .peerWildcard: listensForPeersEverywhere = flag(entry)
-        case .peerListenRetries:
-            // As in ZooKeeper, an invalid value selects the default.
-            peerListenRetryCount = Int(entry.value).flatMap { $0 >= 0 ? $0 : nil }
-        case .feedRetentionMinutes: feedRetentionMinutes = integer(entry, 0...52_560_000, "a number of minutes")
-        case .feedRetentionMegabytes: feedRetentionMegabytes = integer(entry, 1...1_048_576, "a number of megabytes")
-        case .peerLogMegabytes:
-            peerLogMegabytes = integer(entry, 0...1_048_576, "a number of megabytes, by default 512")
-        case .snapshotMegabytes:
-            snapshotMegabytes = integer(entry, 1...1_048_576, "a number of megabytes, by default 256")
-        case .storeGigabytes:
-            storeGigabytes = integer(entry, 1...65_536, "a number of gigabytes, by default 1024")
-        case .archiveDirectory: archiveDirectory = text(entry, "the directory for archived transaction log segments")
-        case .archiveInterval: archiveIntervalSeconds = integer(entry, 1...86_400, "a number of seconds, by default 60")
-        case .archiveRetention:
-            archiveRetentionDays = integer(entry, 0...36_500, "a number of days, by default 0 for no limit")
-        case .linearizableReads: server.readsAreLinearizable = flag(entry)
-        case .clientLoops: number(entry, 0...64, "a number of event loops", into: \.clientLoopCount)
-        case .groupWait: groupWaitMicroseconds = integer(entry, 0...5_000_000, "a number of microseconds")
-        case .audit: server.isAudited = flag(entry)
-        case .reconfiguration: server.isReconfigurable = flag(entry)
-        case .standalone: server.voterCountMin = flag(entry) ? 2 : 1
-        case .quotaEnforcement: enforcesQuotas = flag(entry)
-        case .server: takeServer(entry)
-        case .policy: takePolicy(entry)
-        case .dynamicConfiguration:
-            dynamicConfigurationFile = text(entry, "the file with the server.N lines")
-        case .deferred, .unsupported: break
-        case .ignored(let reason): warn(entry.line, "ignoring \(entry.key): \(reason)")
-        case .unknown:
-            warn(
-                entry.line,
-                "\(entry.key) is not known, so it is ignored; known keys: \(ConfigurationKey.names.joined(separator: ", "))"
-            )
+        guard let key else {
+            let known = ConfigurationKey.supportedNames.joined(separator: ", ")
+            return warn(entry.line, "\(entry.key) is not known, so it is ignored; known keys: \(known)")
         }
+        if case .ignored(let reason) = key.treatment { warn(entry.line, "ignoring \(entry.key): \(reason)") }
+        key.eachLine?.read(&self, entry)
     }
 
     // MARK: Single values
 
-    private mutating func text(_ entry: PropertiesText.Entry, _ meaning: String) -> String? {
+    mutating func text(_ entry: PropertiesText.Entry, _ meaning: String) -> String? {
         if !entry.value.isEmpty { return entry.value }
         refuse(entry.line, "\(entry.key) has no value; set it to \(meaning)")
         return nil
     }
 
-    /// Parses a Boolean. As in ZooKeeper, any value other than `true` is false, so that existing ZooKeeper
-    /// configuration files stay valid. The warning catches a typo that would silently disable a feature.
-    private mutating func flag(_ entry: PropertiesText.Entry) -> Bool {
-        let value = entry.value.lowercased()
-        if value != "true", value != "false" {
-            warn(
-                entry.line,
-                "\(entry.key)=\(entry.value) is neither true nor false; it is treated as false, as in ZooKeeper"
-            )
-        }
-        return value == "true"
-    }
-
-    private mutating func integer(
+    mutating func integer(
         _ entry: PropertiesText.Entry, _ range: ClosedRange<Int>, _ meaning: String
     ) -> Int? {
         let digits = entry.value.lowercased()
@@ -311,108 +232,11 @@ package struct ConfigurationFile: Equatable, Sendable {
         return nil
     }
 
-    private mutating func number(
-        _ entry: PropertiesText.Entry, _ range: ClosedRange<Int>, _ meaning: String,
-        into field: WritableKeyPath<ServerConfiguration, Int>
-    ) {
-        guard let value = integer(entry, range, meaning) else { return }
-        server[keyPath: field] = value
-    }
-
-    /// -1 selects the default, as in ZooKeeper.
-    private mutating func timeout(
-        _ entry: PropertiesText.Entry, into field: WritableKeyPath<ServerConfiguration, Int?>
-    ) {
-        guard let value = integer(entry, -1...86_400_000, "a number of milliseconds"), value != 0 else {
-            if entry.value == "0" {
-                refuse(entry.line, "\(entry.key)=0 would expire every session immediately; remove the line")
-            }
-            return
-        }
-        server[keyPath: field] = value == -1 ? nil : value
-    }
-
-    private mutating func takeConnectionCount(_ entry: PropertiesText.Entry) {
-        guard let value = integer(entry, 0...Limits.connectionCountMax, "a number of connections, 0 for the maximum")
-        else { return }
-        server.connectionCountMax = value == 0 ? Limits.connectionCountMax : value
-    }
-
-    /// Parses `jute.maxbuffer`. A value above the maximum is only a warning, because operators usually raise it for
-    /// responses with long child lists, and Aviary does not limit the size of responses.
-    private mutating func takeFrameByteCount(_ entry: PropertiesText.Entry) {
-        let range = ServerConfiguration.frameByteCountRange
-        guard let value = integer(entry, range.lowerBound...Int(Int32.max), "a number of bytes, by default 1048575")
-        else { return }
-        if value > range.upperBound {
-            warn(
-                entry.line,
-                """
-                \(entry.key)=\(entry.value) exceeds the maximum: requests are limited to \(range.upperBound) \
-                bytes; responses have no limit
-                """
-            )
-        }
-        server.frameByteCountMax = min(value, range.upperBound)
-    }
-
-    private mutating func takeWords(_ entry: PropertiesText.Entry) {
-        // `srvr` is always enabled, because ZooKeeper's own tools need it.
-        var words = [FourLetterWord.srvr]
-        for part in entry.value.split(separator: ",") {
-            let name = part.filter { !$0.isWhitespace }
-            if name == "*" {
-                words = FourLetterWord.allCases
-            } else if let word = FourLetterWord(rawValue: name) {
-                words.append(word)
-            } else if FourLetterWord.unsupported.contains(name) {
-                warn(entry.line, "the four-letter word \(name) is not supported")
-            } else if !name.isEmpty {
-                warn(
-                    entry.line,
-                    "\(entry.key): ignoring unknown four-letter word \(name); valid words are "
-                        + FourLetterWord.allCases.map(\.rawValue).joined(separator: ", ") + ", and * for all of them")
-            }
-        }
-        server.fourLetterWords = FourLetterWordSet(words)
-    }
-
-    private mutating func takeServer(_ entry: PropertiesText.Entry) {
-        let number = String(ConfigurationKey.name(of: entry.key).trimmingPrefix("server."))
-        do throws(ServerEntryError) {
-            servers.append(try ServerEntry(number: number, value: entry.value, file: source, line: entry.line))
-        } catch {
-            refuse(entry.line, "\(entry.key)=\(entry.value): \(error.text)")
-        }
-    }
-
-    private mutating func takePolicy(_ entry: PropertiesText.Entry) {
-        do throws(ServerEntryError) {
-            try policy.set(entry.key, to: entry.value)
-        } catch {
-            refuse(entry.line, error.text)
-        }
-    }
-
     // MARK: Settings that depend on each other
 
-    private mutating func parseDeferred(forcesAdminPort: Bool) {
-        let values = SettingValues(exchange(&entries, with: [:]))
-        var parser = SecuritySettingsParser(values)
-        server.security = parser.parse()
-        if server.security.auditPath != nil { server.isAudited = true }
-        server.administration = HTTPSettingsParser(values: values).adminPort(isForced: forcesAdminPort)
-        server.metrics = HTTPSettingsParser(values: values).metricsPorts()
-        server.allowsReadOnlyMode = values.flag("readonlymode.enabled")
-        server.isSnapshotCommandEnabled = values.flag("admin.snapshot.enabled", default: true)
-        server.rateLimits = RateLimitSettings(values)
-        server.usesBackoff = values.flag("aviary.backoff", default: true)
-        values.number("aviary.slowRequestMilliseconds", 0...86_400_000).map { server.slowRequestMilliseconds = $0 }
-        for key in ["request_throttle_max_requests", "requestThrottleLimit"] {
-            // As in ZooKeeper, only a positive number sets a limit.
-            guard let limit = values.text(key).flatMap({ Int($0) }), limit > 0 else { continue }
-            server.outstandingRequestCountMax = min(limit, server.outstandingRequestCountMax ?? .max)
-        }
+    private mutating func readFinalValues(forcesAdminPort: Bool) {
+        let values = SettingValues(exchange(&entries, with: [:]), forcesAdminPort: forcesAdminPort)
+        for key in ConfigurationKey.all { key.atEnd?.read(&server, values, key.names) }
         namesAdminAddress = values.text("admin.serverAddress") != nil
         values.finish()
         warnings = (warnings + values.warnings).sorted { $0.line < $1.line }
@@ -438,11 +262,11 @@ package struct ConfigurationFile: Equatable, Sendable {
         }
     }
 
-    private mutating func warn(_ line: Int, _ text: String) {
+    mutating func warn(_ line: Int, _ text: String) {
         warnings.append(ConfigurationNote(file: source, line: line, text: text))
     }
 
-    private mutating func refuse(_ line: Int, _ text: String) {
+    mutating func refuse(_ line: Int, _ text: String) {
         problems.append(ConfigurationNote(file: source, line: line, text: text))
     }
 }

@@ -1,120 +1,153 @@
 import ReplicaEngine
 
-/// What the parser does with a key: one of ZooKeeper's, which `ZooKeeperSetting` classifies, or one of Aviary's own.
-enum ConfigurationKey: Sendable {
-    case dataDirectory
-    case logDirectory
-    case directoryCreation
-    case clientPort
-    case clientAddress
-    case listenBacklog
-    case tickTime
-    case sessionTimeoutMin
-    case sessionTimeoutMax
-    case connectionsPerAddress
-    case connectionCount
-    case frameByteCount
-    case outstandingRequests
-    case fourLetterWords
-    case snapshotsKept
-    case commandsPerCheckpoint
-    case peerSecretFile
-    case peerLogMegabytes
-    case feedRetentionMinutes, feedRetentionMegabytes
-    case peerWildcard
-    case peerListenRetries
-    case snapshotMegabytes
-    case storeGigabytes
-    case archiveDirectory
-    case archiveInterval
-    case archiveRetention
-    case quotaEnforcement
-    case reconfiguration
-    case standalone
-    /// A line of `ClusterPolicy`.
-    case policy
-    case linearizableReads
-    case clientLoops
-    case groupWait
-    case audit
-    /// `server.N`.
-    case server
-    case dynamicConfiguration
-    /// Depends on other keys, so `SecuritySettingsParser` or `HTTPSettingsParser` reads it after the last line.
-    case deferred
-    case ignored(reason: String)
-    case unsupported(UnsupportedSetting)
-    case unknown
+/// The declaration of a configuration key, or of several that belong together: the name, the class, and how a value is
+/// validated and stored.
+///
+/// The manual's page on ZooKeeper's settings is generated from these declarations.
+struct ConfigurationKey: Sendable {
+    enum Treatment: Sendable {
+        /// One of ZooKeeper's keys that takes effect. The manual shows the note, on how it differs from ZooKeeper's.
+        case honored(note: String)
+        /// A key that ZooKeeper does not have.
+        case own
+        /// Ignoring it changes neither access, identity nor availability.
+        case ignored(reason: String)
+        case unsupported(UnsupportedSetting)
+    }
 
-    /// The keys that ZooKeeper does not have.
-    private static let own: [String: ConfigurationKey] = [
-        "aviary.peerSecretFile": .peerSecretFile,
-        "aviary.peerLogMegabytes": .peerLogMegabytes,
-        "aviary.feedRetentionMinutes": .feedRetentionMinutes, "aviary.feedRetentionMegabytes": .feedRetentionMegabytes,
-        "aviary.snapshotMegabytes": .snapshotMegabytes,
-        "aviary.storeGigabytes": .storeGigabytes,
-        "aviary.archiveDir": .archiveDirectory,
-        "aviary.archiveIntervalSeconds": .archiveInterval,
-        "aviary.archiveRetentionDays": .archiveRetention,
-        "aviary.linearizableReads": .linearizableReads,
-        "aviary.clientLoops": .clientLoops,
-        "aviary.groupWaitMicroseconds": .groupWait,
-        "aviary.tlsDirectory": .deferred,
-        "aviary.x509Identity": .deferred,
-        "aviary.usersFile": .deferred,
-        "aviary.acceptSha1Digests": .deferred,
-        "aviary.allowSkipACL": .deferred,
-        "aviary.closedRoot": .deferred,
-        "aviary.rootOwnersAdminister": .deferred,
-        "aviary.showAllNames": .deferred,
-        "aviary.maxUnauthenticated": .deferred,
-        "aviary.maxUnauthenticatedPerAddress": .deferred,
-        "aviary.maxStrangers": .deferred,
-        "aviary.maxStrangersPerAddress": .deferred,
-        "aviary.rateLimit.session.requests": .deferred,
-        "aviary.rateLimit.session.bytes": .deferred,
-        "aviary.rateLimit.user.requests": .deferred,
-        "aviary.rateLimit.user.bytes": .deferred,
-        "aviary.rateLimit.address.requests": .deferred,
-        "aviary.rateLimit.address.bytes": .deferred,
-        "aviary.slowRequestMilliseconds": .deferred,
-        "aviary.backoff": .deferred,
-        "aviary.auditFile": .deferred,
-        "ssl.crl.location": .deferred,
-        "ssl.quorum.crl.location": .deferred,
-        "metricsProvider.ssl.crl.location": .deferred,
-        "metricsProvider.ssl.keyStore.passwordPath": .deferred,
-        "metricsProvider.ssl.trustStore.passwordPath": .deferred,
-    ]
+    /// Without the prefix `zookeeper.`. A name that ends in `*` covers all keys that begin with the text before it.
+    let names: [String]
+    let treatment: Treatment
+    /// A key that takes effect has exactly one of the two readers.
+    let eachLine: LineReader?
+    let atEnd: FinalReader?
 
-    init(_ key: String) {
-        let name = Self.name(of: key)
-        self =
-            switch ZooKeeperSetting.treatment(of: name) {
-            case .honored(let key, _)?: key
-            case .ignored(let reason)?: .ignored(reason: reason)
-            case .unsupported(let setting)?: .unsupported(setting)
-            case nil: Self.own[name] ?? (ClusterPolicy.knows(key) ? .policy : .unknown)
-            }
+    /// - Parameter names: separated by spaces.
+    private init(_ names: String, _ treatment: Treatment, eachLine: LineReader? = nil, atEnd: FinalReader? = nil) {
+        self.names = names.split(whereSeparator: \.isWhitespace).map(String.init)
+        (self.treatment, self.eachLine, self.atEnd) = (treatment, eachLine, atEnd)
+    }
+
+    static func honored(_ names: String, _ reader: LineReader, note: String = "") -> Self {
+        Self(names, .honored(note: note), eachLine: reader)
+    }
+
+    static func honored(_ names: String, atEnd reader: FinalReader, note: String = "") -> Self {
+        Self(names, .honored(note: note), atEnd: reader)
+    }
+
+    static func own(_ names: String, _ reader: LineReader) -> Self { Self(names, .own, eachLine: reader) }
+
+    static func own(_ names: String, atEnd reader: FinalReader) -> Self { Self(names, .own, atEnd: reader) }
+
+    static func ignored(_ names: String, _ reason: String) -> Self { Self(names, .ignored(reason: reason)) }
+
+    static func unsupported(_ names: String, _ setting: UnsupportedSetting) -> Self {
+        Self(names, .unsupported(setting))
+    }
+}
+
+/// The table of all keys.
+extension ConfigurationKey {
+    /// The `atEnd` readers run in this order, so each can use what the earlier ones have stored.
+    static let all: [Self] = Array(
+        [
+            GeneralSettings.keys, SecuritySettingsParser.keys, TLSKeyFamily.keys, HTTPSettingsParser.keys,
+            RequestSettings.keys, IgnoredSettings.keys, UnsupportedSettings.keys,
+        ].joined())
+
+    private static let byName = Dictionary(uniqueKeysWithValues: all.flatMap { key in key.names.map { ($0, key) } })
+    private static let families = byName.keys.filter { $0.hasSuffix("*") }.sorted { $0.count > $1.count }
+
+    /// The declaration of a key. An exact name takes precedence over a `*`, and a longer prefix over a shorter one.
+    static func find(_ key: String) -> Self? {
+        let name = name(of: key)
+        // The cluster stores the policy's lines as they are written, so these keys cannot have the prefix.
+        if name != key, ClusterPolicy.knows(name) { return nil }
+        return byName[name] ?? byName[families.first { name.hasPrefix($0.dropLast()) } ?? name]
     }
 
     /// The key without the `zookeeper.` prefix that it has as a system property.
     static func name(of key: String) -> String { String(key.trimmingPrefix("zookeeper.")) }
 
-    /// The sorted names of all supported keys, for messages. The TLS keys are abbreviated to `ssl.*`.
-    static var names: [String] {
-        let policy = [
-            ClusterPolicy.groupPrefix + "*", ClusterPolicy.leadersKey, ClusterPolicy.neverLeadKey,
-            ClusterPolicy.leaseKey,
-        ]
-        let names = (HonoredSettings.rows.flatMap(\.names) + own.keys + policy).map { name in
+    /// The sorted names of all keys that take effect, for messages. The TLS keys are abbreviated to `ssl.*`.
+    static var supportedNames: [String] {
+        let names = all.filter { $0.eachLine != nil || $0.atEnd != nil }.flatMap(\.names).map { name in
             name.firstRange(of: "ssl.").map { "\(name[..<$0.upperBound])*" } ?? name
         }
         return Set(names).sorted()
     }
+}
 
-    /// Whether a key is `server.N`, of which there may be many.
-    static func namesServer(_ key: String) -> Bool {
-        if case .server = ConfigurationKey(key) { true } else { false }
+/// Validates and stores each line that sets a key, as the line is parsed.
+struct LineReader: Sendable {
+    typealias Store<Value> = @Sendable (inout ConfigurationFile, Value) -> Void
+
+    let read: Store<PropertiesText.Entry>
+    private(set) var allowsProperty = false
+    private(set) var allowsDynamicFile = false
+
+    static func entry(_ read: @escaping Store<PropertiesText.Entry>) -> Self { Self(read: read) }
+
+    /// - Parameter meaning: what the error message asks for if the value is empty.
+    static func text(_ meaning: String, _ store: @escaping Store<String?>) -> Self {
+        .entry { file, entry in
+            let value = file.text(entry, meaning)
+            store(&file, value)
+        }
+    }
+
+    /// - Parameter meaning: what the error message asks for if the value is invalid.
+    static func number(_ range: ClosedRange<Int>, _ meaning: String, _ store: @escaping Store<Int>) -> Self {
+        .entry { file, entry in if let value = file.integer(entry, range, meaning) { store(&file, value) } }
+    }
+
+    /// As in ZooKeeper, any value other than `true` is false, so that existing ZooKeeper configuration files stay
+    /// valid. The warning catches a typo that would silently disable a feature.
+    static func flag(_ store: @escaping Store<Bool>) -> Self {
+        .entry { file, entry in
+            let value = entry.value.lowercased()
+            if value != "true", value != "false" {
+                file.warn(
+                    entry.line,
+                    "\(entry.key)=\(entry.value) is neither true nor false; it is treated as false, as in ZooKeeper")
+            }
+            store(&file, value == "true")
+        }
+    }
+
+    /// Accepts the key as a system property, too.
+    var orProperty: Self { Self(read: read, allowsProperty: true) }
+
+    /// Accepts the key in the dynamic configuration file, too.
+    var orDynamicFile: Self { Self(read: read, allowsDynamicFile: true) }
+}
+
+/// Validates and stores the final value of a key after the last line, when all other keys are known. The key may also
+/// be a system property. Several names in one declaration are read in order, so the last one that is set wins.
+struct FinalReader: Sendable {
+    typealias Store<Value> = @Sendable (inout ServerConfiguration, Value) -> Void
+
+    let read: @Sendable (inout ServerConfiguration, SettingValues, _ names: [String]) -> Void
+
+    /// For a key that only qualifies other keys, whose readers consult it. If none does, the key causes a warning.
+    static let consulted = Self { _, _, _ in }
+
+    static func values(_ read: @escaping Store<SettingValues>) -> Self {
+        Self { server, values, _ in read(&server, values) }
+    }
+
+    static func text(_ store: @escaping Store<String>) -> Self {
+        Self { server, values, names in for value in names.compactMap(values.text) { store(&server, value) } }
+    }
+
+    static func number(_ range: ClosedRange<Int>, _ store: @escaping Store<Int>) -> Self {
+        Self { server, values, names in
+            for value in names.compactMap({ values.number($0, range) }) { store(&server, value) }
+        }
+    }
+
+    static func flag(default usual: Bool = false, _ store: @escaping Store<Bool>) -> Self {
+        Self { server, values, names in for name in names { store(&server, values.flag(name, default: usual)) } }
     }
 }

@@ -8,6 +8,8 @@ final class SettingValues {
         var line: Int
     }
 
+    /// Whether the command line enables the admin port, whatever the file says.
+    let forcesAdminPort: Bool
     private let entries: [String: Entry]
     private var unread: Set<String>
     private(set) var warnings: [ConfigurationNote] = []
@@ -16,9 +18,9 @@ final class SettingValues {
     private(set) var unsupported: [ConfigurationNote] = []
 
     /// - Parameter entries: by name, without the prefix `zookeeper.`.
-    init(_ entries: [String: Entry]) {
-        self.entries = entries
-        unread = Set(entries.keys.filter { if case .deferred = ConfigurationKey($0) { true } else { false } })
+    init(_ entries: [String: Entry], forcesAdminPort: Bool) {
+        (self.entries, self.forcesAdminPort) = (entries, forcesAdminPort)
+        unread = Set(entries.keys.filter { ConfigurationKey.find($0)?.atEnd != nil })
     }
 
     var keys: [String] { entries.keys.sorted() }
@@ -30,7 +32,7 @@ final class SettingValues {
     /// have run.
     func finish() {
         for key in keys {
-            guard case .unsupported(let setting) = ConfigurationKey(key), let value = text(key),
+            guard case .unsupported(let setting) = ConfigurationKey.find(key)?.treatment, let value = text(key),
                 setting.trigger.matches(value)
             else { continue }
             let isActive = setting.onlyWith.contains(where: isEnabled)

@@ -2,16 +2,45 @@ internal import TLS
 
 /// Reads the keys of the admin port and the metrics ports. A port that asks for TLS never falls back to plain HTTP silently.
 struct HTTPSettingsParser {
+    static let keys: [ConfigurationKey] = [
+        .honored(
+            "admin.enableServer admin.serverPort", atEnd: .values { $0.administration = Self(values: $1).adminPort() }),
+        .honored(
+            "admin.serverAddress", atEnd: .consulted,
+            note: "The default is 127.0.0.1. The container also answers health probes on all addresses."),
+        .honored(
+            "admin.forceHttps admin.portUnification", atEnd: .consulted,
+            note: "Uses the `ssl.quorum.*` key store and protocols, as in ZooKeeper, or `aviary.tlsDirectory`."),
+        .honored(
+            "admin.needClientAuth", atEnd: .consulted,
+            note: "Requires `admin.forceHttps` or `admin.portUnification`. The certificate gives no ACL identity."),
+        .honored(
+            "metricsProvider.className", atEnd: .values { $0.metrics = Self(values: $1).metricsPorts() },
+            note: "Only `PrometheusMetricsProvider` opens a metrics port."),
+        .honored("metricsProvider.httpHost", atEnd: .consulted, note: "The default is the address of the client port."),
+        .honored(
+            "metricsProvider.httpPort metricsProvider.httpsPort", atEnd: .consulted,
+            note: "With `httpsPort`, plain HTTP is served only if `httpPort` is set too."),
+        .honored(
+            "metricsProvider.ssl.keyStore.location metricsProvider.ssl.keyStore.password "
+                + "metricsProvider.ssl.keyStore.type metricsProvider.ssl.trustStore.location "
+                + "metricsProvider.ssl.trustStore.password metricsProvider.ssl.trustStore.type "
+                + "metricsProvider.ssl.need.client.auth metricsProvider.ssl.want.client.auth "
+                + "metricsProvider.ssl.enabledProtocols metricsProvider.ssl.ciphersuites",
+            atEnd: .consulted, note: "Requires `metricsProvider.httpsPort`."),
+        .own(
+            "metricsProvider.ssl.crl.location metricsProvider.ssl.keyStore.passwordPath "
+                + "metricsProvider.ssl.trustStore.passwordPath", atEnd: .consulted),
+    ]
+
     let values: SettingValues
 
     /// As in ZooKeeper the admin port is on by default, but here it listens on loopback.
-    ///
-    /// - Parameter isForced: the command line enables the port whatever the file says.
-    func adminPort(isForced: Bool) -> HTTPEndpoint? {
+    private func adminPort() -> HTTPEndpoint? {
         let isEnabled = values.flag("admin.enableServer", default: true)
         let address = values.text("admin.serverAddress").map(hostWithoutBrackets)
         let port = values.number("admin.serverPort", 0...65_535) ?? 8_080
-        guard isEnabled || isForced else { return nil }
+        guard isEnabled || values.forcesAdminPort else { return nil }
         var place = HTTPEndpoint(address: (isEnabled ? address : nil) ?? "127.0.0.1", port: port)
         place.tls = adminTLS()
         place.allowsPlain = place.tls != nil && !values.flag("admin.forceHttps")
@@ -50,7 +79,7 @@ struct HTTPSettingsParser {
 
     /// The ports that serve metrics: none, one or two. If the HTTP and HTTPS port numbers are equal, one port serves
     /// both protocols.
-    func metricsPorts() -> [HTTPEndpoint] {
+    private func metricsPorts() -> [HTTPEndpoint] {
         let address = values.text("metricsProvider.httpHost").map(hostWithoutBrackets)
         let className = values.text("metricsProvider.className")
         let isEnabled = className?.contains("Prometheus") == true

@@ -4,44 +4,106 @@ internal import Login
 internal import TLS
 internal import ZnodeTree
 
-/// Builds `SecuritySettings` from the configuration. A setting that asks for a protection that would not take effect is
-/// an error.
-struct SecuritySettingsParser {
+/// The keys of `SecuritySettings`. A setting that asks for a protection that would not take effect is an error.
+enum SecuritySettingsParser {
     static let jaasKey = "java.security.auth.login.config"
+    static let keys = ports + identities + access + limits
 
-    private let values: SettingValues
-    private var settings = SecuritySettings()
+    private static let ports: [ConfigurationKey] = [
+        .honored(
+            "secureClientPort secureClientPortAddress client.portUnification ssl.clientAuth "
+                + "ssl.clientHostnameVerification", atEnd: security(readClientPorts)),
+        .honored("sslQuorum portUnification", atEnd: security(readPeerPort)),
+    ]
 
-    init(_ values: SettingValues) { self.values = values }
+    private static let identities: [ConfigurationKey] = [
+        .own(
+            "aviary.x509Identity",
+            atEnd: security { settings, values in
+                guard let word = values.text("aviary.x509Identity") else { return }
+                guard let field = X509Certificate.Field(rawValue: word.lowercased()) else {
+                    return values.refuse("aviary.x509Identity", "must be subject, cn, dns, uri or email, not \(word)")
+                }
+                settings.certificateField = field
+            }),
+        // Java accepts a URL, and a second equals sign that means "use only this file".
+        .honored(
+            jaasKey, atEnd: .text { $0.security.jaasPath = String($1.trimmingPrefix("=").trimmingPrefix("file:")) }),
+        .honored("sasl.serverconfig", atEnd: .text { $0.security.jaasSection = $1 }),
+        .honored("kerberos.removeHostFromPrincipal", atEnd: .flag { $0.security.kerberosNaming.removesHost = $1 }),
+        .honored("kerberos.removeRealmFromPrincipal", atEnd: .flag { $0.security.kerberosNaming.removesRealm = $1 }),
+        .honored("allowSaslFailedClients", atEnd: .flag { $0.security.keepsFailedSASLClients = $1 }),
+        .own("aviary.usersFile", atEnd: .text { $0.security.usersPath = $1 }),
+        .honored(
+            "X509AuthenticationProvider.superUser", atEnd: .text { $0.security.superUsers.append(.init("x509", $1)) }),
+        .honored(
+            "SASLAuthenticationProvider.superPassword",
+            atEnd: security { settings, values in
+                guard settings.jaasPath != nil else { return }
+                settings.superPassword = values.text("SASLAuthenticationProvider.superPassword").map(Password.init)
+            }, note: "The user `super` is exempt from all ACLs, not only from `sasl` entries."),
+        .honored("superUser*", atEnd: security(readSuperUsers)),
+    ]
 
-    mutating func parse() -> SecuritySettings {
-        parseClientPorts()
-        parsePeerPort()
-        parseIdentities()
-        parseEnforcement()
-        settings.closesRoot = values.flag("aviary.closedRoot")
-        settings.rootOwnersAdminister = values.flag("aviary.rootOwnersAdminister")
-        parseDigests()
-        readSkipACL()
-        settings.requiresPeerAuthentication = values.flag("quorum.auth.serverRequireSasl")
-        settings.showsAllNames = values.flag("aviary.showAllNames")
-        settings.auditPath = values.text("aviary.auditFile")
+    private static let access: [ConfigurationKey] = [
+        .honored(
+            "sessionRequireClientSASLAuth enforce.auth.enabled enforce.auth.schemes", atEnd: security(readEnforcement)),
+        .own("aviary.closedRoot", atEnd: .flag { $0.security.closesRoot = $1 }),
+        .own("aviary.rootOwnersAdminister", atEnd: .flag { $0.security.rootOwnersAdminister = $1 }),
+        .honored(
+            "DigestAuthenticationProvider.enabled", atEnd: security(readDigests),
+            note: "With `false`, ACLs may still name `digest` identities."),
+        .honored(
+            "DigestAuthenticationProvider.digestAlg", atEnd: .consulted,
+            note: "SHA-1, SHA-2, SHA-3 or MD5. SHA-1 entries keep matching unless `aviary.acceptSha1Digests=false`."),
+        .own("aviary.acceptSha1Digests", atEnd: .consulted),
+        .honored(
+            "superDigest DigestAuthenticationProvider.superDigest",
+            atEnd: FinalReader { server, values, names in
+                // These are two names of one setting. Apply them in line order, so that the usual precedence holds: the
+                // file overrides a system property (line 0), and a later line overrides an earlier one.
+                for key in names.sorted(by: { values.line(of: $0) < values.line(of: $1) }) {
+                    readSuperDigest(key, &server.security, values)
+                }
+            }),
+        .honored(
+            "skipACL", atEnd: security(readSkipACL),
+            note: "The leader's setting applies to all servers. A tree that started with ACL checks also needs "
+                + "`aviary.allowSkipACL=true`."),
+        .own("aviary.allowSkipACL", atEnd: .consulted),
+        .honored(
+            "quorum.auth.serverRequireSasl", atEnd: .flag { $0.security.requiresPeerAuthentication = $1 },
+            note: "Servers must authenticate each other, but with `aviary.peerSecretFile` or `sslQuorum` instead of "
+                + "SASL."),
+        .own("aviary.showAllNames", atEnd: .flag { $0.security.showsAllNames = $1 }),
+        .own("aviary.auditFile", atEnd: .text { ($0.security.auditPath, $0.isAudited) = ($1, true) }),
+    ]
+
+    private static let limits: [ConfigurationKey] = [
         // In ZooKeeper -1 means no limit. Aviary always has one, so it keeps the default.
-        for key in ["outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"] {
-            if let count = values.number(key, -1...65_536), count > 0 { settings.unauthenticatedCountMax = count }
-        }
-        for key in ["aviary.maxStrangers", "aviary.maxUnauthenticated"] {
-            if let count = values.number(key, 1...65_536) { settings.unauthenticatedCountMax = count }
-            if let count = values.number(key + "PerAddress", 1...65_536) {
-                settings.unauthenticatedPerAddressMax = count
-            }
-        }
-        return settings
+        .honored(
+            "outstandingHandshake.limit netty.server.outstandingHandshake.limit",
+            atEnd: .number(-1...65_536) { if $1 > 0 { $0.security.unauthenticatedCountMax = $1 } },
+            note: "The same as `aviary.maxUnauthenticated`."),
+        .own("aviary.maxStrangers", atEnd: .number(1...65_536) { $0.security.unauthenticatedCountMax = $1 }),
+        .own(
+            "aviary.maxStrangersPerAddress",
+            atEnd: .number(1...65_536) { $0.security.unauthenticatedPerAddressMax = $1 }),
+        .own("aviary.maxUnauthenticated", atEnd: .number(1...65_536) { $0.security.unauthenticatedCountMax = $1 }),
+        .own(
+            "aviary.maxUnauthenticatedPerAddress",
+            atEnd: .number(1...65_536) { $0.security.unauthenticatedPerAddressMax = $1 }),
+    ]
+
+    private static func security(_ read: @escaping @Sendable (inout SecuritySettings, SettingValues) -> Void)
+        -> FinalReader
+    {
+        .values { read(&$0.security, $1) }
     }
 
     // MARK: TLS
 
-    private mutating func parseClientPorts() {
+    private static func readClientPorts(_ settings: inout SecuritySettings, _ values: SettingValues) {
         let (port, isUnified) = (
             values.number("secureClientPort", -1...65_535).flatMap { $0 < 0 ? nil : $0 },
             values.flag("client.portUnification")
@@ -70,7 +132,7 @@ struct SecuritySettingsParser {
         settings.secureAddress = values.text("secureClientPortAddress").map(hostWithoutBrackets)
     }
 
-    private mutating func parsePeerPort() {
+    private static func readPeerPort(_ settings: inout SecuritySettings, _ values: SettingValues) {
         let (isDialled, isUnified) = (values.flag("sslQuorum"), values.flag("portUnification"))
         guard isDialled || isUnified else { return }
         guard let tls = TLSKeyFamily("ssl.quorum.", values).settings(), tls.trust != nil else {
@@ -82,27 +144,7 @@ struct SecuritySettingsParser {
 
     // MARK: Identities
 
-    private mutating func parseIdentities() {
-        if let word = values.text("aviary.x509Identity") {
-            let field = X509Certificate.Field(rawValue: word.lowercased())
-            if field == nil {
-                values.refuse("aviary.x509Identity", "must be subject, cn, dns, uri or email, not \(word)")
-            }
-            settings.certificateField = field ?? .subject
-        }
-        // Java accepts a URL, and a second equals sign that means "use only this file".
-        settings.jaasPath = values.text(Self.jaasKey).map { String($0.trimmingPrefix("=").trimmingPrefix("file:")) }
-        settings.jaasSection = values.text("sasl.serverconfig") ?? settings.jaasSection
-        settings.kerberosNaming.removesHost = values.flag("kerberos.removeHostFromPrincipal")
-        settings.kerberosNaming.removesRealm = values.flag("kerberos.removeRealmFromPrincipal")
-        settings.keepsFailedSASLClients = values.flag("allowSaslFailedClients")
-        settings.usersPath = values.text("aviary.usersFile")
-        if let name = values.text("X509AuthenticationProvider.superUser") {
-            settings.superUsers.append(.init("x509", name))
-        }
-        if settings.jaasPath != nil, let password = values.text("SASLAuthenticationProvider.superPassword") {
-            settings.superPassword = Password(text: password)
-        }
+    private static func readSuperUsers(_ settings: inout SecuritySettings, _ values: SettingValues) {
         for key in values.keys where key.hasPrefix("superUser") {
             guard key == "superUser" || key.hasPrefix("superUser.") else {
                 values.warn(key, "is ignored, as in ZooKeeper: to add a superuser, write superUser or superUser.SUFFIX")
@@ -112,7 +154,7 @@ struct SecuritySettingsParser {
         }
     }
 
-    private mutating func readSkipACL() {
+    private static func readSkipACL(_ settings: inout SecuritySettings, _ values: SettingValues) {
         let optInKey = "aviary.allowSkipACL"
         let isAllowed = values.text(optInKey) == nil ? nil : values.flag(optInKey)
         guard let value = values.text("skipACL"), value != "no" else { return }
@@ -129,7 +171,7 @@ struct SecuritySettingsParser {
         }
     }
 
-    private mutating func parseDigests() {
+    private static func readDigests(_ settings: inout SecuritySettings, _ values: SettingValues) {
         let (enabledKey, algorithmKey) = (
             "DigestAuthenticationProvider.enabled", "DigestAuthenticationProvider.digestAlg"
         )
@@ -156,13 +198,9 @@ struct SecuritySettingsParser {
                 "is used in addition to SHA-1, so that entries of earlier releases keep matching, and an auth ACL stores "
                     + "both; set aviary.acceptSha1Digests=false if no ACL needs its SHA-1 entry")
         }
-        // These keys are two names of one setting. Apply them in line order, so that the usual precedence holds: the
-        // file overrides a system property (line 0), and a later line overrides an earlier one.
-        let superKeys = ["superDigest", "DigestAuthenticationProvider.superDigest"]
-        for key in superKeys.sorted(by: { values.line(of: $0) < values.line(of: $1) }) { takeSuperDigest(key) }
     }
 
-    private mutating func takeSuperDigest(_ key: String) {
+    private static func readSuperDigest(_ key: String, _ settings: inout SecuritySettings, _ values: SettingValues) {
         guard let identity = values.text(key) else { return }
         let parts = identity.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         let lengths = settings.digest.algorithms.map(Authenticator.hashLength)
@@ -175,7 +213,7 @@ struct SecuritySettingsParser {
         settings.digest.superIdentity = identity
     }
 
-    private mutating func parseEnforcement() {
+    private static func readEnforcement(_ settings: inout SecuritySettings, _ values: SettingValues) {
         var cause = "sessionRequireClientSASLAuth"
         if values.flag(cause) {
             settings.requiredSchemes = ["sasl"]

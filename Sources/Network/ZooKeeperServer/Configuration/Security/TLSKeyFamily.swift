@@ -3,6 +3,30 @@ internal import TLS
 /// The configuration keys with one prefix, such as `ssl.quorum.`, that specify a port's key store, trust store and TLS
 /// protocols.
 struct TLSKeyFamily {
+    static let keys: [ConfigurationKey] = [
+        .own("aviary.tlsDirectory ssl.crl.location ssl.quorum.crl.location", atEnd: .consulted),
+        .honored(
+            "ssl.keyStore.location ssl.quorum.keyStore.location ssl.keyStore.password "
+                + "ssl.quorum.keyStore.password ssl.keyStore.passwordPath ssl.quorum.keyStore.passwordPath",
+            atEnd: .consulted, note: "PEM, PKCS#12 or JKS; not BCFKS."),
+        .honored(
+            "ssl.trustStore.location ssl.quorum.trustStore.location ssl.trustStore.password "
+                + "ssl.quorum.trustStore.password ssl.trustStore.passwordPath ssl.quorum.trustStore.passwordPath",
+            atEnd: .consulted, note: "In PKCS#12 and JKS, only trusted-certificate entries are trusted."),
+        .honored(
+            "ssl.keyStore.type ssl.quorum.keyStore.type ssl.trustStore.type ssl.quorum.trustStore.type",
+            atEnd: .consulted, note: "The format is detected from the file's content."),
+        .honored(
+            "ssl.protocol ssl.quorum.protocol ssl.enabledProtocols ssl.quorum.enabledProtocols "
+                + "ssl.ciphersuites ssl.quorum.ciphersuites",
+            atEnd: .consulted, note: "Only TLS 1.2 with ECDHE and TLS 1.3 are available."),
+        .honored("ssl.hostnameVerification ssl.quorum.hostnameVerification", atEnd: .consulted),
+        .honored(
+            "ssl.crl ssl.quorum.crl", atEnd: .consulted,
+            note: "Revocation lists are never downloaded, so `true` requires `ssl.crl.location` or "
+                + "`ssl.quorum.crl.location`."),
+    ]
+
     private let prefix: String
     private let values: SettingValues
 
