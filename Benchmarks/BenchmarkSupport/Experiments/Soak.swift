@@ -99,11 +99,15 @@ package struct Soak {
         let place = try server.place(nil).enumerated().filter { $0.offset != victim }.map(\.element)
         var plan = try comparison.plan(server, workload, at: place)
         plan.seed &+= UInt64(sample)
-        guard let mix = plan.mix else { throw BenchmarkError("a soak run needs a workload file") }
+        guard plan.mix != nil else { throw BenchmarkError("a soak run needs a workload file") }
         let meter = RoundMeter(server)
-        let result = try MixWorker.run(plan, mix, isEtcd: false, atStart: meter.start, atEnd: meter.stop) {
+        // The load lasts for the plan's duration or until the event is over, whichever is later.
+        let (duration, timer, stop) = (exchange(&plan.durationNanoseconds, with: 0), try PreciseTimer(), StopFlag())
+        let load = try LoadRun(plan, isEtcd: false, stop: stop, atStart: meter.start)
+        let startedAt = monotonicNanoseconds()
+        let outcome = Result {
             guard let event else { return }
-            try PreciseTimer().wait(until: monotonicNanoseconds() + plan.durationNanoseconds / 10)
+            timer.wait(until: startedAt + duration / 10)
             mark(event)
             guard let victim else { return try server.takeSnapshot() }
             server.kill(victim)
@@ -111,8 +115,12 @@ package struct Soak {
             try server.relaunch(victim)
             try server.waitUntilReady()
         }
-        try server.check(result)
-        return meter.round(result)
+        timer.wait(until: startedAt + duration)
+        stop.raise()
+        let result = Result { try load.finish(atEnd: meter.stop) }
+        try outcome.get()
+        try server.check(result.get())
+        return meter.round(try result.get())
     }
 
     /// Returns the index of the leader, after transferring leadership away from server 1.

@@ -5,7 +5,7 @@ struct RequestInFlight {
     var sentAt: UInt64
     var key: UInt32
     var directory: UInt32
-    /// Index into the worker's templates.
+    /// Index into `TemplateTraffic.templates`.
     var template: Int
 }
 
@@ -28,7 +28,6 @@ struct LoadConnection {
     /// The next key, for plans that visit keys sequentially.
     var nextKey: Int = 0
     var keyEnd: Int = 0
-    var isClosed = false
     /// Bytes that the socket has not accepted yet.
     var unsent: UnsafeMutableRawPointer
     var unsentCapacity: Int
@@ -56,6 +55,16 @@ struct LoadConnection {
     @inline(__always)
     var inFlightCount: UInt32 { nextXid &- oldestXid }
 
+    /// Sets the range of keys that the connection visits sequentially.
+    mutating func assignKeys(_ plan: LoadPlan) {
+        switch plan.choice {
+        case .uniform, .random: break
+        case .growing: keyEnd = KeySpace.keyCountMax
+        case .pass: (nextKey, keyEnd) = (Int(index), plan.keySpace.keyCount)
+        case .sweep(_, let counts): keyEnd = Int(index) < counts.count ? counts[Int(index)] : 0
+        }
+    }
+
     /// Appends bytes to the unsent buffer.
     mutating func keepUnsent(_ start: UnsafeRawPointer, _ count: Int) {
         if unsentCount + count > unsentCapacity {
@@ -69,10 +78,13 @@ struct LoadConnection {
         unsentCount += count
     }
 
-    /// Removes the first `count` bytes from the unsent buffer.
-    mutating func dropUnsent(_ count: Int) {
-        unsentCount -= count
-        if unsentCount > 0 { memmove(unsent, unsent + count, unsentCount) }
+    /// Sends the unsent bytes, and returns true if none remain.
+    mutating func flush() -> Bool {
+        guard unsentCount > 0 else { return true }
+        let sent = max(0, transport.send(unsent, unsentCount))
+        unsentCount -= sent
+        if sent > 0 { memmove(unsent, unsent + sent, unsentCount) }
+        return unsentCount == 0
     }
 
     /// Saves the received part of an incomplete frame.

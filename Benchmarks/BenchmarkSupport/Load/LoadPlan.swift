@@ -1,3 +1,5 @@
+import CoreTypes
+
 /// The parameters of a load: request types, connections, duration and validation.
 package struct LoadPlan: Sendable {
     /// How requests are chosen.
@@ -20,7 +22,7 @@ package struct LoadPlan: Sendable {
     package var addresses: [ServerAddress]
     package var keySpace: KeySpace
     package var choice: Choice
-    /// A workload file, which replaces `choice`. Only `MixWorker` can run it.
+    /// A workload file, which replaces `choice`.
     var mix: Mix?
     package var valueByteCount = 100
     package var connectionCount = 1
@@ -74,6 +76,9 @@ extension LoadPlan {
         return false
     }
 
+    /// The random numbers of the thread whose first connection has this number.
+    func generator(firstNumber: Int) -> SplitMix64 { SplitMix64(seed: seed &+ UInt64(firstNumber) &* 0x9E37_79B9) }
+
     /// Chooses a key from the upper 32 bits of `random`.
     @inline(__always)
     func key(_ random: UInt64) -> UInt32 {
@@ -95,6 +100,8 @@ extension LoadPlan {
         case .random(let operation), .pass(let operation), .sweep(let operation, _): operation
         }
     }
+
+    var operations: [Operation] { isUniform ? [.get, .set] : [passOperation] }
 
     /// The distance between consecutive keys of one connection.
     var keyStride: Int {

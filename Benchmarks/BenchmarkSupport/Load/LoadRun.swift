@@ -6,79 +6,108 @@ import Glibc
 /// Sessions are opened sequentially before the first request, and closed afterwards with an acknowledged
 /// `closeSession`. Neither step is measured, and no session is left to expire during a later round.
 package final class LoadRun {
-    /// The result of one thread. Only that thread writes it, and the thread is joined before it is read.
-    private final class Outcome {
+    /// One thread and its connections.
+    private final class Job {
+        let firstNumber: Int
+        /// Called on the job's thread, so that memory that it allocates shares no cache line with another job's.
+        let traffic: () -> any Traffic
+        var thread: WorkerThread?
+        /// Only the thread writes it, and the thread is joined before it is read.
         var result: Result<LoadResult, any Error> = .failure(BenchmarkError("the worker did not run"))
+
+        init(_ firstNumber: Int, _ traffic: @escaping () -> any Traffic) {
+            (self.firstNumber, self.traffic) = (firstNumber, traffic)
+        }
     }
 
     private let plan: LoadPlan
+    private var jobs: [Job] = []
+    /// The sessions of `TemplateTraffic`.
     private var transports: [Transport] = []
-    private var threads: [WorkerThread] = []
-    private var outcomes: [Outcome] = []
-
-    private init(_ plan: LoadPlan) { self.plan = plan }
-
-    deinit { for transport in transports { transport.close() } }
+    private var mixes: [MixTraffic] = []
 
     /// Opens the sessions and starts the threads.
     ///
     /// - Parameter versions: for each key, the highest version acknowledged; must stay valid until `finish`.
-    package static func start(
-        _ plan: LoadPlan, versions: UnsafeMutablePointer<Int32>? = nil, stop: StopFlag? = nil,
+    init(
+        _ plan: LoadPlan, isEtcd: Bool, versions: UnsafeMutablePointer<Int32>? = nil, stop: StopFlag? = nil,
         atStart: () -> Void = {}
-    ) throws -> LoadRun {
+    ) throws {
         guard plan.connectionCount >= 1, plan.outstandingCount >= 1, plan.threadCount >= 1, !plan.addresses.isEmpty
         else { throw BenchmarkError("a load needs at least one server, connection, outstanding request and thread") }
-        guard plan.mix == nil else { throw BenchmarkError("this command does not support workload files") }
-        let run = LoadRun(plan)
+        self.plan = plan
         _ = benchmark_raise_file_limit()
-        try run.openSessions()
+        let count = min(plan.threadCount, plan.connectionCount)
+        for job in 0..<count {
+            let numbers = plan.connectionCount * job / count..<plan.connectionCount * (job + 1) / count
+            let first = numbers.lowerBound
+            if let mix = plan.mix {
+                let traffic = try MixTraffic(plan, mix, numbers, isEtcd: isEtcd)
+                mixes.append(traffic)
+                jobs.append(Job(first) { traffic })
+            } else if isEtcd {
+                let traffic = try EtcdTraffic(plan, numbers)
+                jobs.append(Job(first) { traffic })
+            } else {
+                for number in numbers { try openSession(at: plan.addresses[number % plan.addresses.count]) }
+                let own = Array(transports[numbers])
+                jobs.append(
+                    Job(first) { TemplateTraffic(plan, transports: own, firstNumber: first, versions: versions) })
+            }
+        }
         atStart()
-        try run.startThreads(versions, stop)
-        return run
+        try startThreads(plan, stop: stop)
     }
 
-    /// Runs a plan to completion.
+    deinit { for transport in transports { transport.close() } }
+
+    /// Starts a load of fixed-size requests in ZooKeeper's protocol.
+    package static func start(
+        _ plan: LoadPlan, versions: UnsafeMutablePointer<Int32>? = nil, stop: StopFlag? = nil
+    ) throws -> LoadRun {
+        guard plan.mix == nil else { throw BenchmarkError("this command does not support workload files") }
+        return try LoadRun(plan, isEtcd: false, versions: versions, stop: stop)
+    }
+
+    /// Runs such a load to completion.
     package static func run(_ plan: LoadPlan) throws -> LoadResult { try start(plan).finish() }
 
-    private func openSessions() throws {
-        for index in 0..<plan.connectionCount {
-            let address = plan.addresses[index % plan.addresses.count]
-            let socket = try Socket(connectingTo: address)
-            socket.setTimeout(milliseconds: 30_000)
-            try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: 40_000))
-            _ = try SessionGrant(try socket.receiveFrame())
-            transports.append(socket.release())
+    private func openSession(at address: ServerAddress) throws {
+        let socket = try Socket(connectingTo: address)
+        socket.setTimeout(milliseconds: 30_000)
+        try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: 40_000))
+        _ = try SessionGrant(try socket.receiveFrame())
+        transports.append(socket.release())
+    }
+
+    private func startThreads(_ plan: LoadPlan, stop: StopFlag?) throws {
+        for job in jobs {
+            job.thread = try WorkerThread {
+                var worker = LoadWorker(plan, job.traffic(), firstNumber: job.firstNumber, stop: stop)
+                job.result = Result { try worker.run() }
+            }
         }
     }
 
-    private func startThreads(_ versions: UnsafeMutablePointer<Int32>?, _ stop: StopFlag?) throws {
-        let count = min(plan.threadCount, plan.connectionCount)
-        for number in 0..<count {
-            let first = plan.connectionCount * number / count
-            let end = plan.connectionCount * (number + 1) / count
-            let mine = Array(transports[first..<end])
-            let outcome = Outcome()
-            outcomes.append(outcome)
-            let plan = self.plan
-            threads.append(
-                try WorkerThread {
-                    outcome.result = Result {
-                        var worker = try LoadWorker(
-                            plan, transports: mine, firstIndex: first, versions: versions, stop: stop)
-                        return try worker.run()
-                    }
-                })
-        }
+    private func joinThreads(then atEnd: () -> Void = {}) throws -> LoadResult {
+        for job in jobs { exchange(&job.thread, with: nil)?.join() }
+        atEnd()
+        return try jobs.reduce(into: LoadResult()) { $0.merge(try $1.result.get()) }
     }
 
     /// Waits for the threads, closes the sessions, and returns the merged results.
+    ///
+    /// It deletes the znodes that a workload file has created, which verifies that every acknowledged create took effect.
     package func finish(atEnd: () -> Void = {}) throws -> LoadResult {
-        for thread in threads { thread.join() }
-        threads = []
-        atEnd()
-        var total = LoadResult()
-        for outcome in outcomes { total.merge(try outcome.result.get()) }
+        let total = try joinThreads(then: atEnd)
+        if plan.mix != nil {
+            var cleanup = plan
+            (cleanup.durationNanoseconds, cleanup.ratePerSecond) = (0, nil)
+            for mix in mixes { mix.deletes = true }
+            try startThreads(cleanup, stop: nil)
+            _ = try joinThreads()
+            for mix in mixes { try mix.close() }
+        }
         if !total.wasDisconnected { try closeSessions() }
         return total
     }

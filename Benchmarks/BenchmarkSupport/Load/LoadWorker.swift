@@ -1,129 +1,179 @@
 internal import CBenchmark
-import CoreTypes
 import Glibc
 
-/// One load generator thread: an epoll loop that keeps requests in flight on each of its connections.
+/// One load generator thread: an epoll loop that decides when its `Traffic` sends.
 ///
-/// Requests are copied from templates and patched, and replies are validated in place in the receive buffer. Each
-/// readable connection costs one `recv`, one `send` with one new request per reply, and two clock reads.
-///
-/// Latency is measured from just before a request's `send` to just after its reply's `recv`. Time that a reply waits
-/// for a busy generator therefore counts against the server, which is why the generator's CPU use is reported.
+/// A closed loop sends one request per reply. An open loop sends a request at its scheduled time, or as soon afterwards
+/// as its connection has a free slot. It measures latency from the scheduled time, so a server pause affects every
+/// request that had to wait.
 struct LoadWorker: ~Copyable {
-    static let inboundCapacity = 1 << 18
+    private struct Connection {
+        let descriptor: Int32
+        /// The connection's index within the run.
+        let number: Int
+        var sentCount = 0
+        var inFlightCount = 0
+        var isFlushed = true
+    }
 
-    let plan: LoadPlan
-    let poll: Int32
-    let events = UnsafeMutablePointer<benchmark_poll_event>.allocate(capacity: 256)
-    let connections: UnsafeMutablePointer<LoadConnection>
-    let connectionCount: Int
-    let templates: UnsafeMutableBufferPointer<PreparedTemplate>
-    let value: [UInt8]
-    let syncFrame = SessionFrames.sync
-    let inbound: UnsafeMutableRawPointer
-    let inboundCapacity: Int
-    let outbound: UnsafeMutableRawPointer
-    let outboundCapacity: Int
-    /// The highest acknowledged version of each key, or nil if the caller does not track versions.
-    let versions: UnsafeMutablePointer<Int32>?
-    let stop: StopFlag?
-    var generator: SplitMix64
-    var result = LoadResult()
-    var startedAt: UInt64 = 0
-    var deadline: UInt64 = .max
-    var lastReplyAt: UInt64 = 0
-    var openCount: Int
-    /// The request schedule of an open loop, or nil for a closed loop.
-    var schedule: Schedule?
+    private static let second: UInt64 = 1_000_000_000
+    private static let timerToken = UInt32.max
+    /// The minimum interval between timer wake-ups. Measured latencies can include this delay.
+    private static let tickNanosecondsMin: UInt64 = 50_000
+    /// The time after the deadline of an open loop during which the server may still catch up.
+    private static let graceNanoseconds = second
 
-    /// - Parameter transports: connected sockets with an open session each, numbered from `firstIndex`.
-    init(
-        _ plan: LoadPlan, transports: [Transport], firstIndex: Int, versions: UnsafeMutablePointer<Int32>?,
-        stop: StopFlag?
-    ) throws {
+    private let plan: LoadPlan
+    private let traffic: any Traffic
+    private let stop: StopFlag?
+    private let poll = benchmark_poll_create()
+    private let events = UnsafeMutablePointer<benchmark_poll_event>.allocate(capacity: 256)
+    private var startedAt: UInt64 = 0
+    private var deadline = UInt64.max
+    /// Nil for a closed loop.
+    private var schedule: Schedule?
+    private var connections: [Connection]
+    private var inFlightCount = 0
+    private var lastReplyAt: UInt64 = 0
+    private var lastIdleAt: UInt64 = 0
+    private var nextCheckAt: UInt64 = 0
+    private var result = LoadResult()
+
+    /// - Parameter firstNumber: the index of the first connection within the run.
+    init(_ plan: LoadPlan, _ traffic: any Traffic, firstNumber: Int, stop: StopFlag?) {
         self.plan = plan
-        self.versions = versions
+        self.traffic = traffic
         self.stop = stop
-        value = LoadPlan.value(byteCount: plan.valueByteCount)
-        generator = SplitMix64(seed: plan.seed &+ UInt64(firstIndex) &* 0x9E37_79B9)
-        poll = benchmark_poll_create()
-        guard poll >= 0 else { throw BenchmarkError.system("epoll_create1", "") }
-        connectionCount = transports.count
-        connections = .allocate(capacity: transports.count)
-        openCount = transports.count
-        for (offset, transport) in transports.enumerated() {
-            let connection = LoadConnection(
-                transport: transport, index: firstIndex + offset, outstandingCount: plan.outstandingCount)
-            (connections + offset).initialize(to: connection)
-            Socket.setNonblocking(transport.descriptor)
-            _ = benchmark_poll_watch(poll, transport.descriptor, UInt32(offset), UInt32(BENCHMARK_POLL_READABLE), 1)
-        }
-        templates = Self.makeTemplates(plan, value: value)
-        let largestReply = templates.map(\.replyByteCount).max() ?? 0
-        inboundCapacity = max(Self.inboundCapacity, 2 * largestReply)
-        inbound = .allocate(byteCount: inboundCapacity, alignment: 64)
-        let largestRequest = templates.map(\.byteCount).max() ?? 0
-        outboundCapacity = max(1, (syncFrame.count + largestRequest) * plan.outstandingCount)
-        outbound = .allocate(byteCount: outboundCapacity, alignment: 64)
-        assignKeys()
+        connections = traffic.descriptors.enumerated().map { Connection(descriptor: $1, number: firstNumber + $0) }
     }
 
     deinit {
-        for index in 0..<connectionCount { connections[index].deallocate() }
-        for template in templates { template.deallocate() }
-        connections.deallocate()
-        templates.deallocate()
-        inbound.deallocate()
-        outbound.deallocate()
         events.deallocate()
         close(poll)
     }
 
-    /// Returns the get and set templates, in that order, for a uniform plan, and a single template otherwise.
-    private static func makeTemplates(
-        _ plan: LoadPlan, value: [UInt8]
-    ) -> UnsafeMutableBufferPointer<PreparedTemplate> {
-        let operations: [Operation] = plan.isUniform ? [.get, .set] : [plan.passOperation]
-        let made = UnsafeMutableBufferPointer<PreparedTemplate>.allocate(capacity: operations.count)
-        for (index, operation) in operations.enumerated() {
-            let template = RequestTemplate(operation, keySpace: plan.keySpace, value: value)
-            made.initializeElement(at: index, to: PreparedTemplate(template))
-        }
-        return made
-    }
-
-    /// Assigns each connection its range of keys.
-    private func assignKeys() {
-        for index in 0..<connectionCount {
-            let number = Int(connections[index].index)
-            switch plan.choice {
-            case .uniform, .random: connections[index].keyEnd = .max
-            case .growing: connections[index].keyEnd = KeySpace.keyCountMax
-            case .pass:
-                connections[index].nextKey = number
-                connections[index].keyEnd = plan.keySpace.keyCount
-            case .sweep(_, let counts):
-                connections[index].keyEnd = number < counts.count ? counts[number] : 0
-            }
-        }
-    }
-
-    /// Runs until the deadline, waits for the requests in flight, and returns the results.
+    /// Sends until the deadline, the stop flag or the end of the requests, and waits for the requests in flight.
     mutating func run() throws -> LoadResult {
+        guard poll >= 0 else { throw BenchmarkError.system("epoll_create1", "") }
+        for (index, connection) in connections.enumerated() {
+            _ = benchmark_poll_watch(poll, connection.descriptor, UInt32(index), UInt32(BENCHMARK_POLL_READABLE), 1)
+        }
         lastReplyAt = monotonicNanoseconds()
         startedAt = plan.originNanoseconds ?? lastReplyAt
         if plan.durationNanoseconds > 0 { deadline = startedAt + plan.durationNanoseconds }
         if let rate = plan.ratePerSecond {
-            try openLoop(ratePerSecond: rate)
+            try openLoop(Schedule(startedAt: startedAt, ratePerSecond: rate, connectionCount: plan.connectionCount))
         } else {
-            for index in 0..<connectionCount { try send(connections + index, plan.outstandingCount) }
-            while openCount > 0 && !result.wasDisconnected { try turn() }
+            for index in connections.indices { try send(plan.outstandingCount, on: index) }
+            while inFlightCount > 0 && !result.wasDisconnected { try turn() }
         }
         let end = deadline == .max || result.wasDisconnected ? lastReplyAt : deadline
         result.elapsedNanoseconds = end - startedAt
-        if case .growing = plan.choice {
-            result.createdCounts = (0..<connectionCount).map { Int(connections[$0].oldestXid) - 1 }
-        }
+        traffic.addTotals(to: &result)
         return result
+    }
+
+    private mutating func openLoop(_ schedule: Schedule) throws {
+        // Time that this thread waits for a CPU would count as the server's latency.
+        benchmark_shorten_time_slice()
+        self.schedule = schedule
+        let timer = try PreciseTimer()
+        _ = benchmark_poll_watch(poll, timer.descriptor, Self.timerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
+        var tickAt: UInt64 = 0
+        let interval = max(1_000_000_000 / schedule.ratePerSecond, Int(Self.tickNanosecondsMin))
+        while !result.wasDisconnected {
+            let now = monotonicNanoseconds()
+            if now >= tickAt {
+                if tickAt > 0 {
+                    for due in stride(from: tickAt, through: now, by: interval) { result.timerDelays.record(now - due) }
+                }
+                if stop?.isRaised == true { deadline = min(deadline, now) }
+                var next = deadline
+                for index in connections.indices {
+                    let (wanted, number) = (wanted(on: index, at: now), connections[index].number)
+                    if wanted > 0 { try send(wanted, on: index) }
+                    next = min(next, schedule.dueAt(schedule.dueCount(connection: number, at: now), connection: number))
+                }
+                tickAt = now < deadline ? max(next, now + Self.tickNanosecondsMin) : .max
+                timer.set(tickAt == .max ? nil : tickAt)
+            }
+            if tickAt == .max && inFlightCount == 0 { return countUnsent(schedule, at: now) }
+            try turn()
+        }
+    }
+
+    /// Records the waiting time so far of each request that was never sent, so that the percentiles include it.
+    private mutating func countUnsent(_ schedule: Schedule, at now: UInt64) {
+        for connection in connections {
+            let end = schedule.dueCount(connection: connection.number, at: deadline - 1)
+            for number in stride(from: connection.sentCount, to: end, by: 1) {
+                result.unsent.record(now - schedule.dueAt(number, connection: connection.number))
+            }
+        }
+    }
+
+    /// Waits once, and serves the connections that are ready.
+    private mutating func turn() throws {
+        let count = benchmark_poll_wait(poll, events, 256, 1000)
+        if count < 0 && errno != EINTR { throw BenchmarkError.system("epoll_wait", "") }
+        let before = lastReplyAt
+        for event in UnsafeBufferPointer(start: events, count: max(0, Int(count))) where event.token != Self.timerToken
+        {
+            if event.flags & UInt32(BENCHMARK_POLL_WRITABLE) != 0 { try send(0, on: Int(event.token)) }
+            if event.flags & ~UInt32(BENCHMARK_POLL_WRITABLE) != 0 { while try receive(on: Int(event.token)) {} }
+        }
+        // The time of a reply saves a clock read.
+        let now = lastReplyAt > before ? lastReplyAt : monotonicNanoseconds()
+        if now >= nextCheckAt { try checkProgress(at: now) }
+    }
+
+    /// Counts the available replies, and sends the requests that replace them. Returns true if more may be available.
+    private mutating func receive(on index: Int) throws -> Bool {
+        let replies = try traffic.receive(on: index, into: &result)
+        if replies.count > 0 {
+            lastReplyAt = replies.receivedAt
+            connections[index].inFlightCount -= replies.count
+            inFlightCount -= replies.count
+            if lastReplyAt < deadline { result.count(replies.count, after: lastReplyAt &- startedAt) }
+        }
+        // A message other than a reply may need an answer, too.
+        try send(replies.count > 0 ? wanted(on: index, at: lastReplyAt) : 0, on: index)
+        return replies.mayContinue
+    }
+
+    /// The number of requests that a connection should send now.
+    private func wanted(on index: Int, at now: UInt64) -> Int {
+        let connection = connections[index]
+        let room = plan.outstandingCount - connection.inFlightCount
+        guard let schedule else { return now < deadline && stop?.isRaised != true ? room : 0 }
+        guard now < deadline || now - deadline < Self.graceNanoseconds else { return 0 }
+        let dueCount = schedule.dueCount(connection: connection.number, at: min(now, deadline - 1))
+        return max(0, min(room, dueCount - connection.sentCount))
+    }
+
+    private mutating func send(_ wanted: Int, on index: Int) throws {
+        let (connection, schedule) = (connections[index], schedule)
+        let (count, isFlushed) = try traffic.send(wanted, on: index) {
+            schedule?.dueAt(connection.sentCount + $0, connection: connection.number)
+        }
+        connections[index].sentCount += count
+        connections[index].inFlightCount += count
+        inFlightCount += count
+        guard isFlushed != connection.isFlushed else { return }
+        connections[index].isFlushed = isFlushed
+        let flags = UInt32(BENCHMARK_POLL_READABLE) | (isFlushed ? 0 : UInt32(BENCHMARK_POLL_WRITABLE))
+        _ = benchmark_poll_watch(poll, connection.descriptor, UInt32(index), flags, 0)
+    }
+
+    /// Detects a stall, and sends pings. It runs about once a second.
+    private mutating func checkProgress(at now: UInt64) throws {
+        nextCheckAt = now + Self.second
+        if inFlightCount == 0 { lastIdleAt = now }
+        let silence = (now - max(lastReplyAt, lastIdleAt)) / Self.second
+        // Until its deadline, an open loop without a workload file measures a pause of any length, such as a failover.
+        if silence >= plan.stallSeconds, schedule == nil || plan.mix != nil || now - Self.second >= deadline {
+            throw BenchmarkError.stall(seconds: silence, inFlightCount: inFlightCount)
+        }
+        for index in traffic.ping(at: now) { try send(0, on: index) }
     }
 }

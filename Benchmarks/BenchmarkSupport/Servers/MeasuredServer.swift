@@ -127,14 +127,7 @@ package final class MeasuredServer {
     /// Calls `atStart` after all clients have connected and `atEnd` before any disconnects, so that request costs
     /// exclude handshakes.
     func run(_ plan: LoadPlan, atStart: () -> Void = {}, atEnd: () -> Void = {}) throws -> LoadResult {
-        let result =
-            if let mix = plan.mix {
-                try MixWorker.run(plan, mix, isEtcd: recipe.isEtcd, atStart: atStart, atEnd: atEnd)
-            } else if recipe.isEtcd {
-                try EtcdWorker.run(plan, atStart: atStart, atEnd: atEnd)
-            } else {
-                try LoadRun.start(plan, atStart: atStart).finish(atEnd: atEnd)
-            }
+        let result = try LoadRun(plan, isEtcd: recipe.isEtcd, atStart: atStart).finish(atEnd: atEnd)
         try check(result)
         return result
     }

@@ -1,14 +1,73 @@
 import Glibc
 
-extension LoadWorker {
+extension TemplateTraffic {
     /// One reply in 64 has its full content validated. Length, order and error code are always validated.
     private static let sampleMask: UInt32 = 63
 
+    func receive(on index: Int, into result: inout LoadResult) throws -> Replies {
+        let connection = connections + index
+        let kept = connection.pointee.partialCount
+        if kept > 0 { inbound.copyMemory(from: connection.pointee.partial, byteCount: kept) }
+        connection.pointee.partialCount = 0
+        let got = connection.pointee.transport.receive(inbound + kept, inboundCapacity - kept)
+        guard got > 0 else {
+            if got < 0 && (errno == EAGAIN || errno == EINTR) {
+                connection.pointee.keepPartial(inbound, kept)
+            } else {
+                try disconnected(connection, code: got == 0 ? 0 : errno)
+                result.wasDisconnected = true
+            }
+            return Replies()
+        }
+        let now = monotonicNanoseconds()
+        let total = kept + got
+        var offset = 0
+        var replyCount = 0
+        while total - offset >= ReplyLayout.lengthByteCount {
+            let length = Int(ReplyLayout.int32(inbound + offset, 0))
+            if length < 16 || length > inboundCapacity - ReplyLayout.lengthByteCount {
+                throw wrongLength(connection, length)
+            }
+            guard total - offset >= ReplyLayout.lengthByteCount + length else { break }
+            if ReplyLayout.int32(inbound + offset, ReplyLayout.xidOffset) >= 0,
+                !(try plan.syncsBeforeReads && acceptSync(inbound + offset, connection))
+            {
+                try accept(inbound + offset, length + ReplyLayout.lengthByteCount, connection, now, &result)
+                replyCount += 1
+            }
+            offset += ReplyLayout.lengthByteCount + length
+        }
+        if offset < total { connection.pointee.keepPartial(inbound + offset, total - offset) }
+        let mayContinue = total == inboundCapacity && connection.pointee.transport.tls != nil
+        return Replies(count: replyCount, receivedAt: now, mayContinue: mayContinue)
+    }
+
+    /// If the next reply must belong to a sync, validates it and returns true. Otherwise returns false.
+    private func acceptSync(_ frame: UnsafeRawPointer, _ connection: UnsafeMutablePointer<LoadConnection>) throws
+        -> Bool
+    {
+        let xid = connection.pointee.oldestXid
+        let request = connection.pointee.ring[Int(xid & connection.pointee.ringMask)]
+        guard isRead(request.template), connection.pointee.syncedXid != xid else { return false }
+        let answered = ReplyLayout.int32(frame, ReplyLayout.xidOffset)
+        let error = ReplyLayout.int32(frame, ReplyLayout.errorOffset)
+        guard answered == Int32(bitPattern: xid ^ Self.syncXidBit), error == 0 else {
+            throw BenchmarkError(
+                """
+                wrong reply: connection \(connection.pointee.index) expected the reply to the sync before xid \
+                \(xid),
+                """
+                    + " but got xid \(answered) with error \(error)")
+        }
+        connection.pointee.syncedXid = xid
+        return true
+    }
+
     /// Checks one reply and counts its latency.
     @inline(__always)
-    mutating func accept(
+    private func accept(
         _ frame: UnsafeMutableRawPointer, _ byteCount: Int, _ connection: UnsafeMutablePointer<LoadConnection>,
-        _ now: UInt64
+        _ now: UInt64, _ result: inout LoadResult
     ) throws {
         let xid = connection.pointee.oldestXid
         let request = connection.pointee.ring[Int(xid & connection.pointee.ringMask)]
@@ -28,7 +87,7 @@ extension LoadWorker {
                 frame, request, connection,
                 "has \(byteCount) bytes instead of \(templates[request.template].replyByteCount)")
         } else if plan.checksContent {
-            try checkContent(frame, byteCount, request, connection, isSample: xid & Self.sampleMask == 0)
+            try checkContent(frame, byteCount, request, connection, isSample: xid & Self.sampleMask == 0, &result)
         }
         guard zxid >= connection.pointee.lastZxid else {
             throw wrong(
@@ -45,14 +104,12 @@ extension LoadWorker {
         return !plan.passOperation.isWrite
     }
 
-    private var operationNames: [Operation] { plan.isUniform ? [.get, .set] : [plan.passOperation] }
-
     /// Validates the body of a reply. For example, a set's Stat must contain its zxid, a get must return its key's
     /// value, and a create must return its path.
     @inline(__always)
-    private mutating func checkContent(
+    private func checkContent(
         _ frame: UnsafeMutableRawPointer, _ byteCount: Int, _ request: RequestInFlight,
-        _ connection: UnsafeMutablePointer<LoadConnection>, isSample: Bool
+        _ connection: UnsafeMutablePointer<LoadConnection>, isSample: Bool, _ result: inout LoadResult
     ) throws {
         let operation = plan.isUniform ? (request.template == 0 ? Operation.get : .set) : plan.passOperation
         let body = UnsafeRawPointer(frame + ReplyLayout.bodyOffset)
@@ -73,11 +130,15 @@ extension LoadWorker {
                     throw wrong(frame, request, connection, "has the value of another key")
                 }
             }
-            if isSample { try compareValue(frame, request, connection) }
+            guard isSample else { return }
+            result.sampledCount += 1
+            try compareValue(frame, request, connection)
         case .exists:
             if let versions { note(ReplyLayout.int32(body, ReplyLayout.statVersion), request.key, versions) }
         case .create:
-            if isSample { try comparePath(frame, byteCount, request, connection) }
+            guard isSample else { return }
+            result.sampledCount += 1
+            try comparePath(frame, byteCount, request, connection)
         case .list:
             guard Int(ReplyLayout.int32(body, 0)) == plan.keySpace.keyCount else {
                 throw wrong(frame, request, connection, "has the wrong number of children")
@@ -97,10 +158,9 @@ extension LoadWorker {
     }
 
     @inline(never)
-    private mutating func compareValue(
+    private func compareValue(
         _ frame: UnsafeMutableRawPointer, _ request: RequestInFlight, _ connection: UnsafeMutablePointer<LoadConnection>
     ) throws {
-        result.sampledCount += 1
         guard value.count > 8 else { return }
         let start = frame + ReplyLayout.bodyOffset + 4
         let isEqual = value.withUnsafeBytes { expected in
@@ -110,11 +170,10 @@ extension LoadWorker {
     }
 
     @inline(never)
-    private mutating func comparePath(
+    private func comparePath(
         _ frame: UnsafeMutableRawPointer, _ byteCount: Int, _ request: RequestInFlight,
         _ connection: UnsafeMutablePointer<LoadConnection>
     ) throws {
-        result.sampledCount += 1
         let body = UnsafeRawBufferPointer(start: frame, count: byteCount)[(ReplyLayout.bodyOffset + 4)...]
         guard Array(body) == Array(path(of: request).utf8) else {
             throw wrong(frame, request, connection, "has the wrong path")
@@ -132,7 +191,7 @@ extension LoadWorker {
     ) -> BenchmarkError {
         let xid = ReplyLayout.int32(frame, ReplyLayout.xidOffset)
         return BenchmarkError(
-            "wrong reply: connection \(connection.pointee.index), xid \(xid), \(operationNames[request.template])"
+            "wrong reply: connection \(connection.pointee.index), xid \(xid), \(plan.operations[request.template])"
                 + " \(path(of: request)): the reply \(what)")
     }
 
@@ -144,5 +203,11 @@ extension LoadWorker {
         return BenchmarkError(
             "wrong reply: connection \(connection.pointee.index) expected xid \(connection.pointee.oldestXid) with"
                 + " \(connection.pointee.inFlightCount) requests in flight, but got xid \(got)")
+    }
+
+    @inline(never)
+    private func wrongLength(_ connection: UnsafeMutablePointer<LoadConnection>, _ length: Int) -> BenchmarkError {
+        BenchmarkError(
+            "connection \(connection.pointee.index): invalid reply length \(length); the stream is corrupt")
     }
 }
