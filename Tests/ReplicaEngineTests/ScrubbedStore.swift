@@ -40,6 +40,6 @@ final class ScrubbedStore: EngineStore {
     }
     func requireRebuild() { store.requireRebuild() }
     var byteCount: Int { store.byteCount }
-    var figures: [(key: String, value: String)] { store.figures }
+    var metrics: [Metric] { store.metrics }
     func close() { store.close() }
 }

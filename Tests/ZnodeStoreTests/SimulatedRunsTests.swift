@@ -134,7 +134,7 @@ private final class MirroredStore: EngineStore, @unchecked Sendable {
     var hasRuns: Bool { model.hasRuns }
     var maintenanceNeed: MaintenanceNeed { model.maintenanceNeed }
     var byteCount: Int { model.byteCount }
-    var figures: [(key: String, value: String)] { [] }
+    var metrics: [Metric] { [] }
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) -> [String] { [] }
     func requireRebuild() {}
     func close() {}

@@ -96,7 +96,7 @@ package final class SimulatedStore: EngineStore {
 
     package func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) -> [String] { [] }
     package var byteCount: Int { 0 }
-    package var figures: [(key: String, value: String)] { [] }
+    package var metrics: [Metric] { [] }
     package func close() {}
 }
 

@@ -7,16 +7,4 @@ package struct JournalStatus: Sendable {
     var sentByteCount = 0
     var fileReadCount = 0
     var tooOldCount = 0
-
-    var figures: [(key: String, value: String)] {
-        [
-            ("journal_bytes", "\(byteCount)"),
-            ("journal_unwritten_bytes", "\(unwrittenByteCount)"),
-            ("feed_oldest_zxid", "\(oldestZxid)"),
-            ("feed_pages", "\(pageCount)"),
-            ("feed_sent_bytes", "\(sentByteCount)"),
-            ("feed_file_reads", "\(fileReadCount)"),
-            ("feed_positions_too_old", "\(tooOldCount)"),
-        ]
-    }
 }

@@ -68,7 +68,7 @@ extension EngineCounters {
 /// The engine's metrics.
 extension EngineStatus {
     /// The metrics, most important first.
-    package var metrics: [Metric] { progressMetrics + clusterMetrics + logMetrics + journalMetrics + diskStoreMetrics }
+    package var metrics: [Metric] { progressMetrics + clusterMetrics + logMetrics + journalMetrics + storeMetrics }
 
     private var progressMetrics: [Metric] {
         [
@@ -219,24 +219,5 @@ extension EngineStatus {
             .counter(
                 "feed_positions_too_old", journal.tooOldCount, "Requests for changes that this server no longer has."),
         ]
-    }
-
-    /// Describes the values that the store reports. A closed or simulated store reports none.
-    private var diskStoreMetrics: [Metric] {
-        func stored(_ kind: Metric.Kind, _ name: String, _ help: String) -> Metric? {
-            storeMetrics.first { $0.key == name }.map { Metric(name: name, kind: kind, value: $0.value, help: help) }
-        }
-        return [
-            stored(.gauge, "store_used_bytes", "Bytes used in the store file."),
-            stored(.gauge, "store_live_bytes", "Bytes of the store file's pages that hold rows."),
-            stored(.gauge, "store_runs", "Runs in the store that are not yet merged."),
-            stored(.counter, "store_merge_steps", "Transactions that merged runs into the store's main database."),
-            stored(.counter, "store_compactions", "Completed compactions of the store file."),
-            stored(.gauge, "store_map_bytes", "Address space reserved for the store in bytes."),
-            stored(.gauge, "store_resident_bytes", "Bytes of the store that are resident in memory."),
-            stored(.gauge, "store_readers", "Open read transactions of the store."),
-            stored(.gauge, "store_oldest_reader_ms", "Age of the oldest read transaction in milliseconds."),
-            stored(.gauge, "store_checkpoint_rows", "Rows written by the last checkpoint."),
-        ].compactMap { $0 }
     }
 }

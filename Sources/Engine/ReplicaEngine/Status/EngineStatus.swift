@@ -23,7 +23,7 @@ package struct EngineStatus: Sendable {
     package var watchCount: Int
     package var storeByteCount: Int
     package var storeHasRuns: Bool
-    package var storeMetrics: [(key: String, value: String)]
+    package var storeMetrics: [Metric]
     /// The progress of receiving a snapshot and of sending one.
     package var receiving: TransferStatus
     package var sending: TransferStatus
@@ -57,7 +57,7 @@ extension ReplicaEngine {
                 znodeCount: Int(tree.nodeCount), ephemeralCount: tree.ephemeralCount, sessionCount: tree.sessionCount,
                 approximateByteCount: Int(clamping: tree.approximateByteCount), deltaByteCount: tree.deltaByteCount,
                 watchCount: watches.count, storeByteCount: store.byteCount, storeHasRuns: store.hasRuns,
-                storeMetrics: store.figures,
+                storeMetrics: store.metrics,
                 receiving: receiver.status, sending: snapshotSender.status(now: now),
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,

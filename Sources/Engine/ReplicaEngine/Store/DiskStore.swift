@@ -201,19 +201,25 @@ package final class DiskStore: EngineStore {
         opened.withLock { $0 }?.probeFailure.map { "cannot probe the page cache: \($0)" }
     }
 
-    package var figures: [(key: String, value: String)] {
+    package var metrics: [Metric] {
         guard let status = opened.withLock({ $0 })?.status else { return [] }
         return [
-            ("store_used_bytes", "\(status.usedByteCount)"),
-            ("store_live_bytes", "\(status.liveByteCount)"),
-            ("store_runs", "\(status.runCount)"),
-            ("store_merge_steps", "\(status.mergeStepCount)"),
-            ("store_compactions", "\(status.compactionCount)"),
-            ("store_map_bytes", "\(status.mapByteCount)"),
-            ("store_resident_bytes", "\(status.residentByteCount ?? 0)"),
-            ("store_readers", "\(status.readerCount)"),
-            ("store_oldest_reader_ms", "\(status.oldestReaderNanoseconds / 1_000_000)"),
-            ("store_checkpoint_rows", "\(status.last?.counts.rowCount ?? 0)"),
+            .gauge("store_used_bytes", status.usedByteCount, "Bytes used in the store file."),
+            .gauge("store_live_bytes", status.liveByteCount, "Bytes of the store file's pages that hold rows."),
+            .gauge("store_runs", status.runCount, "Runs in the store that are not yet merged."),
+            .counter(
+                "store_merge_steps", status.mergeStepCount,
+                "Transactions that merged runs into the store's main database."),
+            .counter("store_compactions", status.compactionCount, "Completed compactions of the store file."),
+            .gauge("store_map_bytes", status.mapByteCount, "Address space reserved for the store in bytes."),
+            .gauge(
+                "store_resident_bytes", status.residentByteCount ?? 0, "Bytes of the store that are resident in memory."
+            ),
+            .gauge("store_readers", status.readerCount, "Open read transactions of the store."),
+            .gauge(
+                "store_oldest_reader_ms", status.oldestReaderNanoseconds / 1_000_000,
+                "Age of the oldest read transaction in milliseconds."),
+            .gauge("store_checkpoint_rows", status.last?.counts.rowCount ?? 0, "Rows written by the last checkpoint."),
         ]
     }
 

@@ -67,7 +67,7 @@ package protocol EngineStore: ZnodeBase {
     var warning: String? { get }
 
     /// The store's own metrics, for `mntr` and the metrics endpoint.
-    var figures: [(key: String, value: String)] { get }
+    var metrics: [Metric] { get }
 
     /// Closes the store. No method may be called afterwards.
     func close()
