@@ -284,7 +284,8 @@ let verification: [Target] = [
         "Gateway", "CoreTypes", "ZooKeeperWire", "ZnodeTree", "ReplicaEngine", "Simulation", "PosixIO", logging),
     tests("Simulation", "CoreTypes", "ZooKeeperWire", "Consensus"),
     tests(
-        "ZooKeeperServer", "Gateway", "CoreTypes", "Cryptography", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree", nioCore,
+        "ZooKeeperServer", "Gateway", "CoreTypes", "Cryptography", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree",
+        nioCore,
         nioPosix,
         logging, system),
     tests("AviaryCommon", "CoreTypes", "ZooKeeperWire"),

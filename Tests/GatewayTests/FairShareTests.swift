@@ -14,7 +14,7 @@ struct FairShareTests {
     @Test("shares shrink for 200 ms after a single request of another client")
     func contention() {
         let (light, heavy) = (AttachmentID(rawValue: 1), AttachmentID(rawValue: 2))
-        var share = FairShare()
+        var share = FairShare(cost: GatewaySettings().shareCost, contendedCost: GatewaySettings().contendedShareCost)
         func shares(_ client: AttachmentID, at now: Int64) -> [Int] {
             [share.cost(for: client, at: now), share.queuedByteCount(for: client, at: now)]
         }

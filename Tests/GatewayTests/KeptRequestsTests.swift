@@ -9,10 +9,10 @@ struct KeptRequestsTests {
     @Test("is full sooner with multiReads than with single reads", arguments: [(OpCode.getData, 64), (.multiRead, 8)])
     func capacity(operation: OpCode, count: Int) {
         var kept = KeptRequests()
-        while !kept.isFull { kept.append(RawSpan(), of: operation) }
+        while !kept.isFull(countMax: 64) { kept.append(RawSpan(), of: operation) }
         #expect(kept.count == count)
         _ = kept.popFirst(of: operation)
-        #expect(!kept.isFull)
+        #expect(!kept.isFull(countMax: 64))
     }
 
     @Test("bodies come out in order, and a removed body stays intact", arguments: 1...8 as ClosedRange<UInt64>)

@@ -115,7 +115,8 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed:
+            .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
+            .probe, .probeReply, .probeRequest:
             return .readIndexReply(
                 token: ReadToken(rawValue: number()), ballot: ballot(), slot: flag() ? slot() : nil)
         }

@@ -190,7 +190,8 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
-    @Test("a leader on a saturated slow link hands over to a voter with fast links", arguments: [71_000_388, 80_005_081])
+    @Test(
+        "a leader on a saturated slow link hands over to a voter with fast links", arguments: [71_000_388, 80_005_081])
     func slowLeader(seed: UInt64) {
         let report = World(options(seed, steps: 20_000)).run()
         #expect(report.failure == nil && report.counters.ailingReplicas == 1, "\(report)")

@@ -1,5 +1,6 @@
 import CoreTypes
 import Cryptography
+import Gateway
 import Testing
 import ZnodeTree
 

@@ -340,4 +340,11 @@ struct PropertiesTextTests {
             _ = try? ConfigurationFile(parsing: text, file: "f")
         }
     }
+
+    @Test(
+        "the lower of ZooKeeper's two limits on outstanding requests applies", arguments: [(0, 50), (20, 20), (90, 50)])
+    func throttleLimit(value: Int, expected: Int) throws {
+        let text = "zookeeper.request_throttle_max_requests=\(value)\nglobalOutstandingLimit=50"
+        #expect(try ConfigurationFile(parsing: text, file: "zoo.cfg").server.outstandingRequestCountMax == expected)
+    }
 }

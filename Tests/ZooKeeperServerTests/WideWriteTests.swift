@@ -31,7 +31,7 @@ struct WideWriteTests {
             for number in 1..<600 {
                 add(ByteBuffer(repeating: round, count: 100 + number), of: number, to: pipes[number].writeEnd)
             }
-            wide.run { number, rest in handedBack[number] = rest.readableBytes }
+            wide.run { number, rest in handedBack[number] = rest?.readableBytes }
             #expect(handedBack == (round == 0 ? [-1: 77, 0: 904] : [-1: 77]))
         }
         for number in 1..<600 {

@@ -6,9 +6,8 @@ struct TicketQueueTests {
     @Test("abandoned tickets hold priority in order, for a second each, and for half of the time")
     func flood() {
         var queue = TicketQueue()
-        let start = ContinuousClock.now
         let holders = (0..<1_000).compactMap {
-            queue.holder(among: Array(1...100), at: start + .milliseconds(100 * $0))
+            queue.holder(among: Array(1...100), at: .milliseconds(100 * $0))
         }
         #expect(holders == holders.sorted() && holders.count { $0 == 7 } == 10)
         #expect((490...520).contains(holders.count))

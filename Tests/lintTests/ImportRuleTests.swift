@@ -9,7 +9,9 @@ import Testing
             (coreFile, "import Foundation"), (coreFile, "import Glibc"), (coreFile, "import Synchronization"),
             (coreFile, "@_exported import Dispatch"), (storageFile, "import Glibc"),
             (storageFile, "internal import struct Foundation.Data"), (facadeFile, "import Foundation"),
-            ("Stray.swift", "import CoreTypes"),
+            ("Stray.swift", "import CoreTypes"), (coreFile, "import DurableLog"), (engineFile, "import NIOCore"),
+            (engineFile, "package import class ZooKeeperServer.Relay"), (networkFile, "import Aviary"),
+            (facadeFile, "import Simulation"),
         ])
     func refused(path: String, text: String) {
         #expect(rules(path, text) == ["import"])
@@ -20,6 +22,8 @@ import Testing
         arguments: [
             (coreFile, "package import CoreTypes\nimport Swift"), (storageFile, "import Synchronization"),
             ("Sources/Storage/PosixIO/Sample.swift", "import Glibc\nimport CPosix"),
+            (engineFile, "import DurableLog\nimport Logging"), (networkFile, "import NIOCore\nimport ZnodeTree"),
+            (toolFile, "import Simulation"),
             (toolFile, "import ArgumentParser\nimport Foundation"), (testFile, "import Testing\nimport Foundation"),
             (coreFile, "// import Foundation\nlet text = \"import Foundation\"\ncall(import: 1)"),
         ])

@@ -82,9 +82,11 @@ struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
         _ format: Format, _ level: Logger.Level, _ message: String, _ pairs: [(key: String, value: String)]
     ) -> String {
         guard format == .json else {
-            return "\(timestamp()) \(level) \(message.printable())" + pairs.map { " \($0.key)=\(quoted($0.value))" }.joined()
+            return "\(timestamp()) \(level) \(message.printable())"
+                + pairs.map { " \($0.key)=\(quoted($0.value))" }.joined()
         }
-        let fields = [("time", timestamp()), ("level", "\(level)"), ("message", message)] + pairs.map { ($0.key, $0.value) }
+        let fields =
+            [("time", timestamp()), ("level", "\(level)"), ("message", message)] + pairs.map { ($0.key, $0.value) }
         return JSONValue.object(fields.map { ($0.0, .text($0.1)) }).formatted(.compact)
     }
 

@@ -28,8 +28,9 @@ struct Lint {
     static func check(_ repository: Repository, exceptions: [LengthException] = LengthException.all) -> [Finding] {
         var findings: [Finding] = []
         let sources = repository.files.filter(\.isSwift).map(SwiftSource.init)
+        let layers = ImportRule.layers(of: sources)
         for source in sources {
-            findings += ImportRule.check(source)
+            findings += ImportRule.check(source, layers: layers)
             findings += BanRule.check(source)
             findings += SendableRule.check(source)
         }

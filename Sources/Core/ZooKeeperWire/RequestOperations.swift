@@ -41,7 +41,9 @@ package struct RequestOperations: ~Escapable {
             isEnded = header.isDone
             guard !isEnded else { return nil }
             let traits = header.operation.traits
-            if traits.container == (request == .multi ? .multi : .multiRead) { return try take(header.operation, traits) }
+            if traits.container == (request == .multi ? .multi : .multiRead) {
+                return try take(header.operation, traits)
+            }
         } catch {}
         (isEnded, isMalformed) = (true, true)
         return nil

@@ -258,7 +258,9 @@ package final class WireGateway {
         }
     }
 
-    private func submit(_ operation: OpCode, command: RawSpan, _ sequence: UInt64, _ connection: Connection) -> ErrorCode? {
+    private func submit(_ operation: OpCode, command: RawSpan, _ sequence: UInt64, _ connection: Connection)
+        -> ErrorCode?
+    {
         let identities = connection.reads.identities
         let result = engine.submit(
             kind: operation.rawValue, session: connection.session, attachment: connection.attachment,

@@ -69,7 +69,9 @@ final class ClientLink: SocketPeer {
     private func send(_ operation: Int) {
         let request = world.history.operations[operation]
         guard !request.isWrite else {
-            if mutant == .readBeforeWrites, world.phase == .safety, heldWrites.isEmpty { return heldWrites = [operation] }
+            if mutant == .readBeforeWrites, world.phase == .safety, heldWrites.isEmpty {
+                return heldWrites = [operation]
+            }
             for write in exchange(&heldWrites, with: []) + [operation] { send(write: write, xid: Int32(write)) }
             if mutant == .submitTwice, world.generator.oneIn(10) { send(write: operation, xid: OtherXid.ignored) }
             return
@@ -103,14 +105,17 @@ final class ClientLink: SocketPeer {
         guard isConnected else { return attachEarly() }
         guard xid >= 0 else { return }
         readTimes[xid] = world.now
-        if isLinearizable, !world.history.operations[Int(xid)].isWrite, socket.replica.engine?.isFreshByLease() == true {
+        if isLinearizable, !world.history.operations[Int(xid)].isWrite, socket.replica.engine?.isFreshByLease() == true
+        {
             world.counters.leasedReads += 1
         }
     }
 
     /// Implements `Mutant.attachUnseen`: the gateway is told of the attachment before its command is applied.
     private func attachEarly() {
-        guard mutant == .attachUnseen, let connect, connect.session != .none, let host = socket.replica.host else { return }
+        guard mutant == .attachUnseen, world.phase == .safety, let connect, connect.session != .none,
+            let host = socket.replica.host
+        else { return }
         host.schedule(after: world.plan.iterationMicroseconds / 8) { [socket] in
             guard let connection = socket.connection, connection.phase == .connecting else { return }
             host.gateway.sessionEvent(
@@ -192,13 +197,17 @@ final class ClientLink: SocketPeer {
         }
         if let readTime { world.expectFreshRead(at: zxid, since: readTime, on: self) }
         let action = world.history.actions[request.actions.lowerBound]
-        guard let read = RequestCoding.result(ofRead: action, error: header.error, body: body, paths: &world.history.paths)
+        guard
+            let read = RequestCoding.result(
+                ofRead: action, error: header.error, body: body, paths: &world.history.paths)
         else { return world.fail(.safety, "a read failed: \(world.history.describe(operation))") }
         if action.kind == .children { listing = read.names }
         deliver(.answer(operation, zxid, [read.result]), at: arrival)
     }
 
-    private func answer(write operation: Int, _ zxid: Zxid, _ error: ErrorCode, _ body: RawSpan, _ arrival: SimulatedTime) {
+    private func answer(
+        write operation: Int, _ zxid: Zxid, _ error: ErrorCode, _ body: RawSpan, _ arrival: SimulatedTime
+    ) {
         // These errors say that the write was not executed.
         guard ![.systemError, .sessionExpired, .sessionMoved].contains(error) else {
             return deliver(.refusal(operation), at: arrival)

@@ -71,7 +71,9 @@ enum RequestCoding {
     static func result(
         ofRead action: Action, error: ErrorCode, body: RawSpan, paths: inout PathTable
     ) -> (result: ActionResult, names: [String]?)? {
-        guard error == .ok else { return error.rawValue < ErrorCode.apiError.rawValue ? (ActionResult(error), nil) : nil }
+        guard error == .ok else {
+            return error.rawValue < ErrorCode.apiError.rawValue ? (ActionResult(error), nil) : nil
+        }
         var reader = JuteReader(body)
         var (data, names): ([UInt8], [String]) = ([], [])
         do throws(JuteError) {

@@ -136,7 +136,8 @@ extension World {
         // The server's check of the last seen zxid would hide this mutant.
         let request = ConnectRequest(
             lastZxidSeen: options.mutant == .attachUnseen ? 0 : client.lastZxid.wireValue,
-            timeoutMilliseconds: Int32(plan.sessionTimeoutMilliseconds), session: client.session, password: client.password)
+            timeoutMilliseconds: Int32(plan.sessionTimeoutMilliseconds), session: client.session,
+            password: client.password)
         sendToReplica(.connect(request), index)
     }
 

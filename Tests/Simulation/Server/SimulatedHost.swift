@@ -57,7 +57,9 @@ final class SimulatedHost: GatewayHost {
         gateway.tick()
         world.counters.withheldMessages += gateway.withheld.count
         for socket in sockets { socket.tick(gateway) }
-        let lost = gateway.lostWakeUp { connection in sockets.contains { $0.connection === connection && $0.isLoggingIn } }
+        let lost = gateway.lostWakeUp { connection in
+            sockets.contains { $0.connection === connection && $0.isLoggingIn }
+        }
         if let lost { world.fail(.liveness, "lost wake-up at \(replica): \(lost)") }
     }
 

@@ -95,7 +95,9 @@ final class SimulatedSocket: ClientSocket {
     /// The next segment reaches the replica.
     func arrive() {
         guard !isClosed else { return inFlight = [] }
-        guard let host = replica.host, runCount == replica.runCount, host.gateway.stopReason == nil else { return close() }
+        guard let host = replica.host, runCount == replica.runCount, host.gateway.stopReason == nil else {
+            return close()
+        }
         guard !replica.isPaused else { return replica.held.append(.toReplica(socket: number)) }
         replica.setClocks(world.now)
         if connection == nil {
@@ -203,7 +205,11 @@ final class SimulatedSocket: ClientSocket {
         peer?.serverClosed(arrival: nextArrival(after: 0))
         guard let host = replica.host, let connection = connection.take() else { return }
         host.sockets.removeAll { $0 === self }
-        if world.generator.oneIn(2) { connection.socketClosed() } else { host.schedule(after: 50, connection.socketClosed) }
+        if world.generator.oneIn(2) {
+            connection.socketClosed()
+        } else {
+            host.schedule(after: 50, connection.socketClosed)
+        }
     }
 
     /// The process has ended.
@@ -218,7 +224,9 @@ final class SimulatedSocket: ClientSocket {
         var reader = JuteReader(body)
         guard let connection, let packet = try? AuthPacket(from: &reader) else { return }
         let (replies, credentials) = (LoginReplies(connection), [UInt8](copying: packet.credentials))
-        if replies.takeReadSetting(scheme: [UInt8](copying: packet.scheme), credentials) { return replies.accept(header) }
+        if replies.takeReadSetting(scheme: [UInt8](copying: packet.scheme), credentials) {
+            return replies.accept(header)
+        }
         replies.beginCheck()
         isLoggingIn = true
         replica.host?.schedule(after: 10 * delay()) { [self] in

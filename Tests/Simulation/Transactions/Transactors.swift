@@ -85,7 +85,9 @@ final class Transactors {
         }
         replica.setClocks(world.now)
         let end = world.now.adding(microseconds: 1_000_000)
-        guard index == 0 else { return programs[index] = Program(replica, .none, link: ProgramLink(to: replica), end: end) }
+        guard index == 0 else {
+            return programs[index] = Program(replica, .none, link: ProgramLink(to: replica), end: end)
+        }
         let attachment = engine.makeAttachment(for: replica)
         programs[index] = Program(replica, attachment, link: nil, end: end)
         _ = engine.openSession(attachment, timeoutMilliseconds: 1_500, password: SessionPassword(high: 3, low: 3))
@@ -155,18 +157,22 @@ final class Transactors {
             }
         }
         let step = steps.read()
-        link.call(.openView, completion: { [unowned self, unowned link] header, body in
-            var reader = JuteReader(body)
-            guard header.error == .ok, let id = try? reader.int64(), let zxid = try? reader.int64() else { return }
-            read(step, in: WireView(id: id, zxid: zxid), link)
-        })
+        link.call(
+            .openView,
+            completion: { [unowned self, unowned link] header, body in
+                var reader = JuteReader(body)
+                guard header.error == .ok, let id = try? reader.int64(), let zxid = try? reader.int64() else { return }
+                read(step, in: WireView(id: id, zxid: zxid), link)
+            })
     }
 
     /// Repeats a step until the view has fetched all that it needs.
     private func read(_ step: TransactionStep, in view: WireView, _ link: ProgramLink) {
         var reader = TransactionDraft(view)
         let seen = try? step.run(in: &reader, acl: .worldAnyoneAll)
-        if view.fetchMissing(over: link, then: { [unowned self, unowned link] in read(step, in: view, link) }) { return }
+        if view.fetchMissing(over: link, then: { [unowned self, unowned link] in read(step, in: view, link) }) {
+            return
+        }
         link.call(.closeView) { $0.append(bigEndian: view.id) }
         guard let seen, seen != .refused(.viewExpired) else { return }
         world.counters.wireViewReads += 1

@@ -65,7 +65,9 @@ final class FeedConsumer {
         }
     }
 
-    private var request: ChangePageRequest? { cursor.map { ChangePageRequest(path: Array("/".utf8), after: $0.position) } }
+    private var request: ChangePageRequest? {
+        cursor.map { ChangePageRequest(path: Array("/".utf8), after: $0.position) }
+    }
 
     private func ask(pageCount: Int, in world: World) {
         guard pageCount > 0, let link, let request else { return }

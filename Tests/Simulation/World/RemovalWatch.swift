@@ -31,11 +31,16 @@ struct RemovalWatch {
         }
     }
 
-    /// Called after each tick of the engine. When a removed server's grace period ends, records the last slot that may
-    /// still be sent to it.
-    mutating func tick(_ engine: ReplicaEngine, now: Tick) {
-        for index in removals.indices where removals[index].lastSlot == nil && now >= removals[index].deadline {
-            if !engine.isMember(removals[index].identity.replica) { removals[index].lastSlot = engine.appliedSlot }
+    /// The removed servers whose grace period the engine's next tick must end. That tick's turn may apply further slots.
+    func due(at now: Tick, in engine: ReplicaEngine) -> [ReplicaIdentity] {
+        removals.filter { $0.lastSlot == nil && now >= $0.deadline && !engine.isMember($0.identity.replica) }.map(
+            \.identity)
+    }
+
+    /// Records the last slot that may still be sent to these servers.
+    mutating func endGrace(of identities: [ReplicaIdentity], at slot: Slot) {
+        for index in removals.indices where identities.contains(removals[index].identity) {
+            removals[index].lastSlot = slot
         }
     }
 

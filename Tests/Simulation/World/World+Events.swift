@@ -189,8 +189,9 @@ extension World {
         guard let engine = replica.engine else { return }
         replica.setClocks(now)
         noteTransfers(replica, engine)
+        let removed = replica.removals.due(at: replica.face.tick, in: engine)
         replica.host?.tick()
-        replica.removals.tick(engine, now: replica.face.tick)
+        replica.removals.endGrace(of: removed, at: engine.appliedSlot)
         noteReadmission(of: replica)
         noteStoreRecovery(of: replica, engine)
         if !replica.detaching.isEmpty { scheduleIterationEnd(replica) }
@@ -252,6 +253,7 @@ extension World {
         replica.compactions.visit(replica, engine, in: self)
         replica.scans.visit(replica, engine, in: self)
         if let host = replica.host { readOnlyVisitor.visit(replica, host.gateway) }
+        largeSession.visit(replica)
         while replica.onOtherThread(engine.stepLogPreparer) {}
         if now >= replica.workEnd, replica.onOtherThread(engine.stepMaintenance) {
             scheduleCompletions(replica)

@@ -104,10 +104,11 @@ extension World {
         replica.held.removeAll()
         if replica === leader { expiries.noteDelay(until: now) }
         if options.mutant == .expiryAfterPause { expireAll(at: replica) }
-        // A process may first read from its peers, first run its timers, or first read from its clients.
+        // A process may first read from its peers, first run its timers, or first serve its clients.
         let order = generator.index(3)
         let first = order == 0 ? [] : held.filter { ($0.replica == nil) == (order == 2) }
         for event in first { perform(event) }
+        if order == 2, replica.isIterationEndDue { perform(.iterationEnd(replica.place, runCount: replica.runCount)) }
         for frame in frames { take(frame, at: replica) }
         for event in held where order == 0 || (event.replica == nil) != (order == 2) { perform(event) }
     }

@@ -59,6 +59,7 @@ package final class World {
     var links: [ClientLink] = []
     var sockets: [SimulatedSocket] = []
     private(set) lazy var readOnlyVisitor = ReadOnlyVisitor(self)
+    private(set) lazy var largeSession = LargeSession(self)
     var history = History()
     private var historyStep: UInt64 = 0
     var agreement: SlotAgreement

@@ -198,7 +198,7 @@ package struct WorldCounters: Hashable, Sendable {
         let impossible: [WritableKeyPath<WorldCounters, Int>] =
             isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]
         var optional = impossible + [\.refusedStarts, \.standalonesGrown]
-        if !runsTransactions { 
+        if !runsTransactions {
             optional += [\.pipelinedCommits, \.failedCommits, \.oldViewReads, \.wireViewReads, \.[wait: .priority]]
         }
         return Self.rows.filter { self[keyPath: $0.0] == 0 && !optional.contains($0.0) }.map(\.1)

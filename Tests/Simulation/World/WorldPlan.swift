@@ -143,7 +143,12 @@ package struct WorldOptions: Hashable, Sendable {
     var hasReadOnlyMode: Bool { seed % 5 < 2 }
 
     /// In half of those seeds, every change has so many watchers that its delivery pauses.
-    var hasCrowdedWatches: Bool { hasSmallSteps && (seed % 12 < 6 || mutant == .readBeforeEvents || mutant == .lostDeliveryWakeUp) }
+    var hasCrowdedWatches: Bool {
+        hasSmallSteps && (seed % 12 < 6 || mutant == .readBeforeEvents || mutant == .lostDeliveryWakeUp)
+    }
+
+    /// Whether `LargeSession` runs.
+    var hasLargeSessions: Bool { mutant == nil ? seed % 15 == 0 : mutant == .lostCleanupWakeUp }
 
     /// Whether there may be fewer than three voters, in which case every voter is indispensable.
     var mayHaveSoleVoter: Bool { isGrowing || isChanging && (voterCount < 3 || seed % 4 < 2) }

@@ -1,8 +1,9 @@
 /// Checks the dependencies between modules.
 ///
 /// `Package.swift` lists each module's dependencies, and the test build checks that no module imports others. This rule
-/// adds two checks. A target may depend only on targets declared before it. Each layer may import only the toolchain
-/// modules allowed for it; these need no entry in the manifest.
+/// adds three checks. A target may depend only on targets declared before it. No file imports a module of a higher layer,
+/// and SwiftNIO begins at the network layer. Each layer may import only the toolchain modules allowed for it; these need no
+/// entry in the manifest.
 enum ImportRule {
     /// The toolchain modules whose use is restricted.
     private static let withSwift: Set<String> = [
@@ -21,18 +22,29 @@ enum ImportRule {
         }
     }
 
-    static func check(_ source: SwiftSource) -> [Finding] {
+    /// The layer of each of the project's Swift modules.
+    static func layers(of sources: [SwiftSource]) -> [String: Zone.Layer] {
+        Dictionary(sources.compactMap(\.zone).map { ($0.module, $0.layer) }) { first, _ in first }
+    }
+
+    static func check(_ source: SwiftSource, layers: [String: Zone.Layer]) -> [Finding] {
         guard let zone = source.zone else {
             let advice = "move this file into a module's folder; no module owns this path"
             return [Finding(path: source.file.path, line: 1, rule: "import", advice: advice)]
         }
         if zone.layer == .package { return checkManifest(source) }
         let refused = withSwift.subtracting(allowed(in: zone))
+        func isRefused(_ module: String) -> Bool {
+            let layer = module.hasPrefix("NIO") ? .network : layers[module] ?? .core
+            return refused.contains(module) || layer.rank > zone.layer.rank
+        }
         return source.tokens.indices.compactMap { index in
             guard source.tokens[index].text == "import", startsStatement(index, in: source) else { return nil }
             // `import Foundation`, `import struct Foundation.Data`
-            guard let module = [1, 2].map({ source.token(index + $0) }).first(where: { refused.contains($0.text) })
-            else { return nil }
+            let hasKind = ["struct", "class", "enum", "protocol", "typealias", "func", "let", "var"]
+                .contains(source.token(index + 1).text)
+            let module = source.token(index + (hasKind ? 2 : 1))
+            guard isRefused(module.text) else { return nil }
             return source.finding(
                 module, "import",
                 "\(zone.module) may not import \(module.text); move the code that needs it to a layer that may")

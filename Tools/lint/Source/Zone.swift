@@ -2,6 +2,18 @@
 struct Zone: Equatable {
     enum Layer: String {
         case core, storage, engine, network, facade, tool, benchmark, test, package
+
+        /// A layer imports no layer of a higher rank. Tools, benchmarks and tests are outside the product's libraries.
+        var rank: Int {
+            switch self {
+            case .core: 0
+            case .storage: 1
+            case .engine: 2
+            case .network: 3
+            case .facade: 4
+            case .tool, .benchmark, .test, .package: 5
+            }
+        }
     }
 
     var layer: Layer

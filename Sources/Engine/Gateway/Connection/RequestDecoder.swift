@@ -182,7 +182,8 @@ struct RequestDecoder {
             "its \(frame.byteCount) bytes exceed jute.maxbuffer; raise that setting on all servers, or write less at once",
             client: connection.endpoint, level: .warning)
         connection.trace.begin(header, body: RawSpan())
-        connection.act(connection.machine.fail(header, with: .badArguments, at: gateway.now), on: header, body: RawSpan())
+        connection.act(
+            connection.machine.fail(header, with: .badArguments, at: gateway.now), on: header, body: RawSpan())
     }
 
     /// The frame size limit. It is small until the client has a session and has authenticated, if that is required.
@@ -199,7 +200,8 @@ struct RequestDecoder {
         connection.cutOff(
             length > most
                 ? "a request of \(length) bytes exceeds jute.maxbuffer (\(most))"
-                : "a frame of \(length) bytes exceeds the limit for a client that has no session or has not authenticated")
+                : "a frame of \(length) bytes exceeds the limit for a client that has no session or has not authenticated"
+        )
     }
 }
 

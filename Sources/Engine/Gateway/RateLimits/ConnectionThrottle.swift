@@ -65,7 +65,8 @@ final class ConnectionThrottle {
             guard !isClosed else { return .wait }
             let until = waiting?.until ?? reserve(byteCount, connection)
             let gateway = connection.gateway
-            let awaitsAudit = gateway.settings.isAudited && operation.traits.kind == .write && gateway.host.isAuditBehind
+            let awaitsAudit =
+                gateway.settings.isAudited && operation.traits.kind == .write && gateway.host.isAuditBehind
             guard until <= gateway.now, !awaitsAudit else {
                 if waiting == nil { waitingSince = gateway.now }
                 waiting = (until, byteCount)

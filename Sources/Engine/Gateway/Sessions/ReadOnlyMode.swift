@@ -36,7 +36,8 @@ final class ReadOnlyMode {
         guard shouldBeActive != isActive else { return }
         isActive = shouldBeActive
         let message = isActive ? "read-only mode started" : "read-only mode ended"
-        gateway.logger.notice("\(message)", metadata: ["zxid": "\(hexadecimal(UInt64(bitPattern: engine.appliedWireZxid)))"])
+        gateway.logger.notice(
+            "\(message)", metadata: ["zxid": "\(hexadecimal(UInt64(bitPattern: engine.appliedWireZxid)))"])
         for connection in gateway.connections.all where connection.session != .none {
             connection.cutOff(message)
         }

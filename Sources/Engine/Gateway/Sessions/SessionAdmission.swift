@@ -96,7 +96,9 @@ package final class SessionAdmission {
         case .open(let timeout) where isReadOnly, .attach(_, _, let timeout) where isReadOnly:
             connectReadOnly(connection, request, timeoutMilliseconds: timeout)
         case .open(let timeout):
-            submit(connection) { engine.openSession($0, timeoutMilliseconds: timeout, password: connection.machine.password) }
+            submit(connection) {
+                engine.openSession($0, timeoutMilliseconds: timeout, password: connection.machine.password)
+            }
         case .attach(let session, let password, let timeout):
             submit(connection) {
                 engine.attachSession($0, session: session, password: password, timeoutMilliseconds: timeout)
@@ -104,7 +106,9 @@ package final class SessionAdmission {
         case .refuse(let response): answer(connection, response)
         case .hold: gateway.scheduler.suspend(connection, on: .zxid)
         case .closeBehind:
-            redirect(connection, "the client has seen zxid \(request.lastZxidSeen), which is later than this server's last zxid")
+            redirect(
+                connection,
+                "the client has seen zxid \(request.lastZxidSeen), which is later than this server's last zxid")
         }
     }
 
@@ -203,7 +207,8 @@ package final class SessionAdmission {
     /// Closes a connection if this server's data is too stale for its session.
     func closeIfStale(_ connection: Connection) {
         let now = connection.gateway.nowTick
-        guard connection.lease != nil, engine.isTooStale(forTimeoutMilliseconds: connection.timeoutMilliseconds, at: now)
+        guard connection.lease != nil,
+            engine.isTooStale(forTimeoutMilliseconds: connection.timeoutMilliseconds, at: now)
         else { return }
         let age = engine.unconfirmedMilliseconds(at: now) ?? 0
         connection.cutOff("this server's data is \(age) ms stale, more than a third of the session timeout")

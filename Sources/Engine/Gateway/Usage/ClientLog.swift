@@ -60,7 +60,8 @@ final class ClientLog {
     func refusedReconfiguration(_ reason: String, of connection: Connection) {
         guard let suppressed = refusedChanges.admit(at: connection.gateway.now) else { return }
         logger.warning(
-            "reconfig refused: \(reason)", metadata: ["client": "\(connection.endpoint)", "suppressed": "\(suppressed)"])
+            "reconfig refused: \(reason)",
+            metadata: ["client": "\(connection.endpoint)", "suppressed": "\(suppressed)"])
     }
 
     func failedRead(_ fault: StorageFault, at now: Int64) {

@@ -66,7 +66,9 @@ package struct ConnectionStatistics: Sendable {
     package init() {}
 
     @inline(__always)
-    mutating func noteReply(to operation: OpCode, xid: Int32, zxid: Int64, nanoseconds: Int64, count: UInt64, at now: Int64) {
+    mutating func noteReply(
+        to operation: OpCode, xid: Int32, zxid: Int64, nanoseconds: Int64, count: UInt64, at now: Int64
+    ) {
         if operation != .ping { lastOperation = operation }
         (lastXid, lastZxid, lastLatencyNanoseconds, lastReplyAt) = (xid, zxid, nanoseconds, now)
         sent += count

@@ -15,7 +15,7 @@ import ZooKeeperWire
 final class AuditLog: ApplyObserver {
     private let replica: ReplicaID
     private var logger: Logger
-    private let queue: (any QueuedLogHandler)?
+    let queue: (any QueuedLogHandler)?
     /// The lines of the executed commands that are not written yet. One command can have millions.
     private var pending: Deque<Lines> = []
 

@@ -26,7 +26,8 @@ final class ClientAdministration {
         _ body: RawSpan, of connection: Connection, into bytes: ByteBuilder, _ server: ZooKeeperServer
     ) throws -> ErrorCode {
         guard try Self.isAdministrator(connection.identities, server) else {
-            server.gateway.endings.note("admin request refused", "the client is no administrator", client: connection.endpoint)
+            server.gateway.endings.note(
+                "admin request refused", "the client is no administrator", client: connection.endpoint)
             return .noAuth
         }
         var reader = JuteReader(body, byteCountMax: ControlMessage.byteCountMax)

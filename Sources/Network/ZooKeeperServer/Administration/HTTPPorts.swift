@@ -72,7 +72,8 @@ struct HTTPPorts: Sendable {
         guard let keys else { invariantBroken("the keys of HTTPS port \(place.port) were not loaded", #fileID, #line) }
         return HTTPListener.Encryption(keys: keys, allowsPlain: place.allowsPlain) { reason, client in
             opening.value.server?.gateway.endings.note(
-                "HTTPS client refused", reason, client: client.map { ClientAddress($0).endpoint } ?? "unknown", level: .warning)
+                "HTTPS client refused", reason, client: client.map { ClientAddress($0).endpoint } ?? "unknown",
+                level: .warning)
         }
     }
 }

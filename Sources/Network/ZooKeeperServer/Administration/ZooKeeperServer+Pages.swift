@@ -70,7 +70,9 @@ extension ZooKeeperServer {
         page.heading("Busiest clients and paths")
         let links = Usage.Measure.allCases.map { $0 == measure ? "<b>\($0)</b>" : "<a href=\"/?by=\($0)\">\($0)</a>" }
         page.paragraph(
-            html: "Totals of the last \(gateway.usage.milliseconds(at: now) / 1_000) s, by \(links.joined(separator: " · "))")
+            html:
+                "Totals of the last \(gateway.usage.milliseconds(at: now) / 1_000) s, by \(links.joined(separator: " · "))"
+        )
         for (subject, table) in gateway.usage.tables {
             let rows: [[String]] = table.busiest(5, by: measure).map { name, total in
                 let isShown =

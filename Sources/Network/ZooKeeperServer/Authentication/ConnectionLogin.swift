@@ -125,7 +125,8 @@ final class ConnectionLogin {
         if let users = server.admissionControl.protection.users?.value,
             scheme.elementsEqual("user".utf8) || scheme.elementsEqual("digest".utf8) && users[name] != nil
         {
-            let password = Array(credentials.dropFirst(nameBytes.count + 1).prefix(GatewaySettings.loginFrameByteCountMax))
+            let password = Array(
+                credentials.dropFirst(nameBytes.count + 1).prefix(GatewaySettings.loginFrameByteCountMax))
             let (control, known) = (server.admissionControl, users[name]?.name)
             guard control.mayAuthenticate(self, as: known), control.admit(self) else { return }
             if let user = users.recall(name, password: password) { return conclude(header, .user(user)) }
@@ -192,7 +193,9 @@ final class ConnectionLogin {
         case .sasl(let step, let exchange):
             if let name = step.name {
                 let isSuper = name == "super" && security.superPassword != nil && exchange is DigestMD5
-                guard become(.init("sasl", name), isSuper: isSuper) else { return replies.refuse(header, with: .authFailed) }
+                guard become(.init("sasl", name), isSuper: isSuper) else {
+                    return replies.refuse(header, with: .authFailed)
+                }
                 server.audit?.note(login: connection, scheme: "sasl", user: name, hasSucceeded: true)
                 noteIdentities()
             } else {
@@ -223,7 +226,9 @@ final class ConnectionLogin {
         // If the configuration requires the `digest` scheme, a `user` identity also satisfies it: a user of the users
         // file can authenticate with a `digest` auth packet, and that password is verified.
         let schemes = security.requiredSchemes.flatMap { $0 == "digest" ? [$0, "user"] : [$0] }.map { Array($0.utf8) }
-        if connection.identities.proven.contains(where: { schemes.contains($0.scheme) }) { connection.isLoginRequired = false }
+        if connection.identities.proven.contains(where: { schemes.contains($0.scheme) }) {
+            connection.isLoginRequired = false
+        }
         if !connection.isLoginRequired, exchange == nil { server.admissionControl.release(self) }
     }
 

@@ -1,6 +1,7 @@
 import Consensus
 import CoreTypes
 import Gateway
+internal import Logging
 import PosixIO
 import ReplicaEngine
 import ZnodeTree
@@ -103,6 +104,9 @@ extension ZooKeeperServer {
                 "Times that a busy connection was paused to protect other clients' writes."),
             .counter(
                 "direct_read_count", statistics.directReadCount, "Socket reads that bypassed the channel pipeline."),
+            .counter(
+                "dropped_log_lines", (audit?.queue ?? logger.handler as? any QueuedLogHandler)?.droppedLineCount ?? 0,
+                "Log lines that were dropped because their destination stalled."),
             .counter(
                 "client_loop_crossings", clientLoops?.crossingCount ?? 0,
                 "Hand-offs between the client event loops and the engine's event loop."),

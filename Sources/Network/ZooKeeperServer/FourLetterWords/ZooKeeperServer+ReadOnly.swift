@@ -11,7 +11,8 @@ extension ZooKeeperServer {
     /// The response to `isro`. A read-only client moves to the first server that answers `rw`.
     var readOnlyStatus: String {
         if isReadOnly { return "ro" }
-        return gateway.sessions.refusal == nil && engine.mode != .electing ? "rw" : FourLetterWord.neitherReadOnlyNorWritable
+        return gateway.sessions.refusal == nil && engine.mode != .electing
+            ? "rw" : FourLetterWord.neitherReadOnlyNorWritable
     }
 
     /// The line that follows the version in `srvr` and `stat`.

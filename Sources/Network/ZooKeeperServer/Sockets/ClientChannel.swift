@@ -158,7 +158,9 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
     // MARK: Other protocols
 
     private func identify() {
-        guard let kind = FirstBytes(firstBytes, frameByteCountMax: server.configuration.frameByteCountMax) else { return }
+        guard let kind = FirstBytes(firstBytes, frameByteCountMax: server.configuration.frameByteCountMax) else {
+            return
+        }
         let bytes = exchange(&firstBytes, with: ByteBuffer())
         if case .frame = kind {
             stage = .frames

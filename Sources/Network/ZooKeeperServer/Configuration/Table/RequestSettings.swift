@@ -1,3 +1,5 @@
+import Gateway
+
 /// The keys that decide which requests the server serves, and how fast.
 enum RequestSettings {
     static let keys: [ConfigurationKey] = [
