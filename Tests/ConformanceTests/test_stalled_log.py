@@ -13,14 +13,19 @@ from support.wire import EPHEMERAL, Op, Wire, multi_set
 
 
 class StalledOutput:
-    """The server's standard error is a pipe, which is read only after `resume`."""
+    """The server's standard error or audit file is a pipe, which is read only after `resume`."""
 
-    def __init__(self, server, arguments):
-        self.path = server.folder / "stderr"
+    def __init__(self, server, arguments, is_audit_file=False):
+        self.path = server.folder / "pipe"
         os.mkfifo(self.path)
         self.reader = os.open(self.path, os.O_RDONLY | os.O_NONBLOCK)
-        self.text = b""
-        server.start(arguments, wrapper=["sh", "-c", 'exec "$@" 2>stderr', "sh"])
+        self.text, self.keeper = b"", None
+        if is_audit_file:
+            # Keeps the reader from seeing the end while the server reopens the file.
+            self.keeper = os.open(self.path, os.O_WRONLY)
+            server.start([*arguments, f"-Daviary.auditFile={self.path}"])
+        else:
+            server.start(arguments, wrapper=["sh", "-c", 'exec "$@" 2>pipe', "sh"])
         filler = os.open(self.path, os.O_WRONLY | os.O_NONBLOCK)
         for size in (4096, 1):
             with contextlib.suppress(BlockingIOError):
@@ -35,9 +40,14 @@ class StalledOutput:
                 self.text += piece
             os.close(self.reader)
 
-        thread = threading.Thread(target=read, daemon=True)
-        thread.start()
-        return thread
+        self.thread = threading.Thread(target=read, daemon=True)
+        self.thread.start()
+
+    def read_to_the_end(self):
+        if self.keeper:
+            os.close(self.keeper)
+        self.thread.join(10)
+        return self.text
 
 
 def connect(server, **options):
@@ -70,8 +80,9 @@ def test_a_server_stops_although_its_log_is_stalled(server):
     assert server.stop() == 0
 
 
-def test_audited_writes_wait_and_no_audit_line_is_lost(server):
-    output = StalledOutput(server, ["-Dzookeeper.audit.enable=true"])
+@pytest.mark.parametrize("is_audit_file", [False, True])
+def test_audited_writes_wait_and_no_audit_line_is_lost(server, is_audit_file):
+    output = StalledOutput(server, ["-Dzookeeper.audit.enable=true"], is_audit_file)
     path = "/" + "a" * 10_000
     with connect(server) as writer, connect(server) as reader:
         assert writer.create(path).error == 0
@@ -89,10 +100,10 @@ def test_audited_writes_wait_and_no_audit_line_is_lost(server):
             assert newcomer.exists(path).error == 0
         assert reader.exists(path).body.version == count - 1
 
-        thread = output.resume()
+        output.resume()
         assert writer.receive().error == 0
         assert reader.exists(path).body.version == count
         assert server.figure("dropped_log_lines") == 0
     assert server.stop() == 0
-    thread.join(10)
-    assert output.text.count(b"operation=setData") == count
+    lines = [line for line in output.read_to_the_end().decode().splitlines() if "operation=setData" in line]
+    assert len(lines) == count and all(line.endswith(f"znode={path}") for line in lines)

@@ -1,4 +1,5 @@
 import CoreTypes
+import TestDoubles
 import Testing
 
 @testable import Simulation
@@ -146,8 +147,16 @@ struct WorldTests {
     func rebuildWithEmptyLog() {
         var options = options(12_008, steps: 500)
         options.isGrowing = true
-        let report = World(options).run()
-        #expect(report.failure == nil && report.counters.storesRebuilt > 0, "\(report)")
+        let world = World(options)
+        let replica = world.replicas[0]
+        #expect(world.origin.kind == .standalone && world.origin.restoredSlot > .none)
+        world.begin()
+        world.crash(replica)
+        (replica.base, replica.isStoreMissing) = (ModelZnodeBase(), true)
+        world.start(replica)
+        #expect(world.failure == nil && world.counters.storesRebuilt == 1)
+        #expect(replica.engine?.appliedSlot == world.origin.restoredSlot)
+        for replica in world.replicas { world.abandon(replica) }
     }
 
     @Test("views are consistent and transactions are serializable", arguments: [1, 3])

@@ -148,6 +148,8 @@ struct SimulatedRunsTests {
         for seed: UInt64 in [1, 3, 5, 9] {
             var options = WorldOptions(seed: seed)
             options.stepCount = 4_000
+            // The model cannot predict the real store's page cache.
+            options.hasColdPages = false
             let world = World(options)
             world.wrapStore = { MirroredStore($0, files) }
             let report = world.run()

@@ -21,7 +21,7 @@ final class AuditFile: Sendable {
         Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
     }
 
-    /// Appends lines to the audit log.
+    /// Appends lines to the audit log, and waits while the file is a full pipe.
     ///
     /// - Returns: the lines that were not written whole. The caller must log them elsewhere.
     func append(_ lines: [UInt8]) -> ArraySlice<UInt8> {
@@ -30,7 +30,7 @@ final class AuditFile: Sendable {
                 close(file.descriptor)
                 file = (Self.open(path), time(nil))
             }
-            return max(write(file.descriptor, lines, lines.count), 0)
+            return LineQueue.write(lines, to: file.descriptor)
         }
         return lines[(lines[..<count].lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0)...]
     }

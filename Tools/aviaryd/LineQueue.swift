@@ -39,8 +39,10 @@ final class LineQueue: Sendable {
 
     /// The queue of standard error.
     convenience init(reportingDropped line: @escaping @Sendable (Int) -> String) {
-        self.init(name: "aviary-stderr", write: Self.writeToStandardError) {
-            Self.writeToStandardError(Array((line($0) + "\n").utf8))
+        self.init(name: "aviary-stderr") {
+            Self.write($0, to: STDERR_FILENO)
+        } reportDropped: {
+            Self.write(Array((line($0) + "\n").utf8), to: STDERR_FILENO)
         }
     }
 
@@ -88,13 +90,17 @@ final class LineQueue: Sendable {
         return true
     }
 
-    /// Waits for a slow reader. Other failures are ignored, because they cannot be reported.
-    private static func writeToStandardError(_ bytes: [UInt8]) {
+    /// Waits for a slow reader, and stops at any other failure.
+    ///
+    /// - Returns: the number of bytes that were written.
+    @discardableResult
+    static func write(_ bytes: [UInt8], to descriptor: Int32) -> Int {
         var rest = bytes[...]
         while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
-            guard count > 0 || errno == EINTR || errno == EAGAIN else { return }
+            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+            guard count > 0 || errno == EINTR || errno == EAGAIN else { break }
             if count > 0 { rest = rest.dropFirst(count) } else { usleep(1_000) }
         }
+        return bytes.count - rest.count
     }
 }

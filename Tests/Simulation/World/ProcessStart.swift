@@ -119,7 +119,7 @@ final class ProcessStart {
         let closedStore = ClosedModelStore(replica: replica) {
             if moment.image != nil { survivor = (replica.base, replica.isStoreMissing) }
         }
-        replica.base.missesPages = world.options.hasSmallSteps
+        replica.base.missesPages = world.options.hasSmallSteps && world.options.hasColdPages
         let engine = try ReplicaEngine.open(
             "/data", options: engineOptions(cluster), fileSystem: replica.disk,
             openStore: { _ throws(EngineError) in
@@ -149,7 +149,7 @@ final class ProcessStart {
             options.clock = { Tick(rawValue: UInt64(clamping: face.wall.rawValue - offset)) }
         }
         options.applyClock = { 0 }
-        options.alwaysLooksAhead = world.options.hasSmallSteps
+        options.alwaysLooksAhead = world.options.hasSmallSteps && world.options.hasColdPages
         options.scrub = nil
         options.journal = world.feed?.journalOptions
         // The first replica keeps whole slots, so that the others are compared with it.

@@ -105,7 +105,7 @@ extension World {
         if replica === leader { expiries.noteDelay(until: now) }
         if options.mutant == .expiryAfterPause { expireAll(at: replica) }
         // A process may first read from its peers, first run its timers, or first serve its clients.
-        let order = generator.index(3)
+        let order = options.mutant == .readBeforeClock ? 2 : generator.index(3)
         let first = order == 0 ? [] : held.filter { ($0.replica == nil) == (order == 2) }
         for event in first { perform(event) }
         if order == 2, replica.isIterationEndDue { perform(.iterationEnd(replica.place, runCount: replica.runCount)) }

@@ -171,7 +171,7 @@ package final class World {
             operationCount: history.operations.count, undecidedCount: undecidedCount)
     }
 
-    private func begin() {
+    func begin() {
         replicas[0].isStandalone = origin.kind == .standalone
         if origin.restoredSlot > .none {
             counters.restoredClusters += 1

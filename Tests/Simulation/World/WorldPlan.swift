@@ -119,6 +119,8 @@ package struct WorldOptions: Hashable, Sendable {
     package var isChanging = false
     /// `Transactors` run in addition to the clients.
     package var runsTransactions = false
+    /// Whether the store reports cold pages in the seeds with small steps.
+    package var hasColdPages = true
     /// Clients per replica.
     package var clientCount = 2
     /// The number of events in the safety phase.

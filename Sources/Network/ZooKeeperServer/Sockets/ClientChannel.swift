@@ -90,7 +90,7 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
         case .identifying:
             firstBytes.writeBuffer(&incoming)
             identify()
-        case .text, .lingering: break
+        case .text, .lingering: gateway.statistics.receivedByteCount += UInt64(incoming.readableBytes)
         }
     }
 
