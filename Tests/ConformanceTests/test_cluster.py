@@ -1,6 +1,7 @@
 """Several replicas, each a process: what one acknowledged all have, whoever dies, and nobody's clients notice but its own."""
 
 import contextlib
+import json
 import os
 import socket
 import subprocess
@@ -75,6 +76,14 @@ def test_the_servers_are_listed(cluster):
             data, stat = client.get("/zookeeper/config")
             assert data.decode().split("\n") == [*lines, "version=1"] and stat.data_length == len(data)
         assert "leader changed leader=" in replica.output
+
+
+def test_json_log_lines_have_fields(tmp_path):
+    with Cluster(tmp_path, 3) as three:
+        three[1].options = ["--log-format", "json"]
+        three.start()[1].wait_for_output(r"leader changed.*\n")
+        line = json.loads(next(line for line in three[1].output.splitlines() if "leader changed" in line))
+    assert line["message"] == "leader changed" and line["leader"] in ("1", "2", "3") and int(line["slot"]) >= 1
 
 
 def test_every_server_serves(cluster):

@@ -276,4 +276,4 @@ def test_a_former_program_can_open_it_until_something_new_was_done(server):
         client.create("/zookeeper/quota/a", b"")
     server.stop()
     assert "commands 2" in (server.data / "identity").read_text()
-    assert re.search("command version activated.* version=2 ", server.output)
+    assert re.search(r"command version activated.* version=2\b", server.output)

@@ -216,8 +216,8 @@ def test_a_large_snapshot_is_waited_for(short_logs, report):
             f"an empty directory had {TREE_MEGABYTES} MB after {time.monotonic() - begun:.1f} s, and somebody else waited"
             f" for {bystander.worst * 1000:.0f} ms at most"
         )
-    victim.wait_for_output("receiving a snapshot from a peer: ")
-    wait_until(lambda: any("verifying, " in replica.output for replica in cluster), 10, "somebody verifies")
+    victim.wait_for_output("receiving a snapshot from a peer ")
+    wait_until(lambda: any("step=verifying" in replica.output for replica in cluster), 10, "somebody verifies")
     donors = [replica for replica in cluster if "sending a snapshot to a peer" in replica.output]
     assert len(donors) == 1, "it went from one donor to the next"
     check_equal(cluster)

@@ -155,7 +155,7 @@ def test_a_standalone_server_rolls_back_until_its_first_ttl_znode(server, former
         assert server.stop() == 0
     server.program = None
     create_ttls(server.start(), {"/lasting": 3600})
-    server.wait_for_output("command version activated.* version=6 ")
+    server.wait_for_output(r"command version activated.* version=6\b")
     assert server.stop() == 0
     server.program = former
     assert "version 6" in server.refuse()

@@ -157,7 +157,8 @@ struct DivergenceTests {
         let bytes = Array("aviary-peers".utf8)
         try cluster[1].disk.replaceFile("/data/peers", with: bytes.span.bytes)
         try cluster[1].start(now: cluster.now)
-        #expect(cluster[1].engine?.takeNotices().contains { $0.contains("ignoring /data/peers") } == true)
+        #expect(
+            cluster[1].engine?.takeNotices().contains { $0.description.hasSuffix("again path=/data/peers") } == true)
     }
 
     @Test("a replica that applied another value is repaired, even if the trees are equal again")

@@ -186,6 +186,8 @@ struct ExpiryTests {
         let changes = try #require(cluster[3].engine?.counters.leaderChanges)
         cluster.pass(milliseconds: 25_000)
         #expect(changes > 2 && cluster[3].engine?.counters.leaderChanges == changes)
-        #expect(cluster.leader?.engine?.takeNotices().contains { $0.hasPrefix("leader preference suspended") } == true)
+        #expect(
+            cluster.leader?.engine?.takeNotices().contains { $0.message.hasPrefix("leader preference suspended") }
+                == true)
     }
 }

@@ -60,7 +60,7 @@ struct ReadmissionTests {
         #expect(isMember(wiped, in: cluster))
         #expect(wiped.has("/r1") && wiped.has("/r\(count)"))
         for replica in cluster.replicas { #expect(replica.engine?.counters.readmissions == 1) }
-        let notices = try #require(wiped.engine).takeNotices()
+        let notices = try #require(wiped.engine).takeNotices().map(\.description)
         #expect(notices.contains { $0.contains("readmitted server=\(wiped.identity.replica.rawValue)") })
         #expect(notices.last == "this server is now a voter")
         cluster.expectAgreement()
@@ -165,7 +165,7 @@ struct ReadmissionTests {
         cluster.pass(milliseconds: 1_000)
         #expect(leader.engine?.counters.refusedAdmissions == 3)
         #expect(leader.engine?.membership.firstSlot == Slot.none)
-        let notices = try #require(leader.engine).takeNotices()
+        let notices = try #require(leader.engine).takeNotices().map(\.description)
         #expect(notices.count { $0.contains("cannot rejoin as a voter") } == 1)
     }
 

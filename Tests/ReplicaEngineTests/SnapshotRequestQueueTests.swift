@@ -59,7 +59,7 @@ struct SnapshotGivingTests {
         #expect(traffic.askedReplicas.count == 1, "it went on to another donor")
         #expect(receiving.isSuperset(of: [.asking, .waiting, .receiving]), "\(receiving)")
         #expect(sending.isSuperset(of: [.verifying, .sending]), "\(sending)")
-        #expect(away.engine?.takeNotices().contains { $0.contains("waiting, ") } == true)
+        #expect(away.engine?.takeNotices().contains { $0.description.contains("step=waiting") } == true)
         // Verifying the file again for each request would make the receiver wait each time.
         let read = cluster.replicas.compactMap { $0.engine?.counters.verifiedSnapshotByteCount }.reduce(0, +)
         let size = try #require(away.engine?.counters.installedByteCount)

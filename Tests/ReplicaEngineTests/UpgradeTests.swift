@@ -179,7 +179,8 @@ struct UpgradeTests {
         programs.write("with")
         programs.check(inForce: next)
         for replica in cluster.replicas {
-            #expect(replica.engine?.takeNotices().filter { $0.contains("command version activated") }.count == 1)
+            #expect(
+                replica.engine?.takeNotices().filter { $0.message.hasPrefix("command version activated") }.count == 1)
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Clustering
 internal import CoreMetrics
 internal import CoreTypes
 internal import Logging
@@ -38,7 +39,7 @@ final class StoreReporter {
     func report(_ engine: ReplicaEngine, watchCount: Int, now: Tick) {
         guard now >= tick else { return }
         tick = now.adding(milliseconds: Self.periodMilliseconds)
-        for notice in engine.takeNotices() { logger.notice("\(directory): \(notice)") }
+        logger.log(engine.takeNotices(), common: ["directory": .string(directory)])
         let status = engine.status
         if status.healthWarning != healthWarning {
             healthWarning = status.healthWarning

@@ -463,7 +463,7 @@ package final class ClusterMember {
     /// Writes the engine's notices to the log. Call it at the end of each event-loop iteration.
     package func logNotices() {
         guard let engine else { return }
-        for notice in engine.takeNotices() { logger.notice("\(notice)") }
+        logger.log(engine.takeNotices())
     }
 
     private func logMissingVoters() {

@@ -86,7 +86,9 @@ extension ReplicaEngine {
         versions.want(CommandVersion.fifth)
         guard versions.next(self) < CommandVersion.fifth else { return }
         notices.append(
-            "writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a release "
-                + "before 0.3; upgrade and start all servers")
+            """
+            writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a \
+            release before 0.3; upgrade and start all servers
+            """)
     }
 }

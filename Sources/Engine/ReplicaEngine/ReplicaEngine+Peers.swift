@@ -219,7 +219,7 @@ extension ReplicaEngine {
         guard forwarder.follow(leader, ballot: ballot) else { return }
         if isClustered, leader != .none, leader != previous {
             counters.leaderChanges += 1
-            notices.append("leader changed leader=\(serverID(of: leader)) slot=\(chosenSlot.next.rawValue)")
+            notices.append("leader changed", ["leader": serverID(of: leader), "slot": chosenSlot.next.rawValue])
         }
         admission.reconsider(now: now)
         barriers.leaderChanged()

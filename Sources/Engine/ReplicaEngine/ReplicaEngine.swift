@@ -186,7 +186,7 @@ package final class ReplicaEngine {
     }
 
     /// The lines for the server log since the last call, oldest first.
-    package func takeNotices() -> [String] { notices.takeAll() }
+    package func takeNotices() -> [Notice] { notices.takeAll() }
 
     /// Runs `body` with the tree; for reads of the driver's thread.
     package func read<Result, Failure: Error>(

@@ -1,3 +1,4 @@
+internal import Clustering
 package import CoreTypes
 import Cryptography
 package import Gateway
@@ -99,7 +100,7 @@ package final class ZooKeeperServer {
     private func closeRoot() { if rootClosing?.isDone(at: now) == true { rootClosing = nil } }
 
     private func writeNotices() {
-        for notice in engine.takeNotices() { logger.notice("\(notice)") }
+        logger.log(engine.takeNotices())
     }
 
     // MARK: Readiness

@@ -83,7 +83,7 @@ package struct PreparedStore: Equatable, Sendable {
 }
 
 /// The progress of a snapshot transfer to or from this replica, for operators.
-package struct TransferStatus: Equatable, Sendable, CustomStringConvertible {
+package struct TransferStatus: Equatable, Sendable {
     package enum Step: String, Sendable {
         /// No transfer is in progress.
         case none
@@ -109,8 +109,7 @@ package struct TransferStatus: Equatable, Sendable, CustomStringConvertible {
     /// The total bytes of this step; 0 if unknown.
     package var byteCount: UInt64 = 0
 
-    package var description: String {
-        let size = byteCount == 0 ? "" : ", \(doneByteCount / 1_000_000) of \(byteCount / 1_000_000) MB"
-        return "\(step.rawValue)\(size)"
+    func notice(_ message: StaticString, peer: ServerID) -> Notice {
+        Notice(message, ["peer": peer, "step": step.rawValue, "done_bytes": doneByteCount, "total_bytes": byteCount])
     }
 }

@@ -121,7 +121,8 @@ final class SnapshotReceiver {
         guard let installation else { return }
         // A removed server gets no snapshot. It keeps asking, because it may be added again.
         if !engine.isReportedRemoved, installation.notice.isDue(now: engine.now) {
-            engine.notices.append("receiving a snapshot from a peer: \(status)")
+            engine.notices.append(
+                status.notice("receiving a snapshot from a peer", peer: engine.serverID(of: installation.donor)))
         }
         guard installation.phase == .receiving else { return }
         // The applied slot has advanced, so a peer's log supplied the missing values after all and the snapshot is no
@@ -254,8 +255,11 @@ final class SnapshotReceiver {
         engine.counters.installations += 1
         engine.counters.lastInstallationMilliseconds = milliseconds
         engine.notices.append(
-            "snapshot installed peer=\(engine.serverID(of: installation.donor)) slot=\(prepared.slot.rawValue) "
-                + "milliseconds=\(milliseconds)")
+            "snapshot installed",
+            [
+                "peer": engine.serverID(of: installation.donor), "slot": prepared.slot.rawValue,
+                "milliseconds": milliseconds,
+            ])
         end(engine)
     }
 }

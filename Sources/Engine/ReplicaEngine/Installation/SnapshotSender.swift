@@ -103,7 +103,7 @@ final class SnapshotSender {
 
     private func note(_ status: TransferStatus, _ engine: ReplicaEngine) {
         guard requests.note(status, now: engine.now) else { return }
-        engine.notices.append("sending a snapshot to a peer: \(status) peer=\(engine.serverID(of: status.peer))")
+        engine.notices.append(status.notice("sending a snapshot to a peer", peer: engine.serverID(of: status.peer)))
     }
 }
 

@@ -25,7 +25,8 @@ enum DigestMismatch: String, CaseIterable {
         do throws(FileError) {
             try unsafe directory.fileSystem.replaceFile(path(in: directory), with: bytes.span.bytes)
         } catch {
-            engine.notices.append("cannot record the digest mismatch, so a restart would serve this tree: \(error)")
+            engine.notices.append(
+                "cannot record the digest mismatch, so a restart would serve this tree", ["error": error])
         }
     }
 

@@ -46,10 +46,15 @@ final class HistoryExchange {
     private func act(on verdict: DigestComparison.Verdict, _ slot: Slot, _ engine: ReplicaEngine) {
         guard verdict == .differs || comparison.isDisputed(at: slot), let first = firstSlot(inPeriodOf: slot, engine)
         else { return }
-        let reason = "history mismatch: a value in slots \(first.rawValue) to \(slot.rawValue) differs from"
-        if verdict == .differs { return DigestMismatch.repair("\(reason) that of the other replicas", engine) }
+        if verdict == .differs {
+            let slots = "slots \(first.rawValue) to \(slot.rawValue)"
+            return DigestMismatch.repair(
+                "history mismatch: a value in \(slots) differs from that of the other replicas", engine)
+        }
         guard exchange(&loggedPeriod, with: first) != first else { return }
-        engine.notices.append("\(reason) another voter's; check the disks and memory of the servers")
+        engine.notices.append(
+            "history mismatch: a value differs from another voter's; check the disks and memory of the servers",
+            ["first_slot": first.rawValue, "last_slot": slot.rawValue])
     }
 
     /// Nil on a standalone server.

@@ -16,7 +16,7 @@ final class PeerMemory {
     func load(_ engine: ReplicaEngine) {
         guard let file = PeersFile.read(in: engine.directory) else {
             let path = engine.directory.path.appending(PeersFile.name)
-            return engine.notices.append("ignoring \(path), which cannot be read; it will be written again")
+            return engine.notices.append("ignoring an unreadable file; it will be written again", ["path": path])
         }
         saved = file
         for (replica, position) in file.positions { positions.restore(position, of: replica) }
@@ -48,7 +48,7 @@ final class PeerMemory {
     /// The background write has failed or was cancelled, and must be repeated.
     func writeFailed(_ error: FileError?, _ engine: ReplicaEngine) {
         saved = PeersFile()
-        if let error { engine.notices.append("cannot save how far the peers have synced: \(error)") }
+        if let error { engine.notices.append("cannot save how far the peers have synced", ["error": error]) }
     }
 
     /// Saves changes at shutdown, after the maintenance threads have stopped.

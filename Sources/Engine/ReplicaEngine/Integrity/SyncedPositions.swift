@@ -84,7 +84,7 @@ final class SyncedPositions {
         do throws(FileError) {
             try unsafe directory.fileSystem.replaceFile(markerPath(in: directory), with: bytes.span.bytes)
         } catch {
-            engine.notices.append("cannot mark the data directory as an old copy: \(error)")
+            engine.notices.append("cannot mark the data directory as an old copy", ["error": error])
         }
         engine.stop("\(reason); \(remedy(directory))")
     }

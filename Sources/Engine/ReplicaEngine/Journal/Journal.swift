@@ -28,7 +28,7 @@ package final class Journal: Sendable {
         var oldest: Zxid
         /// The results of the slots that the log still has are kept beyond the retention time.
         var firstLoggedSlot = Slot.none
-        var notice: String?
+        var notice: Notice?
         /// The newest blocks that were written. A consumer that keeps up reads these instead of their file.
         var recent: [JournalBlock] = []
         var bookmarks = JournalBookmarks()
@@ -101,12 +101,12 @@ package final class Journal: Sendable {
         wallClock: @escaping @Sendable () -> WallClockTime
     ) {
         (self.folder, self.options, self.wallClock) = (folder, options, wallClock)
-        var (files, oldest, notice) = ([JournalFile](), checkpoint, String?.none)
+        var (files, oldest, notice) = ([JournalFile](), checkpoint, Notice?.none)
         do throws(FileError) {
             files = try folder.files(through: checkpoint)
             try folder.removeAll(except: files)
         } catch {
-            notice = "cannot open the journal: \(error)"
+            notice = Notice("cannot open the journal", ["error": error])
         }
         for file in files.reversed() {
             guard file.hasChanges, file.end == oldest else { break }
@@ -145,7 +145,8 @@ package final class Journal: Sendable {
             if state.blockByteCount - (state.blocks.first?.byteCount ?? 0) > Self.unwrittenByteCountMax {
                 state.removeBlocks(through: slot)
                 state.oldest = state.start.zxid
-                state.notice = "the journal dropped changes that it could not write in time; check the data disk"
+                state.notice = Notice(
+                    "the journal dropped changes that it could not write in time; check the data disk")
             }
             state.closeBlock()
             return state.blockByteCount >= options.fileByteCount
@@ -166,7 +167,7 @@ package final class Journal: Sendable {
     func logBegins(at slot: Slot) { state.withLock { $0.firstLoggedSlot = slot } }
 
     /// A line for the server log.
-    func takeNotice() -> String? { state.withLock { $0.notice.take() } }
+    func takeNotice() -> Notice? { state.withLock { $0.notice.take() } }
 
     // MARK: Writing
 
@@ -242,7 +243,7 @@ package final class Journal: Sendable {
             }
             if let extended { folder.remove(extended) }
         } catch {
-            if !writer.isFailing { state.withLock { $0.notice = "cannot write the journal: \(error)" } }
+            if !writer.isFailing { state.withLock { $0.notice = Notice("cannot write the journal", ["error": error]) } }
             (writer.last, writer.isFailing) = (nil, true)
         }
         if bytes.count >= options.blockByteCount { bytes.removeAll(keepingAtMost: 2 * options.fileByteCount) }
@@ -334,8 +335,9 @@ package final class Journal: Sendable {
         state.withLock { state in
             guard state.files.contains(file) else { return }
             state.oldest = max(state.oldest, file.end.zxid)
-            state.notice =
-                "a journal file is corrupt or missing, so the change feed begins after it: \(folder.path)/\(file.name)"
+            state.notice = Notice(
+                "a journal file is corrupt or missing, so the change feed begins after it",
+                ["path": "\(folder.path)/\(file.name)"])
         }
     }
 }

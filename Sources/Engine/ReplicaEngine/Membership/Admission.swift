@@ -101,8 +101,8 @@ final class Admission {
         // one election timeout after its last message.
         if count == 2 {
             engine.notices.append(
-                "server \(engine.serverID(of: sender.replica)) cannot rejoin as a voter: a server is still running on "
-                    + "the data directory that it would replace")
+                "a server cannot rejoin as a voter: the data directory that it would replace is still in use",
+                ["server": engine.serverID(of: sender.replica)])
         }
     }
 

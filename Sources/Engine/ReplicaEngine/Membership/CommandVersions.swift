@@ -55,7 +55,7 @@ final class CommandVersions {
         // A directory that starts at this version was never used by an older binary, so there is no upgrade to log.
         guard slot.rawValue > 1 else { return }
         engine.notices.append(
-            "command version activated; older binaries are now refused version=\(version) slot=\(slot.rawValue)")
+            "command version activated; older binaries are now refused", ["version": version, "slot": slot.rawValue])
     }
 
     /// Records in the identity file the version needed to open the directory. Durable on success.

@@ -52,8 +52,8 @@ final class KnownDirectories {
         else { return }
         if record(.duplicate, of: directory, engine) {
             engine.notices.append(
-                "duplicate server ID: another process uses this server's ID, and will get no vote; stop it "
-                    + "incarnation=\(directory.incarnation.value)")
+                "duplicate server ID: another process uses this server's ID, and will get no vote; stop it",
+                ["incarnation": directory.incarnation.value])
         }
         for peer in engine.links.connected { engine.links.report(.directory(directory, .duplicate), to: peer) }
     }

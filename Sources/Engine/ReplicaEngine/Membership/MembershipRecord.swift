@@ -122,21 +122,23 @@ final class MembershipRecord {
     }
 
     private func report(_ newest: Membership, after previous: Membership, _ engine: ReplicaEngine) {
-        func fields(_ replica: ReplicaID) -> String {
-            "server=\(engine.serverID(of: replica)) slot=\(firstSlot.rawValue)"
-        }
+        let slot = firstSlot.rawValue
         for member in newest.members where member.isVoter && !previous.members.contains(member) {
             let replica = member.identity.replica
             guard previous.voters.contains(replica) else {
-                engine.notices.append("voter added \(fields(replica))")
+                engine.notices.append("voter added", ["server": engine.serverID(of: replica), "slot": slot])
                 continue
             }
             engine.counters.readmissions += 1
             engine.notices.append(
-                "voter readmitted \(fields(replica)) incarnation=\(member.identity.incarnation.value)")
+                "voter readmitted",
+                [
+                    "server": engine.serverID(of: replica), "slot": slot,
+                    "incarnation": member.identity.incarnation.value,
+                ])
         }
         for replica in previous.voters where !newest.voters.contains(replica) {
-            engine.notices.append("voter removed \(fields(replica))")
+            engine.notices.append("voter removed", ["server": engine.serverID(of: replica), "slot": slot])
         }
     }
 

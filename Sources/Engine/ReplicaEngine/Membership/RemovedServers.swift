@@ -121,8 +121,10 @@ extension ReplicaEngine {
         guard slot > appliedSlot else { return }
         if !isLeftOut {
             notices.append(
-                "this server was removed from the cluster; it serves no clients until it is added with aviaryctl "
-                    + "cluster add peer=\(serverID(of: peer)) slot=\(slot.rawValue)")
+                """
+                this server was removed from the cluster; it serves no clients until it is added with aviaryctl \
+                cluster add
+                """, ["peer": serverID(of: peer), "slot": slot.rawValue])
         }
         membership.reportedRemoval = (slot, now)
     }

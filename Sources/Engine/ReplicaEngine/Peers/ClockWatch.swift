@@ -27,14 +27,15 @@ struct ClockWatch {
         let former = exchange(&offset, with: current)
         if abs(current - former) > Self.toleranceMilliseconds {
             engine.counters.clockSteps += 1
-            engine.notices.append("wall clock stepped; check its synchronization step_ms=\(current - former)")
+            engine.notices.append("wall clock stepped; check its synchronization", ["step_ms": current - former])
         }
         let lag = lastStamp.rawValue - wall.rawValue
         let isLagging = lag > Self.toleranceMilliseconds
         engine.counters.clockBehindMilliseconds = isLagging ? UInt64(lag) : 0
         if isLagging, !isLagReported {
             engine.notices.append(
-                "wall clock is behind the last write; ctime and mtime stand still until it catches up behind_ms=\(lag)")
+                "wall clock is behind the last write; ctime and mtime stand still until it catches up",
+                ["behind_ms": lag])
         }
         // A lag near the tolerance is reported once.
         isLagReported = isLagging || isLagReported && lag > 0
@@ -54,7 +55,7 @@ struct ClockWatch {
         guard !isSkewReported, now >= since.adding(milliseconds: Self.skewDurationMilliseconds) else { return }
         isSkewReported = true
         engine.notices.append(
-            "wall clocks differ; check their synchronization server=\(engine.serverID(of: farthest.peer)) "
-                + "ahead_ms=\(farthest.milliseconds)")
+            "wall clocks differ; check their synchronization",
+            ["server": engine.serverID(of: farthest.peer), "ahead_ms": farthest.milliseconds])
     }
 }

@@ -137,7 +137,7 @@ final class LeaderPolicy {
             lastAttempt.map({ now >= $0.adding(milliseconds: terms.retry) }) ?? true
         else { return }
         lastAttempt = now
-        if loggedReason != reason { engine.notices.append("transferring leadership: \(terms.text)") }
+        if loggedReason != reason { engine.notices.append("transferring leadership", ["reason": terms.text]) }
         loggedReason = reason
         switch reason {
         // Resign instead of transferring leadership. A transfer requires bringing the successor up to date, and this
@@ -202,8 +202,10 @@ final class LeaderPolicy {
         returnCount = isSoon ? returnCount + 1 : 0
         guard returnCount == Self.returnCountMax else { return }
         engine.notices.append(
-            "leader preference suspended: the leadership keeps returning to this server; give all servers the same "
-                + "aviary.leaders and aviary.neverLead, or use aviaryctl cluster set")
+            """
+            leader preference suspended: the leadership keeps returning to this server; give all servers the same \
+            aviary.leaders and aviary.neverLead, or use aviaryctl cluster set
+            """)
     }
 
     private func reason(_ engine: ReplicaEngine) -> Reason? {

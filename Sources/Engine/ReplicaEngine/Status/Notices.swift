@@ -3,7 +3,7 @@ internal import ZnodeTree
 
 /// Buffers lines for the server log until the driver collects them.
 final class Notices {
-    @safe @exclusivity(unchecked) private var lines: [String] = []
+    @safe @exclusivity(unchecked) private var lines: [Notice] = []
     /// Quotas that were reported, and when each may be reported again.
     private var quotas: [(path: [UInt8], isRefused: Bool, quietUntil: Tick)] = []
 
@@ -11,7 +11,9 @@ final class Notices {
     private static let lineCountMax = 64
     private static let quotaCountMax = 16
 
-    func append(_ line: String) {
+    func append(_ message: StaticString, _ fields: KeyValuePairs<String, Any> = [:]) { append(Notice(message, fields)) }
+
+    func append(_ line: Notice) {
         if lines.count == Self.lineCountMax { lines.removeFirst() }
         lines.append(line)
     }
@@ -27,9 +29,10 @@ final class Notices {
         // The quota limits are text that a client wrote, so drop whitespace and non-ASCII characters before logging
         // them.
         let limits = String(decoding: excess.limits, as: UTF8.self).filter { $0.isASCII && !$0.isWhitespace }
-        let problem = excess.isRefused ? "hard quota exceeded, write refused" : "soft quota exceeded"
-        append("\(path): \(problem): \(excess.nodeCount) znodes, \(excess.byteCount) bytes; \(limits)")
+        append(
+            excess.isRefused ? "hard quota exceeded, write refused" : "soft quota exceeded",
+            ["path": path, "znodes": excess.nodeCount, "bytes": excess.byteCount, "limits": limits])
     }
 
-    func takeAll() -> [String] { lines.isEmpty ? [] : exchange(&lines, with: []) }
+    func takeAll() -> [Notice] { lines.isEmpty ? [] : exchange(&lines, with: []) }
 }

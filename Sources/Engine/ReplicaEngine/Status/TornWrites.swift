@@ -24,10 +24,9 @@ extension ReplicaEngine {
     /// Lets the leader treat `tornWrites` as never written.
     package func discardTornWrites() {
         guard stopReason == nil, let torn = tornWrites else { return }
-        notices.append(
-            "discarding torn writes at the operator's request "
-                + "slots=\(torn.slots.map { "\($0.rawValue)" }.joined(separator: ",")) "
-                + "missing=\(torn.missingServers.map { "\($0)" }.joined(separator: ","))")
+        let slots = torn.slots.map { "\($0.rawValue)" }.joined(separator: ",")
+        let missing = torn.missingServers.map { "\($0)" }.joined(separator: ",")
+        notices.append("discarding torn writes at the operator's request", ["slots": slots, "missing": missing])
         step { $0.discardTornSlots(into: &$1) }
     }
 }
