@@ -334,7 +334,7 @@ struct ClusterTests {
             return message.carriedValue != nil
         }
         late.engine?.campaign()
-        cluster.wait("the lead") { late.engine?.consensus.isLeader ?? false }
+        cluster.wait("the lead") { late.engine?.consensus.state.isLeader ?? false }
         writer.forgetReplies()
         writer.create("/after")
         cluster.wait("the write", milliseconds: 3_000) { writer.replies == ["executed 0"] }

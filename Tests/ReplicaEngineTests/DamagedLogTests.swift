@@ -33,7 +33,7 @@ struct DamagedLogTests {
         cluster.loses = { _, _, _ in false }
         holder.failLogReads(true)
         // The values read during startup are no longer cached.
-        #expect(holder.engine?.readChosen(Slot(rawValue: 1)) == nil)
+        #expect(holder.engine?.slots.readChosen(Slot(rawValue: 1)) == nil)
         other.engine?.campaign()
         cluster.pass(milliseconds: 1_000)
         #expect(holder.engine?.stopReason?.contains("cannot be read from the log") == true)

@@ -22,7 +22,7 @@ struct LongWorkTests {
     }
 
     private func pass(_ driver: EngineDriver, milliseconds: UInt64) {
-        driver.engine.tick(now: driver.engine.now.adding(milliseconds: milliseconds))
+        driver.engine.tick(now: driver.engine.time.now.adding(milliseconds: milliseconds))
         driver.settle()
     }
 
@@ -190,7 +190,7 @@ struct LongWorkTests {
             let (left, isClosed) = (engine.watches.count(of: watcher), engine.read { $0.ephemeralCount } == 0)
             #expect(engine.awaitsDelivery(watcher, maySetWatch: false) == (isClosed && left > 0))
             #expect(!engine.awaitsDelivery(other, maySetWatch: false))
-            engine.tick(now: engine.now)
+            engine.tick(now: engine.time.now)
             #expect(engine.hasYielded || !engine.isDeliveryPaused)
             #expect(left == 0 || driver.sessionEvents.last != .closed)
             return 1_000 - left

@@ -19,15 +19,15 @@ struct OutageTests {
                 cluster.pass(milliseconds: 100)
             }
         }
-        var timeouts: [UInt64?] { cluster.replicas.map { $0.engine?.consensus.electionTimeoutMilliseconds } }
-        let ballot = cluster.leader?.engine?.consensus.promised
+        var timeouts: [UInt64?] { cluster.replicas.map { $0.engine?.consensus.state.electionTimeoutMilliseconds } }
+        let ballot = cluster.leader?.engine?.consensus.state.promised
         stall(300, count: 1)
         #expect(timeouts == [400, 400, 400])
         stall(300, count: 2)
         stall(500, count: 3)
         stall(900, count: 3)
         #expect(timeouts == [1_600, 1_600, 1_600])
-        #expect(cluster.leader?.engine?.consensus.promised == ballot)
+        #expect(cluster.leader?.engine?.consensus.state.promised == ballot)
         cluster.pass(milliseconds: 30_000)
         #expect(timeouts == [400, 400, 400])
     }
@@ -42,7 +42,7 @@ struct OutageTests {
             guard case .consensus(let message)? = try? PeerWire.decode(body.span.bytes).message else { return false }
             return receiver == laggard && message.carriesValue
         }
-        for number in 0...(leader.engine?.consensus.configuration.membershipDelaySlotCount ?? 0) {
+        for number in 0...(leader.engine?.consensus.state.configuration.membershipDelaySlotCount ?? 0) {
             leader.create("/n\(number)")
             cluster.settle()
         }

@@ -31,7 +31,7 @@ struct ReadmissionTests {
     }
 
     private func newest(_ replica: TestReplica) -> Membership? {
-        replica.engine?.consensus.memberships.last?.membership
+        replica.engine?.consensus.state.memberships.last?.membership
     }
 
     private func isMember(_ replica: TestReplica, in cluster: TestCluster) -> Bool {
@@ -89,7 +89,7 @@ struct ReadmissionTests {
         #expect(leader.replies == [])
         cluster.pass(milliseconds: 3_000)
         #expect(leader.replies == [])
-        #expect(leader.engine?.consensus.memberships.count == 1, "the change is decided without it")
+        #expect(leader.engine?.consensus.state.memberships.count == 1, "the change is decided without it")
         cluster.isolated = []
         cluster.wait("the write", milliseconds: 20_000) { leader.has("/early") }
         cluster.wait("the readmission", milliseconds: 10_000) { wiped.engine?.isVoting == true }
@@ -180,7 +180,7 @@ struct ReadmissionTests {
         if isClean {
             for replica in cluster.replicas {
                 #expect(newest(replica)?.voterIndex(of: wiped.identity) != nil)
-                #expect(replica.engine?.consensus.memberships.count == 1)
+                #expect(replica.engine?.consensus.state.memberships.count == 1)
                 #expect(replica.engine?.replay.slotCount == 0)
             }
         }
@@ -204,7 +204,7 @@ struct ReadmissionTests {
             // No-ops would fill the window at once, so drop their messages.
             cluster.loses = { _, _, _ in leader.engine?.membership.firstSlot != Slot.none }
         }
-        #expect(leader.engine?.consensus.memberships.count == 2)
+        #expect(leader.engine?.consensus.state.memberships.count == 2)
         for replica in cluster.replicas { replica.crash() }
         cluster.loses = { _, _, _ in false }
         for replica in cluster.replicas { try replica.start(now: cluster.now) }

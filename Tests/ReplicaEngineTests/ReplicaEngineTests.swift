@@ -88,10 +88,10 @@ struct ReplicaEngineTests {
         driver.open(timeoutMilliseconds: 2_000)
         driver.submit(.create) { $0.append(createRequest: "/e", data: nil, mode: .ephemeral) }
         driver.settle()
-        let start = driver.engine.now
+        let start = driver.engine.time.now
         driver.engine.tick(now: start.adding(milliseconds: 1_500))
         driver.engine.touch(
-            SessionLease(driver.session, timeoutMilliseconds: 2_000, requestedAt: start), at: driver.engine.now)
+            SessionLease(driver.session, timeoutMilliseconds: 2_000, requestedAt: start), at: driver.engine.time.now)
         driver.engine.tick(now: start.adding(milliseconds: 3_000))
         driver.settle()
         #expect(driver.stat("/e") != nil)
@@ -158,7 +158,7 @@ struct ReplicaEngineTests {
         let frozenSlot = try #require(again.engine.read { $0.frozenDelta?.meta.appliedSlot.rawValue })
         #expect((8...10).contains(frozenSlot))
         check(again)
-        again.engine.tick(now: again.engine.now)
+        again.engine.tick(now: again.engine.time.now)
         #expect(again.engine.stepMaintenance())
         again.engine.processCompletions()
         #expect(again.engine.status.checkpointSlot.rawValue == frozenSlot)

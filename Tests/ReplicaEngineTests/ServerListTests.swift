@@ -69,7 +69,7 @@ struct ServerListTests {
         var change = ServerChange()
         change.leaving = ["\(removed.options.replica.rawValue)"]
         leader.submit(try leader.plan(change))
-        cluster.wait("the end of the grace period") { leader.isCutOff(removed.options.replica) }
+        cluster.wait("the end of the grace period") { leader.cluster.isCutOff(removed.options.replica) }
         cluster.pass(milliseconds: 1_000)
         #expect(removed.appliedSlot == leader.appliedSlot)
         #expect(try #require(removed.unconfirmedMilliseconds) >= 1_000)
@@ -149,7 +149,7 @@ struct ServerListTests {
         }
         leader.submit(try leader.plan(ServerChange(leaving: ["\(others[1].rawValue)"])))
         cluster.pass(milliseconds: 1_500)
-        #expect(leader.voters.count == 2 && leader.consensus.memberships.count == 1 && !leader.hasReleasedLeavers)
+        #expect(leader.voters.count == 2 && leader.consensus.state.memberships.count == 1 && !leader.hasReleasedLeavers)
         cluster.loses = { _, _, _ in false }
         cluster.wait("the end of the change") { cluster.replicas.allSatisfy { $0.engine?.changeInProgress == nil } }
         #expect(cluster[others[1].rawValue].engine?.isLeftOut == true)
@@ -179,7 +179,7 @@ struct ServerListTests {
         cluster.settle()
         removed.engine?.campaign()
         cluster.settle()
-        #expect(removed.engine?.isLeading == true && removed.engine?.consensus.mayVote == false)
+        #expect(removed.engine?.consensus.isLeading == true && removed.engine?.consensus.state.mayVote == false)
         #expect(cluster.leader == nil)
         let withholding = cluster.loses
         cluster.loses = { $1 == removed.identity.replica && withholding($0, $1, $2) }

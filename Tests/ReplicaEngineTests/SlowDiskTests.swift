@@ -39,7 +39,7 @@ struct SlowDiskTests {
         // Each write is durable five slots after it was applied.
         slow.writesLeft = 0
         try Self.write(400, by: leader, in: cluster) { number in
-            try #require(engine.appliedSequence > engine.log.durableSequence)
+            try #require(engine.slots.appliedSequence > engine.log.durableSequence)
             slow.writesLeft = number < 5 ? 0 : 1
             deltaByteCount = max(deltaByteCount, engine.status.deltaByteCount)
         }

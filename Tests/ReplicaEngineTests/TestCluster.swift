@@ -95,9 +95,9 @@ final class TestCluster {
     var description: String {
         replicas.map { replica in
             guard let engine = replica.engine else { return "\(replica.identity.replica.rawValue) is dead" }
-            return "\(replica.identity.replica.rawValue): \(engine.roleState), chosen \(engine.chosenSlot.rawValue), "
+            return "\(replica.identity.replica.rawValue): \(engine.roleState), chosen \(engine.slots.chosen.rawValue), "
                 + "applied \(engine.appliedSlot.rawValue), damaged \(engine.counters.damagedSlots), "
-                + "retained from \(engine.consensus.firstRetainedSlot.rawValue)"
+                + "retained from \(engine.consensus.state.firstRetainedSlot.rawValue)"
         }.joined(separator: "; ")
     }
 

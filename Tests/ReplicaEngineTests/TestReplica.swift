@@ -306,7 +306,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         guard let engine else { return nil }
         return engine.read { $0.digest() }
     }
-    var isServing: Bool { engine?.consensus.isServing ?? false }
+    var isServing: Bool { engine?.consensus.state.isServing ?? false }
 
     func forgetSession() { session = .none }
 

@@ -36,7 +36,10 @@ struct TornLogTests {
             }
             cluster.pass(milliseconds: 3_000)
             #expect(cluster.leader == nil)
-            #expect(holders.contains { $0.engine?.consensus.undecidedSlot?.missingVoters == [absent.identity.replica] })
+            #expect(
+                holders.contains {
+                    $0.engine?.consensus.state.undecidedSlot?.missingVoters == [absent.identity.replica]
+                })
         }
         try absent.start(now: cluster.now)
         cluster.wait("a leader") { cluster.leader != nil }
@@ -57,7 +60,8 @@ struct TornLogTests {
         #expect(damaged.damageLog(at: "/lost"))
         for replica in [damaged, other] { try replica.start(now: cluster.now) }
         cluster.pass(milliseconds: 3_000)
-        let leader = try #require(cluster.replicas.compactMap(\.engine).first { $0.consensus.undecidedSlot != nil })
+        let leader = try #require(
+            cluster.replicas.compactMap(\.engine).first { $0.consensus.state.undecidedSlot != nil })
         #expect(leader.tornWrites?.missingServers == (isTorn ? [ServerID(absent.identity.replica)] : nil))
         #expect(leader.outage(ageMax: 1_000)?.description.contains("discard-torn-writes") == isTorn)
         leader.discardTornWrites()
@@ -112,7 +116,7 @@ struct TornLogTests {
         slow.crash()
         #expect(slow.damageLog(at: "/torn"))
         try slow.start(now: cluster.now)
-        let promise = try #require(slow.engine?.consensus.makePromise(.none, firstSlot: slot))
+        let promise = try #require(slow.engine?.consensus.state.makePromise(.none, firstSlot: slot))
         #expect(promise.unknown.isEmpty && promise.entries.map(\.value) == [.torn])
         cluster.expectAgreement()
     }
@@ -197,7 +201,7 @@ struct TornLogTests {
     func tornWithoutMembership() throws {
         let cluster = try TestCluster.serving(count: 1)
         let server = cluster[1]
-        let membership = MembershipCodec.encode(try #require(server.engine?.newestMembership))
+        let membership = MembershipCodec.encode(try #require(server.engine?.cluster.newestMembership))
         for path in ["/kept", "/torn"] {
             server.create(path)
             cluster.settle()

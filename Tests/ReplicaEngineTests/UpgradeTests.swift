@@ -116,7 +116,7 @@ struct UpgradeTests {
         InstallationTests.write(500, by: leader, in: cluster)
         // This replica has missed the activation.
         let engine = try #require(away.engine)
-        engine.identity.commandVersion = released
+        engine.cluster.identity.commandVersion = released
         away.disk.inject(FaultInjection(.write, errno: .noSpace, isPersistent: true, pathPart: "/data/identity"))
         cluster.isolated = []
         cluster.wait("the snapshot", milliseconds: 20_000) { engine.counters.installations == 1 }
@@ -220,7 +220,7 @@ struct UpgradeTests {
         batch.stamp(.zero, commandVersion: ReplicaEngine.commandVersionMax + 1)
         let engine = try #require(follower.engine)
         let accept = Accept(
-            ballot: engine.consensus.promised, slot: engine.appliedSlot.next, value: batch.descriptor,
+            ballot: engine.consensus.state.promised, slot: engine.appliedSlot.next, value: batch.descriptor,
             chosenThrough: engine.appliedSlot)
         let (message, bytes, before) = (ByteBuilder(), batch.bytes, engine.appliedSlot)
         PeerWire.append(.consensus(.accept(accept)), payload: bytes.bytes, to: message)

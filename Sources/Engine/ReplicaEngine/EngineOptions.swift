@@ -54,7 +54,7 @@ package struct EngineOptions: Sendable {
     package var runsMaintenanceThreads = true
     /// Whether requests pass through a `Lookahead` even if the store is small enough for the page cache.
     package var alwaysLooksAhead = false
-    /// The monotonic clock. Timers follow the driver's ticks instead; see `ReplicaEngine.readClock`.
+    /// The monotonic clock. Timers follow the driver's ticks instead; see `DriverClock.read`.
     package var clock: @Sendable () -> Tick = { MonotonicClock.tick }
     /// The schedule and rate of the scrub; nil disables scrubbing.
     package var scrub: ScrubOptions? = ScrubOptions()

@@ -69,7 +69,7 @@ extension ReplicaEngine {
     /// Leader only: if the cluster's ACL checking differs from this replica's setting, proposes a no-op. Every proposal
     /// carries the setting, so it then takes effect without waiting for a client's write.
     func proposeACLSetting() {
-        guard pending.isEmpty, proposals.isEmpty, decisions.isEmpty else { return }
+        guard slots.pending.isEmpty, proposals.isEmpty, decisions.isEmpty else { return }
         let status = aclStatus
         guard status == .skippedByLeader || status == .checkedByLeader,
             versions.next(self) >= CommandVersion.fifth
@@ -85,7 +85,7 @@ extension ReplicaEngine {
         guard CommandVersion.hasWriteBySASLSuper(bytes.bytes, commandCount: batch.commandCount) else { return }
         versions.want(CommandVersion.fifth)
         guard versions.next(self) < CommandVersion.fifth else { return }
-        notices.append(
+        diagnostics.log(
             """
             writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a \
             release before 0.3; upgrade and start all servers

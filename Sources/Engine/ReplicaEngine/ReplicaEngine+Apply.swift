@@ -46,12 +46,12 @@ extension ReplicaEngine {
     }
 
     /// Whether all applied slots are durable in this replica's log. A quorum can choose a slot before that.
-    var isAppliedDurable: Bool { isAppliedRecorded && appliedSequence <= log.durableSequence }
+    var isAppliedDurable: Bool { isAppliedRecorded && slots.appliedSequence <= log.durableSequence }
 
     /// Whether the records of all applied slots have been appended to the log, though not necessarily synced. If so,
     /// they are at or before the log position `appliedSequence`.
     var isAppliedRecorded: Bool {
-        membership.isRecorded(chosenSlot: chosenSlot) && !records.lacksValue(through: appliedSlot)
+        membership.isRecorded(chosenSlot: slots.chosen) && !records.lacksValue(through: appliedSlot)
     }
 
     /// Tells consensus what the log has made durable since the last call.
@@ -73,10 +73,10 @@ extension ReplicaEngine {
     /// Applies chosen slots in order, and delivers their results. After a fixed amount of work, it leaves the rest to the
     /// next wake-up.
     func applyChosen(through last: Slot = Slot(rawValue: .max)) {
-        guard appliedSlot < chosenSlot || delivery.isPaused, !deferred.hasYielded, stopReason == nil else { return }
+        guard appliedSlot < slots.chosen || delivery.isPaused, !deferred.hasYielded, stopReason == nil else { return }
         let before = appliedSlot
         notifyPeersFirst()
-        reads.loadPending(through: chosenSlot, self)
+        reads.loadPending(through: slots.chosen, self)
         delivery.renewBudget(stepCost: deferred.costMax, eventCountPerZnode: options.eventCountPerZnode)
         var hasWorked = delivery.isPaused
         if hasWorked {
@@ -85,15 +85,15 @@ extension ReplicaEngine {
             deferred.yield(self)
         }
         var cost = 0
-        while appliedSlot < min(chosenSlot, last), !deferred.hasYielded, stopReason == nil, mayApply {
+        while appliedSlot < min(slots.chosen, last), !deferred.hasYielded, stopReason == nil, mayApply {
             guard cost < deferred.costMax, deferred.isWithinSlot || !isReadAwaitingQuota else {
                 deferred.yield(self)
                 break
             }
             let slot = appliedSlot.next
-            if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
+            if let held = slots.pending[slot], held.batch != nil || held.value.kind == .noOp {
                 cost += apply(slot, held.batch, held.sequence)
-            } else if !consensus.isDamaged(slot), let (entry, batch) = readChosen(slot) {
+            } else if !consensus.state.isDamaged(slot), let (entry, batch) = slots.readChosen(slot) {
                 cost += apply(slot, entry.byteCount == 0 ? nil : batch, log.lastSequence)
             } else {
                 reportDamage(of: slot)
@@ -110,7 +110,7 @@ extension ReplicaEngine {
     /// to do so, and that replica should know of the write by then (article *0009*). Batches that are waiting to be
     /// proposed go out in the same messages.
     private func notifyPeersFirst() {
-        guard isClustered, isProposing, sessions.mayOthersHaveClients(self) else { return }
+        guard isClustered, consensus.isProposing, sessions.mayOthersHaveClients(self) else { return }
         closeCurrent()
         forwarder.sendUnsent(self)
         proposeWaiting()
@@ -119,9 +119,8 @@ extension ReplicaEngine {
 
     /// Reports that the next slot is unreadable. Consensus fetches it from a peer, and the apply then resumes.
     private func reportDamage(of slot: Slot) {
-        guard reportedDamage != slot else { return }
-        reportedDamage = slot
-        counters.damagedSlots += 1
+        guard slots.noteDamage(of: slot) else { return }
+        diagnostics.counters.damagedSlots += 1
         step { $0.damaged(SlotRange(first: slot, last: slot), into: &$1) }
     }
 
@@ -129,7 +128,7 @@ extension ReplicaEngine {
     /// (`hasRoom`). No replica applies to a store that is about to be replaced.
     private var mayApply: Bool {
         if receiver.blocksApply { return false }
-        if isLeading || deferred.isWithinSlot { return true }
+        if consensus.isLeading || deferred.isWithinSlot { return true }
         return !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
     }
 
@@ -137,7 +136,7 @@ extension ReplicaEngine {
     ///
     /// - Returns: the cost of the step.
     private func apply(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence) -> Int {
-        invariant(slot <= chosenSlot && slot == pending.base.next, "a slot is applied out of order or unchosen")
+        invariant(slot <= slots.chosen && slot == slots.pending.base.next, "a slot is applied out of order or unchosen")
         let (bytes, isContinued) = (batch?.bytes ?? noBytes, deferred.isWithinSlot)
         guard isContinued || begin(slot, batch), let done = execute(slot, bytes) else { return 0 }
         let observer = observer
@@ -172,15 +171,15 @@ extension ReplicaEngine {
     /// Returns nil if the store has failed.
     private func execute(_ slot: Slot, _ bytes: ByteBuilder) -> ApplyStep? {
         let (output, keepsAllEvents) = (output, keepsAllEvents)
-        output.keepsEvents = !inPlace(&watches) { $0.isEmpty } || keepsAllEvents
+        output.keepsEvents = !inPlace(&gateways.watches) { $0.isEmpty } || keepsAllEvents
         let start = deferred.slotNanoseconds == nil ? 0 : options.applyClock()
         defer { deferred.slotNanoseconds? += options.applyClock() - start }
         do throws(StorageFault) {
             return try shared.withLock { tree throws(StorageFault) in
                 let done = try tree.advance(
-                    slot: slot, proposal: bytes.bytes, watches: &watches,
+                    slot: slot, proposal: bytes.bytes, watches: &gateways.watches,
                     keepsAllEvents: keepsAllEvents || output.changes != nil, costMax: deferred.costMax, into: output)
-                appliedZxid = tree.lastZxid
+                slots.appliedZxid = tree.lastZxid
                 deferred.note(tree)
                 return done
             }
@@ -204,13 +203,11 @@ extension ReplicaEngine {
             commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
             nanoseconds: deferred.slotNanoseconds)
         digests.history.add(batch, in: slot, self)
-        pending.removeFirst()
-        appliedSlot = slot
-        appliedSequence = max(appliedSequence, sequence)
+        slots.noteApplied(slot, sequence: sequence)
         membership.applied(slot, firstSlot: firstSlot, listChangeCount: listChangeCount, self)
         versions.follow(version, since: slot, self)
-        if let excess = output.exceededQuota, isProposing { notices.append(excess, now: now) }
-        counters.commands += UInt64(output.executedCount)
+        if let excess = output.exceededQuota, consensus.isProposing { diagnostics.log(excess, now: time.now) }
+        diagnostics.counters.commands += UInt64(output.executedCount)
         journal?.record(slot, lastZxid: appliedZxid, output)
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: appliedZxid, output: output)
         if let batch { recycle(batch) }
@@ -233,10 +230,10 @@ extension ReplicaEngine {
 
     /// Continues after the tree was replaced with a snapshot. All clients were disconnected when the installation began.
     func continueFromSnapshot(at slot: Slot) {
-        appliedSequence = .none
+        slots.forgetRecordsOfApplied()
         let (memberships, version) = shared.withLock { tree in
             invariant(tree.appliedSlot == slot, "another snapshot was installed than was recorded")
-            appliedZxid = tree.lastZxid
+            slots.appliedZxid = tree.lastZxid
             clock.advance(to: tree.lastTime)
             sessions.reset(highest: tree.highestSessions[options.replica.rawValue])
             membership.adopt(tree, self)
@@ -246,21 +243,19 @@ extension ReplicaEngine {
         guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
         versions.record(version, self)
         versions.follow(version, since: slot, self)
-        (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
+        slots.skip(through: slot)
         membership.readList(self)
-        reportedDamage = nil
-        (counters.storeCorruption, counters.lastSnapshotError) = (nil, nil)
+        (diagnostics.counters.storeCorruption, diagnostics.counters.lastSnapshotError) = (nil, nil)
         delivery.reset()
-        pending.skip(through: slot)
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))
         barriers.removeAll()
-        watches = WatchTable()
+        gateways.watches = WatchTable()
         proposals.removeAll()
         forwarder.outstanding = OutstandingBatches()
         digests.reset()
         for gateway in gateways.all { gateway.commandsDropped() }
         noteCongestion()
-        checkpointer.schedule.installed(slot: slot, now: now)
+        checkpointer.schedule.installed(slot: slot, now: time.now)
         checkpointer.schedule.formerStoreByteCount = store.byteCount
         checkpointer.upkeep.failRequests(
             MaintenanceFailure("the store was replaced by a peer's snapshot, and is compact"))

@@ -113,7 +113,7 @@ extension ReplicaEngine {
     /// Called when an attachment's connection closes. Removes its watches. The session remains until it times out or is
     /// attached again.
     package func detach(_ attachment: AttachmentID) {
-        watches.removeAll(of: attachment)
+        gateways.watches.removeAll(of: attachment)
         barriers.remove(of: attachment)
         sessions.detach(attachment)
         // Stop waiting for the result of the attachment's open-session or attach-session command, because no session
@@ -135,13 +135,13 @@ extension ReplicaEngine {
         if isClustered {
             let batchNumber = followsCommands ? proposals.lastNumber : 0
             barriers.add(attachment, token: token, afterBatch: batchNumber, mayUseLease: mayUseLease)
-        } else if proposals.isEmpty && pending.isEmpty && !delivery.isPaused {
+        } else if proposals.isEmpty && slots.pending.isEmpty && !delivery.isPaused {
             gateways[attachment]?.barrierReached(attachment, token: token)
         } else {
             // The barrier must wait for the last command accepted so far. Batches get consecutive slots in order, so
             // that command's slot is the applied slot, plus the number of proposed but unapplied slots, plus the number
             // of batches that have no slot yet.
-            let slot = Slot(rawValue: appliedSlot.rawValue + UInt64(pending.slotCount + proposals.slotCount))
+            let slot = Slot(rawValue: appliedSlot.rawValue + UInt64(slots.pending.slotCount + proposals.slotCount))
             barriers.add(attachment, token: token, afterSlot: slot)
         }
     }
@@ -198,8 +198,8 @@ extension ReplicaEngine {
 
     /// Prefetches the znodes of the pending commands while `write` waits for the disk.
     private func prefetching(_ write: () -> Bool) -> Bool {
-        guard Prefetcher.isWorthwhile, !isClustered, pending.commandCount >= Prefetcher.commandCountMin,
-            prefetcher.begin(pending)
+        guard Prefetcher.isWorthwhile, !isClustered, slots.pending.commandCount >= Prefetcher.commandCountMin,
+            prefetcher.begin(slots.pending)
         else { return write() }
         // The prefetch thread must stop before the driver does any other work, because the driver reuses a batch's
         // memory after applying it.
@@ -215,7 +215,7 @@ extension ReplicaEngine {
     package func prepare() -> Bool {
         guard Prefetcher.isWorthwhile, !isClustered else { return false }
         if !proposals.waiting.isEmpty, !checkpointer.schedule.mustWait(options) { proposeWaiting() }
-        guard let batch = pending.firstBatch(where: { !$0.isLookedUp && !Prefetcher.leavesOut($0) }) else {
+        guard let batch = slots.pending.firstBatch(where: { !$0.isLookedUp && !Prefetcher.leavesOut($0) }) else {
             return false
         }
         batch.lookUp(in: shared, count: Self.lookUpCount)
@@ -258,7 +258,7 @@ extension ReplicaEngine {
         let usesReserve = leftByteCount == 0 && usesLogReserve
         let isFull =
             !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
-        return isFull || !log.canHold(backlogByteCount: needed + pending.byteCount) ? .diskFull : .accepted
+        return isFull || !log.canHold(backlogByteCount: needed + slots.pending.byteCount) ? .diskFull : .accepted
     }
 
     func submitInternal(
@@ -299,7 +299,7 @@ extension ReplicaEngine {
     /// them if this replica no longer leads, because the next leader issues its own.
     private func closeDecisions() {
         guard !decisions.isEmpty else { return }
-        if isProposing {
+        if consensus.isProposing {
             proposals.waiting.append(decisions)
             decisions = proposals.makeBatch()
         } else {

@@ -5,6 +5,8 @@ package import PosixIO
 package import SystemPackage
 package import ZnodeTree
 
+extension ReplicaEngine: FaultHandler {}
+
 extension ReplicaEngine {
     /// Opens a data directory and replays its log. A standalone engine is the leader when this returns.
     ///
@@ -77,18 +79,17 @@ extension ReplicaEngine {
     package func corruptionFound(_ reason: String) {
         guard stopReason == nil else { return }
         store.requireRebuild()
-        if hasOtherVoters { return storeFailed(reason) }
-        counters.storeCorruption = "\(reason); restart this server to rebuild the store"
+        if cluster.hasOtherVoters { return storeFailed(reason) }
+        diagnostics.counters.storeCorruption = "\(reason); restart this server to rebuild the store"
     }
 
     /// Stops the engine permanently. It then proposes, applies and delivers nothing.
     func stop(_ reason: String) {
         guard stopReason == nil else { return }
-        stopReason = reason
-        effects.removeAll()
-        consensus.storageFailed(into: &effects)
+        faults.markStopped(reason)
+        consensus.feed { $0.storageFailed(into: &$1) }
         sender.sendEffects(self)
-        _ = forwarder.follow(.none, ballot: .none)
+        if consensus.follow(.none, ballot: .none) { forwarder.leaderChanged() }
         checkpointer.failRequests(reason)
         for gateway in gateways.all { gateway.engineStopped(reason) }
     }
@@ -121,7 +122,7 @@ extension ReplicaEngine {
         log.close()
         if failure == nil { failure = log.failure?.description }
         if failure == nil { failure = log.status.archiveFailure.map { "the archive is incomplete: \($0)" } }
-        stopReason = stopReason ?? Self.closedReason
+        faults.markStopped(Self.closedReason)
         shared.withLock { $0.close() }
         store.close()
         directory.release()
@@ -164,7 +165,7 @@ extension ReplicaEngine {
     /// and also completes its proposals if it needs no other voter to choose them.
     private var isWorkInFlight: Bool {
         if !records.isDurable, log.failure == nil { return true }
-        return isProposing && !hasOtherVoters && !(pending.isEmpty && proposals.waiting.isEmpty)
+        return consensus.isProposing && !cluster.hasOtherVoters && !(slots.pending.isEmpty && proposals.waiting.isEmpty)
     }
 
     /// Writes the in-memory deltas to the store on this thread. Returns the error message if that fails.

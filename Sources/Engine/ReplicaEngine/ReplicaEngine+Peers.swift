@@ -9,20 +9,10 @@ extension ReplicaEngine {
     /// A peer's snapshot is being installed, and this replica serves no clients.
     package var isInstalling: Bool { receiver.isInstalling }
 
-    package var roleState: RoleState { inPlace(&consensus) { $0.roleState } }
+    package var roleState: RoleState { consensus.roleState }
 
     /// The current leader, as far as this replica knows.
-    package var leader: ReplicaID {
-        switch roleState {
-        case .follower(let leader, _): leader
-        case .candidate: .none
-        case .leader(_, let isServing): isServing ? options.replica : .none
-        }
-    }
-
-    /// False for a standalone server and a sole voter. Neither may depend on a peer: observers can be down, or can need a
-    /// snapshot from this replica.
-    var hasOtherVoters: Bool { voters != [options.replica] }
+    package var leader: ReplicaID { consensus.leader }
 
     /// The mode that ZooKeeper's four-letter words report for this replica.
     package var mode: ReplicaMode {
@@ -40,7 +30,7 @@ extension ReplicaEngine {
     ///
     /// The value grows while the replica has no contact with a leader that a quorum has confirmed. It also grows while
     /// the replica fails to apply the chosen slots, for example because its disk is full.
-    package var unconfirmedMilliseconds: UInt64? { unconfirmedMilliseconds(at: now) }
+    package var unconfirmedMilliseconds: UInt64? { unconfirmedMilliseconds(at: time.now) }
 
     /// Whether a session's requests must not be served, because the applied state is staler than a third of its timeout
     /// (article *Design*, Reads are local).
@@ -55,7 +45,7 @@ extension ReplicaEngine {
 
     package func unconfirmedMilliseconds(at now: Tick) -> UInt64? {
         guard isClustered else { return nil }
-        let since = freshness.tick ?? openTick
+        let since = freshness.tick ?? time.openTick
         return now.rawValue - min(now.rawValue, since.rawValue)
     }
 
@@ -72,11 +62,11 @@ extension ReplicaEngine {
         guard stopReason == nil else { return }
         let (payload, peer) = (body.extracting(payloadOffset...), sender.replica)
         admission.noteContact(with: sender, self)
-        membership.removed.heard(from: sender)
+        cluster.removed.heard(from: sender)
         peerMemory.positions.note(message, from: sender)
         switch message {
-        case .forward where isCutOff(peer), .fetchSnapshot where isCutOff(peer),
-            .consensus(.askLease) where isCutOff(peer):
+        case .forward where cluster.isCutOff(peer), .fetchSnapshot where cluster.isCutOff(peer),
+            .consensus(.askLease) where cluster.isCutOff(peer):
             break
         case .consensus(let message): receive(message, payload, from: sender)
         case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer, self)
@@ -92,7 +82,7 @@ extension ReplicaEngine {
         case .formation: break
         case .admission: admission.receiveRequest(from: sender, self)
         case .directory(let directory, let finding): directories.receive(finding, of: directory, self)
-        case .removed(let slot): noteRemoval(asOf: slot, from: peer)
+        case .removed(let slot): membership.noteRemoval(asOf: slot, from: peer, self)
         case .standing(let durable, let isCurrent):
             reports.receive(durableThrough: durable, isCurrent: isCurrent, from: sender, self)
         case .synced(let position): SyncedPositions.check(position, from: peer, self)
@@ -118,7 +108,7 @@ extension ReplicaEngine {
         links.versions[replica] = PeerLinks.Versions(serverID: id, commands: commandVersion, messages: messageVersion)
         peerMemory.positions.remind(replica, self)
         directories.share(with: replica, self)
-        reports.connectionChanged(replica, now: now)
+        reports.connectionChanged(replica, now: time.now)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)
         leaderPolicy.resumePreference()
@@ -130,17 +120,17 @@ extension ReplicaEngine {
         guard stopReason == nil else { return }
         links.versions[replica] = nil
         sender.quickest.forget()
-        reports.connectionChanged(replica, now: now)
+        reports.connectionChanged(replica, now: time.now)
         admission.peerDisconnected(replica)
-        electionTimeout.disconnected(replica)
+        consensus.electionTimeout.disconnected(replica)
         step { $0.peerDisconnected(replica, into: &$1) }
     }
 
     /// Part of a large message was sent or received; see `ConsensusReplica.transferProgressed`.
     package func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         guard stopReason == nil else { return }
-        consensus.transferProgressed(direction, with: replica)
-        if direction == .outgoing { forwarder.transferProgressed(to: replica, now: now) }
+        consensus.state.transferProgressed(direction, with: replica)
+        if direction == .outgoing { forwarder.transferProgressed(to: replica, now: time.now) }
     }
 
     /// Starts an election; for tests.
@@ -151,7 +141,7 @@ extension ReplicaEngine {
     /// A replica that reports a long lag is not asked. It would decline, and writes would pause in vain.
     package func transferLeadership(to replica: ReplicaID = .none) {
         if let report = reports[replica], report.currentSince == nil,
-            consensus.isFar(report.durableThrough, behind: chosenSlot)
+            consensus.state.isFar(report.durableThrough, behind: slots.chosen)
         {
             return
         }
@@ -172,17 +162,17 @@ extension ReplicaEngine {
         }
         switch message {
         case .accepted(ballot: _, first: _, let last):
-            sender.noteAcknowledgement(of: last, by: peer, in: newestMembership)
+            sender.noteAcknowledgement(of: last, by: peer, in: cluster.newestMembership)
         case .heartbeat(let heartbeat):
-            electionTimeout.noteHeartbeat(from: peer.replica, ballot: heartbeat.ballot, now: now)
+            consensus.electionTimeout.noteHeartbeat(from: peer.replica, ballot: heartbeat.ballot, now: time.now)
         case .heartbeatReply(let ballot, _, _):
-            electionTimeout.noteHeartbeat(from: peer.replica, ballot: ballot, now: now)
+            consensus.electionTimeout.noteHeartbeat(from: peer.replica, ballot: ballot, now: time.now)
         default: break
         }
         step { $0.receive(message, from: peer, into: &$1) }
         barriers.release(self)
         guard let (slot, batch) = arrived.take() else { return }
-        if pending[slot]?.batch !== batch { recycle(batch) }
+        if slots.pending[slot]?.batch !== batch { recycle(batch) }
     }
 
     /// Handles a peer's `touches` message, a list of 64-bit numbers. Each is either the ID of a session whose client
@@ -191,15 +181,15 @@ extension ReplicaEngine {
         for offset in stride(from: 0, through: payload.byteCount - 8, by: 8) {
             let number = payload.integer(at: offset, UInt64.self)
             if number < ClusterClock.sessionNumberMin {
-                clock.receive(WallClockTime(rawValue: Int64(number)), from: peer, now: readClock())
+                clock.receive(WallClockTime(rawValue: Int64(number)), from: peer, now: time.read())
             } else {
-                expiry.record(readClock(), with: SessionID(rawValue: number), self)
+                expiry.record(time.read(), with: SessionID(rawValue: number), self)
             }
         }
     }
 
     func beginTerm(_ ballot: Ballot) {
-        leadingSince = now
+        consensus.beginLeading(at: time.now)
         expiry.beginLeading(ballot, self)
         clock.beginTerm(ballot, self)
         reaper.beginTerm()
@@ -215,13 +205,14 @@ extension ReplicaEngine {
             }
         handover.roleChanged(ended: expiry.endTerm(), self)
         if case .leader(_, isServing: true) = role { beginTerm(ballot) }
-        let previous = forwarder.leader
-        guard forwarder.follow(leader, ballot: ballot) else { return }
+        let previous = consensus.followedLeader
+        guard consensus.follow(leader, ballot: ballot) else { return }
+        forwarder.leaderChanged()
         if isClustered, leader != .none, leader != previous {
-            counters.leaderChanges += 1
-            notices.append("leader changed", ["leader": serverID(of: leader), "slot": chosenSlot.next.rawValue])
+            diagnostics.counters.leaderChanges += 1
+            diagnostics.log("leader changed", ["leader": serverID(of: leader), "slot": slots.chosen.next.rawValue])
         }
-        admission.reconsider(now: now)
+        admission.reconsider(now: time.now)
         barriers.leaderChanged()
         sender.quickest.forget()
         proposals.waiting.removeAll()

@@ -7,7 +7,8 @@ internal import ZnodeTree
 extension ReplicaEngine {
     /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
-        while isProposing, let batch = proposals.waiting.first, hasRoom(for: batch), !consensus.isBacklogged,
+        while consensus.isProposing, let batch = proposals.waiting.first, hasRoom(for: batch),
+            !consensus.state.isBacklogged,
             !leaderPolicy.isDraining
         {
             guard propose(batch) else { break }
@@ -25,17 +26,16 @@ extension ReplicaEngine {
             time, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
             aclSetting: version >= CommandVersion.fifth ? options.aclSetting : nil,
             trailer: version >= CommandVersion.sixth ? trailer : nil)
-        effects.removeAll()
         let value = batch.descriptor
-        guard let slot = consensus.propose(value, into: &effects) else {
-            if !effects.divergences.isEmpty { noteDivergences() }
+        guard let slot = consensus.feed({ $0.propose(value, into: &$1) }) else {
+            if !consensus.effects.divergences.isEmpty { noteDivergences() }
             return false
         }
         batch.seal()
         proposals.waiting.removeFirst()
         if !isClustered { proposals.byteCount -= batch.commandByteCount }
-        pending.hold(PendingValue(ballot: consensus.promised, value: value, batch: batch), in: slot)
-        counters.proposals += 1
+        slots.pending.hold(PendingValue(ballot: consensus.state.promised, value: value, batch: batch), in: slot)
+        diagnostics.counters.proposals += 1
         interpretEffects()
         return true
     }
@@ -51,16 +51,16 @@ extension ReplicaEngine {
         guard stopReason == nil, records.isTaken else { return false }
         // If checkpoints keep failing, a leader stops proposing. A sole voter keeps proposing so that sessions can still
         // open and close, and instead refuses writes when they are submitted or forwarded.
-        let isStuck = checkpointer.schedule.isStuck(options) && hasOtherVoters
+        let isStuck = checkpointer.schedule.isStuck(options) && cluster.hasOtherVoters
         if records.isDiskBehind || checkpointer.schedule.mustWait(options) || isStuck {
-            counters.congestions += 1
+            diagnostics.counters.congestions += 1
             return false
         }
         return log.hasRoom(forByteCount: batch.bytes.count, longest: batch.bytes.count, usesReserve: usesLogReserve)
     }
 
     /// Whether accepted commands may use the log's reserved segment, because no other leader can take them over.
-    var usesLogReserve: Bool { log.hasShortage && !hasOtherVoters }
+    var usesLogReserve: Bool { log.hasShortage && !cluster.hasOtherVoters }
 
     /// Whether the leader queues a forwarded batch. A sole voter proposes all that it has queued, so it checks for space
     /// here.
@@ -69,7 +69,7 @@ extension ReplicaEngine {
         let isShort =
             checkpointer.schedule.isStuck(options)
             || !log.hasRoom(forByteCount: proposals.waiting.byteCount + byteCount)
-        return !isShort || hasOtherVoters
+        return !isShort || cluster.hasOtherVoters
     }
 
     /// Whether this replica has the log space and memory to accept a value that a peer sent for `slot`. If too many
@@ -77,9 +77,10 @@ extension ReplicaEngine {
     /// apply, which lets the backlog shrink.
     func hasRoom(forValueOf byteCount: Int, in slot: Slot) -> Bool {
         let isApplyBehind =
-            pending.byteCount >= Limits.unappliedByteCountMax && appliedSlot < chosenSlot && slot != appliedSlot.next
+            slots.pending.byteCount >= Limits.unappliedByteCountMax && appliedSlot < slots.chosen
+            && slot != appliedSlot.next
         return records.isTaken && !records.isDiskBehind && log.hasRoom(forByteCount: byteCount + 4_096)
-            && pending.slotCount < Limits.pendingSlotCountMax && !isApplyBehind
+            && slots.pending.slotCount < Limits.pendingSlotCountMax && !isApplyBehind
     }
 
     /// Whether the log has room for values of a common size.
@@ -93,26 +94,28 @@ extension ReplicaEngine {
     ///
     /// See `RecordQueue` for durability.
     func interpretEffects() {
-        if !effects.persist.isEmpty {
-            for record in effects.persist {
+        if !consensus.effects.persist.isEmpty {
+            for record in consensus.effects.persist {
                 guard let held = hold(record) else { return stop("an accepted value cannot be read from the log") }
                 guard stopReason == nil else { return }
                 records.append(held)
             }
-            records.append(effects.persistThrough)
+            records.append(consensus.effects.persistThrough)
             appendRecords()
             guard stopReason == nil else { return }
         }
-        if inPlace(&effects, { $0.hasMessages }) { sender.sendEffects(self) }
-        if let chosen = effects.chosenThrough { chosenSlot = max(chosenSlot, chosen) }
-        if let role = effects.role { roleChanged(role) }
-        if !effects.readAnswers.isEmpty { for answer in effects.readAnswers { barriers.receive(answer) } }
-        if !effects.divergences.isEmpty { noteDivergences() }
-        if let need = effects.snapshotNeed { receiver.note(need, self) }
+        if consensus.hasMessages { sender.sendEffects(self) }
+        if let chosen = consensus.effects.chosenThrough { slots.noteChosen(through: chosen) }
+        if let role = consensus.effects.role { roleChanged(role) }
+        if !consensus.effects.readAnswers.isEmpty {
+            for answer in consensus.effects.readAnswers { barriers.receive(answer) }
+        }
+        if !consensus.effects.divergences.isEmpty { noteDivergences() }
+        if let need = consensus.effects.snapshotNeed { receiver.note(need, self) }
     }
 
     private func noteDivergences() {
-        let slots = effects.divergences.map { "\($0.rawValue)" }.joined(separator: ", ")
+        let slots = consensus.effects.divergences.map { "\($0.rawValue)" }.joined(separator: ", ")
         stop("slot \(slots): another replica has a different chosen value; this replica must be rebuilt")
     }
 
@@ -122,7 +125,7 @@ extension ReplicaEngine {
     private func hold(_ record: PersistRecord) -> RecordQueue.Held? {
         guard case .accept(let accept) = record else { return RecordQueue.Held(record: record, batch: nil) }
         // The record accepts this replica's own proposal, whose batch `propose` has already put in `pending`.
-        if let held = pending[accept.slot], let batch = held.batch, held.sequence == .none,
+        if let held = slots.pending[accept.slot], let batch = held.batch, held.sequence == .none,
             held.ballot == accept.ballot, held.value == accept.value
         {
             return RecordQueue.Held(record: record, batch: batch)
@@ -131,7 +134,7 @@ extension ReplicaEngine {
         if batch == nil, accept.value.kind != .noOp { return nil }
         // A value far ahead of the applied slot is not held. It is read back from the log when it is applied.
         if accept.slot > appliedSlot, accept.slot.rawValue - appliedSlot.rawValue <= 2 * Limits.pendingSlotCountMax {
-            pending.hold(
+            slots.pending.hold(
                 PendingValue(ballot: accept.ballot, value: accept.value, batch: batch), in: accept.slot)
         }
         return RecordQueue.Held(record: record, batch: batch)
@@ -141,11 +144,11 @@ extension ReplicaEngine {
     /// earlier log record.
     private func source(of accept: AcceptRecord) -> ProposalBatch? {
         guard accept.value.kind != .noOp else { return nil }
-        if let held = pending[accept.slot], held.value == accept.value, let batch = held.batch { return batch }
+        if let held = slots.pending[accept.slot], held.value == accept.value, let batch = held.batch { return batch }
         if let arrived, arrived.slot == accept.slot, arrived.batch.descriptor == accept.value {
             return arrived.batch
         }
-        return bytes(of: accept.value, in: accept.slot)
+        return slots.bytes(of: accept.value, in: accept.slot)
     }
 
     /// Appends the queued records to the log until it refuses one.
@@ -168,46 +171,13 @@ extension ReplicaEngine {
             let sequence = try log.append(
                 accepted: accept.slot, ballot: accept.ballot, payload: bytes.bytes,
                 writerCount: held.batch?.commandCount ?? 0, usesReserve: usesLogReserve)
-            pending.note(sequence, of: accept.slot)
-            if accept.slot <= appliedSlot { appliedSequence = max(appliedSequence, sequence) }
+            slots.pending.note(sequence, of: accept.slot)
+            if accept.slot <= appliedSlot { slots.noteRecordOfApplied(at: sequence) }
             return sequence
         case .promise(let ballot):
             return try log.append(promise: ballot)
         case .chosen(let slot):
             return try membership.append(chosenThrough: slot, self)
         }
-    }
-
-    // MARK: Reading values
-
-    /// The value of a chosen slot, from memory or the log; nil if it cannot be read.
-    func chosenValue(in slot: Slot) -> (ValueDescriptor, Ballot, ProposalBatch?)? {
-        if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
-            return (held.value, held.ballot, held.batch)
-        }
-        guard let (entry, batch) = readChosen(slot) else { return nil }
-        return entry.byteCount == 0 ? (.noOp, entry.ballot, nil) : (batch.descriptor, entry.ballot, batch)
-    }
-
-    /// The bytes of a value that was accepted in a slot; nil if they are neither in memory nor readable in the log.
-    func bytes(of value: ValueDescriptor, in slot: Slot) -> ProposalBatch? {
-        if let held = pending[slot], held.value == value, let batch = held.batch { return batch }
-        guard let (_, batch) = readLog(slot), batch.descriptor == value else { return nil }
-        return batch
-    }
-
-    /// The log's value for a chosen slot; nil if it is unreadable, or if a later record of the slot may have been lost.
-    func readChosen(_ slot: Slot) -> (AcceptedEntry, ProposalBatch)? {
-        readLog(slot).flatMap { $0.0.state == .whole ? $0 : nil }
-    }
-
-    private func readLog(_ slot: Slot) -> (AcceptedEntry, ProposalBatch)? {
-        let bytes = ByteBuilder()
-        guard let entry = try? log.read(slot, into: bytes), entry.state != .faulty else { return nil }
-        let batch = ProposalBatch()
-        guard bytes.count > 0 else { return (entry, batch) }
-        guard let header = try? ProposalHeader(bytes.bytes) else { return nil }
-        batch.replace(with: bytes.bytes, commandCount: Int(header.commandCount))
-        return (entry, batch)
     }
 }

@@ -18,21 +18,19 @@ extension ReplicaEngine {
     /// Advances the time: sessions expire, and checkpoints and snapshots become due. Call it several times a second. The
     /// commands that it submits are proposed at the next `endOfInput`.
     package func tick(now: Tick) {
-        let last = self.now
-        self.now = max(last, now)
+        let elapsed = time.advance(to: now)
         guard stopReason == nil else { return }
-        let elapsed = self.now.rawValue - last.rawValue
         prepareElections(elapsed: elapsed)
-        step { [now = self.now] in $0.tick(now, into: &$1) }
+        step { $0.tick(time.now, into: &$1) }
         // Retry the records that the log refused for lack of space. Nothing notifies the engine when space is freed.
         appendRecords()
         let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
-        watches.clear(pathCount: stepCount)
+        gateways.watches.clear(pathCount: stepCount)
         shared.withLock { $0.views.expire(at: now) }
         clock.tick(self)
         activity.tick(self)
         expiry.confirm(self)
-        if isProposing {
+        if consensus.isProposing {
             expiry.expire(stepCount: stepCount, self)
             reaper.reap(stepCount: stepCount, self)
             proposeACLSetting()
@@ -40,20 +38,17 @@ extension ReplicaEngine {
         if isClustered { clusterTick() }
         deferred.step(self)
         checkpointer.tick(self)
-        if let notice = journal?.takeNotice() { notices.append(notice) }
+        if let notice = journal?.takeNotice() { diagnostics.log(notice) }
         if stopReason == nil { reads.noteStoreSize(self) }
     }
 
-    /// The time now. The last tick can be arbitrarily old after a pause, so a bound that safety depends on starts here.
-    func readClock() -> Tick { max(now, options.clock()) }
-
     private func prepareElections(elapsed: UInt64) {
         leaderPolicy.restrictElections(self)
-        consensus.electionTimeoutMilliseconds = electionTimeout.milliseconds(now: now)
+        consensus.state.electionTimeoutMilliseconds = consensus.electionTimeout.milliseconds(now: time.now)
         // This process could not receive messages while it was paused, so do not count that time as silence of its
         // peers.
         if elapsed > Self.pauseMillisecondsMax {
-            consensus.discountSilence(milliseconds: elapsed - Self.pauseMillisecondsMax)
+            consensus.state.discountSilence(milliseconds: elapsed - Self.pauseMillisecondsMax)
         }
     }
 
@@ -65,9 +60,10 @@ extension ReplicaEngine {
         // renewed, so the replica soon counts as stale and stops serving clients.
         if !digests.isDisputed {
             freshness.note(
-                applied: appliedSlot, announced: consensus.announcedThrough, confirmed: consensus.confirmedTick)
+                applied: appliedSlot, announced: consensus.state.announcedThrough,
+                confirmed: consensus.state.confirmedTick)
         }
-        membership.removed.tick(now: now, nextSlot: appliedSlot.next, memberships: consensus.memberships)
+        cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
         handover.tick(self)
         reports.tick(self)
         digests.tick(self)

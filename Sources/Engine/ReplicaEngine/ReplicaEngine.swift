@@ -21,11 +21,10 @@ package import ZnodeTree
 /// Threading: only the driver may call a method, unless its comment says "any thread". The engine has no thread of its
 /// own. The log's writer and the maintenance threads wake the driver, which calls `processCompletions`.
 package final class ReplicaEngine {
-    // Properties on the hot path skip runtime exclusivity checks, which would be a quarter of the instructions of an
-    // unbatched write. Their methods never call back into the engine, so accesses cannot overlap.
+    // Properties on the hot path, here and in the components, skip runtime exclusivity checks, which would be a quarter
+    // of the instructions of an unbatched write. Their methods never call out, so accesses cannot overlap.
 
     package let options: EngineOptions
-    package internal(set) var identity: DirectoryIdentity
     /// The report of recovery and replay at startup.
     package let replay: ReplayReport
     /// The tree, for readers on other threads.
@@ -43,25 +42,10 @@ package final class ReplicaEngine {
     /// shutdown.
     let progress: WakeSignal
 
-    @safe @exclusivity(unchecked) var consensus: ConsensusReplica
-    var isLeading: Bool { inPlace(&consensus) { $0.isLeader } }
-    /// Whether this replica leads and has finished recovering the slots of earlier leaders.
-    var isProposing: Bool { inPlace(&consensus) { $0.isServing } }
-    @safe @exclusivity(unchecked) var effects = Effects()
     let output = ApplyOutput()
     let scratch = ByteBuilder(capacity: 256)
     /// The bytes of a no-op.
     let noBytes = ByteBuilder()
-    /// The gateways that receive results.
-    @safe @exclusivity(unchecked) var gateways: Gateways
-    /// Watches of all gateways' attachments.
-    ///
-    /// Do not add a `didSet` observer: the gateways are in other modules, and would then copy the whole table for each
-    /// watch.
-    @safe @exclusivity(unchecked) package var watches = WatchTable()
-    /// Set by a gateway that has a read queued after a delivered result, and so needs the `slotEnded` call.
-    @safe @exclusivity(unchecked) package var isSlotEndAwaited = false
-
     /// Is notified of every applied slot. Used by the audit log and the simulator.
     package weak var observer: (any ApplyObserver)?
     /// Whether the observer needs tree events even when no watches are set.
@@ -73,8 +57,6 @@ package final class ReplicaEngine {
     /// share a slot.
     package var batchNumber: UInt64 { inPlace(&proposals) { $0.batchNumber } }
     package var isCongested: Bool { proposals.isCongested }
-    /// The values that are accepted but not yet applied.
-    @safe @exclusivity(unchecked) var pending: PendingValues
     /// Leader only: the commands that the leader issued on its own initiative in this event-loop iteration, such as
     /// session expiries, znode deletions and membership changes. They are never forwarded to another leader.
     @safe @exclusivity(unchecked) var decisions = ProposalBatch()
@@ -82,27 +64,15 @@ package final class ReplicaEngine {
     @safe @exclusivity(unchecked) var arrived: (slot: Slot, batch: ProposalBatch)?
     /// The consensus records that are not yet durable.
     @safe @exclusivity(unchecked) var records = RecordQueue()
-    /// Every slot up to here is applied. Invariant: at most `chosenSlot`.
-    @safe @exclusivity(unchecked) package internal(set) var appliedSlot: Slot
-    @safe @exclusivity(unchecked) var chosenSlot: Slot
-    /// The last slot that could not be read when it was to be applied.
-    var reportedDamage: Slot?
-    /// The log position of the last applied slot's value.
-    @safe @exclusivity(unchecked) var appliedSequence = LogSequence.none
-    /// The most recently assigned zxid.
-    @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid
-    /// `appliedZxid` as it appears in replies. It is computed here because another module would check exclusivity at
-    /// run time.
-    package var appliedWireZxid: Int64 { appliedZxid.wireValue }
-
-    @safe @exclusivity(unchecked) var now: Tick
-    /// When this replica was opened.
-    let openTick: Tick
-    /// When this replica last began to serve as the leader.
-    var leadingSince = Tick(rawValue: 0)
-    @safe @exclusivity(unchecked) package internal(set) var counters = EngineCounters()
-    /// The reason why the engine stopped permanently; nil while it runs.
-    @safe @exclusivity(unchecked) package internal(set) var stopReason: String?
+    // The state that several components share.
+    let time: DriverClock
+    let diagnostics = Diagnostics()
+    let faults = Faults()
+    let links = PeerLinks()
+    let consensus: ConsensusDriver
+    let slots: Slots
+    let cluster: ClusterView
+    let gateways: Gateways
 
     // Each component owns the state of one job, and is passed the engine when it needs the rest.
     let sessions: Sessions
@@ -119,19 +89,16 @@ package final class ReplicaEngine {
     let directories = KnownDirectories()
     let reports = ProgressReports()
     let leaderPolicy: LeaderPolicy
-    let links = PeerLinks()
     let sender = ConsensusSender()
-    let forwarder = Forwarder()
+    let forwarder: Forwarder
     let snapshotSender: SnapshotSender
     let receiver: SnapshotReceiver
     let digests: DigestExchange
     let peerMemory = PeerMemory()
-    let notices = Notices()
     let clock: ClusterClock
     let versions: CommandVersions
     var freshness = Freshness()
     var nominees = Nominees()
-    var electionTimeout: ElectionTimeout
 
     /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
     /// need. It also reports itself differently, and activates formats later; see the article *ReplicaEngine*.
@@ -140,7 +107,6 @@ package final class ReplicaEngine {
     init(_ parts: EngineParts) {
         options = parts.options
         directory = parts.directory
-        identity = parts.identity
         shared = parts.shared
         store = parts.store
         log = parts.log
@@ -151,6 +117,12 @@ package final class ReplicaEngine {
         deferred = parts.deferred
         prefetcher = Prefetcher(parts.shared)
         isClustered = parts.options.cluster != nil
+        time = DriverClock(now: parts.now, monotonic: options.clock)
+        consensus = ConsensusDriver(parts.consensus)
+        slots = Slots(log, applied: parts.appliedSlot, chosen: parts.chosenSlot, appliedZxid: parts.appliedZxid)
+        cluster = ClusterView(parts.identity, options, consensus, links, slots)
+        gateways = Gateways(options.replica, runNumber: parts.runNumber)
+        forwarder = Forwarder(consensus)
         leaderPolicy = LeaderPolicy(links)
         sessions = Sessions(nextNumber: parts.nextSessionNumber)
         activity = ActivityReports(runNumber: parts.runNumber)
@@ -160,33 +132,46 @@ package final class ReplicaEngine {
         membership = MembershipRecord(chosenSlot: parts.chosenSlot)
         snapshotSender = SnapshotSender(parts.directory, parts.options.cluster)
         receiver = SnapshotReceiver(parts.directory, parts.identity, commandVersionMax: parts.options.commandVersionMax)
-        electionTimeout = ElectionTimeout(milliseconds: parts.consensus.electionTimeoutMilliseconds)
         progress = parts.progress
         clock = ClusterClock(lastStamp: parts.lastStamp, wallClock: parts.wallClock, now: parts.options.clock())
         digests = DigestExchange(parts.directory, isClustered: isClustered)
-        consensus = parts.consensus
-        gateways = Gateways(parts.options.replica, runNumber: parts.runNumber)
-        appliedSlot = parts.appliedSlot
         versions = CommandVersions(parts.shared)
-        chosenSlot = parts.chosenSlot
-        pending = PendingValues(after: parts.appliedSlot)
-        appliedZxid = parts.appliedZxid
         replay = parts.replay
-        now = parts.now
-        openTick = parts.now
+        faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
     }
 
     /// Gives consensus one input, and carries out the effects.
     @inline(__always)
     func step(_ input: (inout ConsensusReplica, inout Effects) -> Void) {
-        effects.removeAll()
-        input(&consensus, &effects)
+        consensus.feed(input)
         interpretEffects()
     }
 
+    /// Every slot up to here is applied.
+    package var appliedSlot: Slot { slots.applied }
+    /// The most recently assigned zxid.
+    package var appliedZxid: Zxid { slots.appliedZxid }
+    /// `appliedZxid` as it appears in replies.
+    package var appliedWireZxid: Int64 { appliedZxid.wireValue }
+    package var counters: EngineCounters { diagnostics.counters }
+    /// The reason why the engine stopped permanently; nil while it runs.
+    package var stopReason: String? { faults.stopReason }
+
+    /// The watches of all gateways' attachments. A getter and a setter would copy the whole table for each watch.
+    package var watches: WatchTable {
+        _read { yield gateways.watches }
+        _modify { yield &gateways.watches }
+    }
+
+    /// Set by a gateway that has a read queued after a delivered result, and so needs the `slotEnded` call.
+    package var isSlotEndAwaited: Bool {
+        get { gateways.isSlotEndAwaited }
+        set { gateways.isSlotEndAwaited = newValue }
+    }
+
     /// The lines for the server log since the last call, oldest first.
-    package func takeNotices() -> [Notice] { notices.takeAll() }
+    package func takeNotices() -> [Notice] { diagnostics.takeNotices() }
 
     /// Runs `body` with the tree; for reads of the driver's thread.
     package func read<Result, Failure: Error>(

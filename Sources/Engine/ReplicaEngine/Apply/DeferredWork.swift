@@ -46,7 +46,7 @@ final class DeferredWork {
     /// Lets the driver serve its sockets before the apply continues.
     func yield(_ engine: ReplicaEngine) {
         guard !exchange(&hasYielded, with: true) else { return }
-        engine.counters.largeWriteSteps += 1
+        engine.diagnostics.counters.largeWriteSteps += 1
         wake()
     }
 
@@ -58,7 +58,7 @@ final class DeferredWork {
 
     func step(_ engine: ReplicaEngine) {
         guard hasBackgroundWork, !engine.isInstalling else { return }
-        engine.counters.largeWriteSteps += 1
+        engine.diagnostics.counters.largeWriteSteps += 1
         do throws(StorageFault) {
             let byteCount = try engine.shared.withLock { tree throws(StorageFault) in
                 try tree.continueDeferredWork()
@@ -67,7 +67,7 @@ final class DeferredWork {
             }
             if byteCount >= engine.options.deltaByteCountCheckpoint { engine.checkpointer.schedule.isRequested = true }
         } catch {
-            return engine.storeFailed("reading the store failed while completing a large write: \(error)")
+            return engine.faults.storeFailed("reading the store failed while completing a large write: \(error)")
         }
         // A checkpoint that has waited starts before the next slot can defer more work.
         if !isPending { engine.checkpointer.startDueWork(engine) }

@@ -34,8 +34,8 @@ final class Delivery {
     func run(after observer: (any ApplyObserver)?, _ engine: ReplicaEngine) -> Bool {
         isPaused = observer?.continueWork(engine.output) == false || !send(engine) || engine.isReadAwaitingQuota
         guard !isPaused else { return false }
-        if engine.isSlotEndAwaited {
-            engine.isSlotEndAwaited = false
+        if engine.gateways.isSlotEndAwaited {
+            engine.gateways.isSlotEndAwaited = false
             for gateway in engine.gateways.all { gateway.slotEnded() }
         }
         return true
@@ -51,12 +51,12 @@ final class Delivery {
             let result = output.results[next.result]
             if hasEvents, !sendEvents(through: result.commandIndex, isBeforeResult: true, engine) { return false }
             next.result += 1
-            if case .repeated = result.outcome { engine.counters.repeatedCommands += 1 }
-            if case .gap = result.outcome { engine.counters.refusedGaps += 1 }
+            if case .repeated = result.outcome { engine.diagnostics.counters.repeatedCommands += 1 }
+            if case .gap = result.outcome { engine.diagnostics.counters.refusedGaps += 1 }
             if result.attachment != attachment {
                 (attachment, gateway) = (result.attachment, engine.gateways[result.attachment])
             }
-            guard gateway != nil, !engine.isClustered || engine.forwarder.completes(result) else { continue }
+            guard gateway != nil, !engine.cluster.isClustered || engine.forwarder.completes(result) else { continue }
             gateway?.commandApplied(result, body: output.body(of: result))
         }
         return !hasEvents || sendEvents(through: lastCommandIndex, isBeforeResult: false, engine)
@@ -88,7 +88,7 @@ final class Delivery {
     private func fire(_ event: TreeEvent, _ engine: ReplicaEngine) {
         let output = engine.output
         let path = output.path(of: event)
-        engine.watches.fire(event.type, path: path, into: &fired)
+        engine.gateways.watches.fire(event.type, path: path, into: &fired)
         budget -= 1 + fired.watchers.count
         guard !fired.isEmpty else { return }
         // The gateways use the ACL to decide which watchers may see the event. If ACL checks are skipped, they get an
@@ -110,6 +110,6 @@ extension ReplicaEngine {
 
     /// Whether a request must wait for a paused delivery.
     package func awaitsDelivery(_ attachment: AttachmentID, maySetWatch: Bool) -> Bool {
-        delivery.isPaused && (maySetWatch || watches.count(of: attachment) > 0)
+        delivery.isPaused && (maySetWatch || gateways.watches.count(of: attachment) > 0)
     }
 }

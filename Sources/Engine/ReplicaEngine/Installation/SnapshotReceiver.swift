@@ -64,28 +64,30 @@ final class SnapshotReceiver {
     /// A peer's log no longer holds the values that this replica needs next.
     func note(_ reported: SnapshotNeed, _ engine: ReplicaEngine) {
         guard installation == nil else { return }
-        engine.counters.snapshotNeeds += 1
-        need = (engine.appliedSlot, need.slot == engine.appliedSlot ? need.count + 1 : 1)
+        engine.diagnostics.counters.snapshotNeeds += 1
+        need = (engine.slots.applied, need.slot == engine.slots.applied ? need.count + 1 : 1)
         guard need.count >= Self.needCountMin else { return }
         // Prefer a follower, because the leader is busier.
-        let follower = reported.peer == engine.forwarder.leader ? nextPeer(after: reported.peer, engine) : nil
+        let follower = reported.peer == engine.consensus.followedLeader ? nextPeer(after: reported.peer, engine) : nil
         begin(from: follower ?? reported.peer, repairReason: nil, engine)
     }
 
     /// Starts replacing a failed store with a peer's snapshot, or stops the engine if no peer can supply one. See
     /// `ReplicaEngine.storeFailed`.
     func repair(_ reason: String, _ engine: ReplicaEngine) {
-        let leader = engine.forwarder.leader
-        guard engine.hasOtherVoters, let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
+        let leader = engine.consensus.followedLeader
+        guard engine.cluster.hasOtherVoters, let other = nextPeer(after: leader, engine) else {
+            return engine.faults.stop(reason)
+        }
         guard !isRepairing else { return }
-        engine.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
-        engine.counters.storeRepairs += 1
-        begin(from: leader == .none || engine.isLeading ? other : leader, repairReason: reason, engine)
+        engine.diagnostics.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
+        engine.diagnostics.counters.storeRepairs += 1
+        begin(from: leader == .none || engine.consensus.isLeading ? other : leader, repairReason: reason, engine)
     }
 
     private func begin(from donor: ReplicaID, repairReason: String?, _ engine: ReplicaEngine) {
-        invariant(donor != engine.options.replica, "a replica requests its own snapshot")
-        let installation = Installation(from: donor, repairReason: repairReason, now: engine.now)
+        invariant(donor != engine.cluster.own, "a replica requests its own snapshot")
+        let installation = Installation(from: donor, repairReason: repairReason, now: engine.time.now)
         self.installation = installation
         engine.checkpointer.cancelScrub()
         for gateway in engine.gateways.all { gateway.servingChanged(false) }
@@ -109,8 +111,8 @@ final class SnapshotReceiver {
     private func nextPeer(after replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaID? {
         // Consider connected peers as well as known members, because a replica that is far behind may know none of the
         // current members.
-        let others = Set(engine.members.map(\.identity.replica) + engine.links.connected)
-            .subtracting([engine.options.replica]).sorted()
+        let others = Set(engine.cluster.members.map(\.identity.replica) + engine.links.connected)
+            .subtracting([engine.cluster.own]).sorted()
         return others.first { $0 > replica } ?? others.first
     }
 
@@ -120,19 +122,21 @@ final class SnapshotReceiver {
     func tick(_ engine: ReplicaEngine) {
         guard let installation else { return }
         // A removed server gets no snapshot. It keeps asking, because it may be added again.
-        if !engine.isReportedRemoved, installation.notice.isDue(now: engine.now) {
-            engine.notices.append(
-                status.notice("receiving a snapshot from a peer", peer: engine.serverID(of: installation.donor)))
+        if !engine.cluster.isReportedRemoved, installation.notice.isDue(now: engine.time.now) {
+            engine.diagnostics.log(
+                status.notice("receiving a snapshot from a peer", peer: engine.cluster.serverID(of: installation.donor))
+            )
         }
         guard installation.phase == .receiving else { return }
         // The applied slot has advanced, so a peer's log supplied the missing values after all and the snapshot is no
         // longer needed.
-        if !installation.isRepair, engine.appliedSlot != need.slot { return end(engine) }
-        guard engine.now >= installation.deadline, !isWriting else { return }
+        if !installation.isRepair, engine.slots.applied != need.slot { return end(engine) }
+        guard engine.time.now >= installation.deadline, !isWriting else { return }
         if let reason = installation.repairReason,
-            engine.now >= installation.lastProgress.adding(milliseconds: Installation.repairMillisecondsMax)
+            engine.time.now >= installation.lastProgress.adding(milliseconds: Installation.repairMillisecondsMax)
         {
-            return engine.stop("\(reason); no other server has supplied a snapshot for a minute; restart this server")
+            return engine.faults.stop(
+                "\(reason); no other server has supplied a snapshot for a minute; restart this server")
         }
         installation.repetitionCount += 1
         if installation.repetitionCount > Installation.repetitionCountMax { restart(installation, after: 0, engine) }
@@ -143,13 +147,13 @@ final class SnapshotReceiver {
         let after = lastUselessSlot(installation, engine)
         engine.links.send(
             .fetchSnapshot(after: after, installation.name, offset: installation.offset), to: installation.donor)
-        installation.deadline = engine.now.adding(milliseconds: Installation.pieceMilliseconds)
+        installation.deadline = engine.time.now.adding(milliseconds: Installation.pieceMilliseconds)
     }
 
     /// The slot that a peer's snapshot must be later than to be useful. Normally that is the applied slot. To replace a
     /// failed store it is the slot before, because a snapshot at the applied slot will also do.
     private func lastUselessSlot(_ installation: Installation, _ engine: ReplicaEngine) -> Slot {
-        installation.isRepair && engine.appliedSlot > .none ? engine.appliedSlot.previous : engine.appliedSlot
+        installation.isRepair && engine.slots.applied > .none ? engine.slots.applied.previous : engine.slots.applied
     }
 
     func receive(
@@ -157,14 +161,14 @@ final class SnapshotReceiver {
     ) {
         guard let installation, installation.phase == .receiving, installation.donor == donor else { return }
         guard name != .none else {
-            return installation.deadline = engine.now.adding(milliseconds: Installation.refusalMilliseconds)
+            return installation.deadline = engine.time.now.adding(milliseconds: Installation.refusalMilliseconds)
         }
-        installation.lastProgress = engine.now
+        installation.lastProgress = engine.time.now
         guard bytes.byteCount > 0 else {
             // An empty piece is a progress report: the peer is still preparing the snapshot. Keep waiting for it
             // instead of asking another peer.
             installation.repetitionCount = 0
-            installation.deadline = engine.now.adding(milliseconds: Installation.pieceMilliseconds)
+            installation.deadline = engine.time.now.adding(milliseconds: Installation.pieceMilliseconds)
             return installation.donorWork = (offset, name.byteCount)
         }
         if installation.name == .none, name.slot > lastUselessSlot(installation, engine), offset == 0 {
@@ -177,7 +181,7 @@ final class SnapshotReceiver {
         installation.repetitionCount = 0
         installation.donorWork = nil
         unwrittenPieceCount += 1
-        engine.counters.installedByteCount += UInt64(bytes.byteCount)
+        engine.diagnostics.counters.installedByteCount += UInt64(bytes.byteCount)
         let isLast = installation.offset == name.byteCount
         installation.phase = isLast ? .preparing : .receiving
         let (incoming, store, copy) = (incoming, engine.store, [UInt8](copying: bytes))
@@ -205,15 +209,15 @@ final class SnapshotReceiver {
     }
 
     private func fail(_ installation: Installation, _ reason: String, _ engine: ReplicaEngine) {
-        engine.counters.failedInstallations += 1
-        engine.counters.lastMaintenanceError = reason
+        engine.diagnostics.counters.failedInstallations += 1
+        engine.diagnostics.counters.lastMaintenanceError = reason
         restart(installation, after: Installation.retryMilliseconds, engine)
     }
 
     private func restart(_ installation: Installation, after milliseconds: UInt64, _ engine: ReplicaEngine) {
         let next = nextPeer(after: installation.donor, engine) ?? installation.donor
         if installation.name != .none { discardFiles(engine) }
-        installation.restart(from: next, at: engine.now.adding(milliseconds: milliseconds))
+        installation.restart(from: next, at: engine.time.now.adding(milliseconds: milliseconds))
     }
 
     // MARK: Switching stores
@@ -248,16 +252,17 @@ final class SnapshotReceiver {
             }
             try DigestMismatch.forget(in: engine.directory)
         } catch {
-            return engine.stop("cannot switch to the store built from a peer's snapshot: \(error); restart this server")
+            return engine.faults.stop(
+                "cannot switch to the store built from a peer's snapshot: \(error); restart this server")
         }
         engine.continueFromSnapshot(at: prepared.slot)
-        let milliseconds = engine.now.rawValue - installation.beginTick.rawValue
-        engine.counters.installations += 1
-        engine.counters.lastInstallationMilliseconds = milliseconds
-        engine.notices.append(
+        let milliseconds = engine.time.now.rawValue - installation.beginTick.rawValue
+        engine.diagnostics.counters.installations += 1
+        engine.diagnostics.counters.lastInstallationMilliseconds = milliseconds
+        engine.diagnostics.log(
             "snapshot installed",
             [
-                "peer": engine.serverID(of: installation.donor), "slot": prepared.slot.rawValue,
+                "peer": engine.cluster.serverID(of: installation.donor), "slot": prepared.slot.rawValue,
                 "milliseconds": milliseconds,
             ])
         end(engine)

@@ -22,7 +22,7 @@ final class SnapshotSender {
     func receive(_ request: SnapshotOffers.PieceRequest, _ engine: ReplicaEngine) {
         // A request that specifies no snapshot starts a new transfer, so its offset must be 0.
         guard request.name != .none || request.offset == 0 else { return }
-        let now = engine.now
+        let now = engine.time.now
         requests.heard(now: now)
         if requests.awaitsSnapshot {
             if engine.checkpointer.isSnapshotComing(engine) {
@@ -43,7 +43,7 @@ final class SnapshotSender {
 
     func tick(_ engine: ReplicaEngine) {
         readNext(engine)
-        guard requests.isOver(now: engine.now) else { return }
+        guard requests.isOver(now: engine.time.now) else { return }
         let job: @Sendable () -> MaintenanceOutcome = { [offers] in
             offers.forget()
             return .done
@@ -54,27 +54,27 @@ final class SnapshotSender {
     /// Handles the transfer thread's result for a peer's request: a piece to send, progress in verifying the snapshot,
     /// or no suitable snapshot.
     func finished(_ answer: SnapshotOffers.Answer, _ request: SnapshotOffers.PieceRequest, _ engine: ReplicaEngine) {
-        let now = engine.now
+        let now = engine.time.now
         var status = TransferStatus(step: .writing, peer: request.receiver)
         switch answer {
         case .piece(let name, let bytes):
             requests.worked(on: request, byteCount: bytes.count, isAnswered: true, now: now)
             unsafe engine.links.send(
                 .snapshotPiece(name, offset: request.offset), payload: bytes.span.bytes, to: request.receiver)
-            engine.counters.sentSnapshotByteCount += UInt64(bytes.count)
+            engine.diagnostics.counters.sentSnapshotByteCount += UInt64(bytes.count)
             status.step = .sending
             (status.doneByteCount, status.byteCount) = (request.offset + UInt64(bytes.count), name.byteCount)
             note(status, engine)
         case .verifying(let portionByteCount, let readByteCount, let byteCount):
             requests.worked(on: request, byteCount: portionByteCount, isAnswered: false, now: now)
-            engine.counters.verifiedSnapshotByteCount += UInt64(portionByteCount)
+            engine.diagnostics.counters.verifiedSnapshotByteCount += UInt64(portionByteCount)
             (status.step, status.doneByteCount, status.byteCount) = (.verifying, readByteCount, byteCount)
             note(status, engine)
         case .none:
             requests.worked(on: request, byteCount: 0, isAnswered: true, now: now)
             // Write a new snapshot only if the peer can use it. A peer in the middle of a transfer needs the rest of
             // the snapshot that it specified, and a peer that is not behind this replica gains nothing.
-            let wouldHelp = request.name == .none && engine.appliedSlot > request.after
+            let wouldHelp = request.name == .none && engine.slots.applied > request.after
             requests.awaitsSnapshot = wouldHelp && engine.checkpointer.requestSnapshotForPeer(engine)
             if requests.awaitsSnapshot { sendProgress(status, engine) } else { refuse(request.receiver, engine) }
         }
@@ -82,7 +82,7 @@ final class SnapshotSender {
     }
 
     private func readNext(_ engine: ReplicaEngine) {
-        guard let request = requests.next(now: engine.now) else { return }
+        guard let request = requests.next(now: engine.time.now) else { return }
         let job: @Sendable () -> MaintenanceOutcome = { [offers] in .offered(offers.answer(request), request) }
         engine.maintenance.transfers.perform(job) { .offered(.none, request) }
     }
@@ -96,14 +96,15 @@ final class SnapshotSender {
     /// sent only in response to a request, so if this replica fails, the reports stop and the peer times out.
     private func sendProgress(_ status: TransferStatus, _ engine: ReplicaEngine) {
         note(status, engine)
-        let slot = max(engine.appliedSlot, Slot.none.next)
+        let slot = max(engine.slots.applied, Slot.none.next)
         engine.links.send(
             .atWork(slot, doneByteCount: status.doneByteCount, byteCount: status.byteCount), to: status.peer)
     }
 
     private func note(_ status: TransferStatus, _ engine: ReplicaEngine) {
-        guard requests.note(status, now: engine.now) else { return }
-        engine.notices.append(status.notice("sending a snapshot to a peer", peer: engine.serverID(of: status.peer)))
+        guard requests.note(status, now: engine.time.now) else { return }
+        engine.diagnostics.log(
+            status.notice("sending a snapshot to a peer", peer: engine.cluster.serverID(of: status.peer)))
     }
 }
 

@@ -36,7 +36,7 @@ final class DigestExchange {
     /// Called after `slot` was applied. Broadcasts this replica's digest if the slot is a multiple of
     /// `digestPeriodSlotCount`, or if a peer has already sent its digest for that slot.
     func applied(_ slot: Slot, _ engine: ReplicaEngine) {
-        guard let period = engine.options.cluster?.digestPeriodSlotCount else { return }
+        guard let period = engine.cluster.options?.digestPeriodSlotCount else { return }
         if slot.rawValue % period == 0 || comparison.lacksOwn(at: slot) { report(engine) }
     }
 
@@ -44,26 +44,30 @@ final class DigestExchange {
     /// if it has not passed that slot. So the leader starts comparisons, because no replica is ahead of it. A replica
     /// that has applied nothing for a second does so too, because there may be no leader.
     func tick(_ engine: ReplicaEngine) {
-        guard engine.now >= reportTick else { return }
-        reportTick = engine.now.adding(milliseconds: Self.periodMilliseconds)
-        let isIdle = exchange(&slotAtLastTick, with: engine.appliedSlot) == engine.appliedSlot
-        if engine.isLeading || isIdle { report(engine) }
+        guard engine.time.now >= reportTick else { return }
+        reportTick = engine.time.now.adding(milliseconds: Self.periodMilliseconds)
+        let isIdle = exchange(&slotAtLastTick, with: engine.slots.applied) == engine.slots.applied
+        if engine.consensus.isLeading || isIdle { report(engine) }
     }
 
     func receive(_ digest: UInt64, at slot: Slot, from peer: ReplicaID, _ engine: ReplicaEngine) {
-        let own = engine.options.replica
-        act(on: comparison.note(digest, of: peer, at: slot, in: engine.newestMembership, own: own), slot, engine)
-        if slot == engine.appliedSlot, comparison.lacksOwn(at: slot) { report(engine) }
+        let own = engine.cluster.own
+        act(
+            on: comparison.note(digest, of: peer, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine
+        )
+        if slot == engine.slots.applied, comparison.lacksOwn(at: slot) { report(engine) }
     }
 
     private func report(_ engine: ReplicaEngine) {
-        let (slot, own) = (engine.appliedSlot, engine.options.replica)
-        guard slot > .none, !engine.isInstalling, !engine.deferred.isPending, engine.stopReason == nil else { return }
+        let (slot, own) = (engine.slots.applied, engine.cluster.own)
+        guard slot > .none, !engine.isInstalling, !engine.deferred.isPending, engine.faults.stopReason == nil else {
+            return
+        }
         let digest = engine.shared.withLock { $0.digest() }
         let number = digest.znodes ^ (digest.sessions << 1 | digest.sessions >> 63)
-        engine.links.broadcast(.digest(slot: slot, digest: number), engine)
+        for peer in engine.cluster.otherMembers { engine.links.send(.digest(slot: slot, digest: number), to: peer) }
         history.report(engine)
-        act(on: comparison.note(own: number, at: slot, in: engine.newestMembership, own: own), slot, engine)
+        act(on: comparison.note(own: number, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine)
     }
 
     private func act(on verdict: DigestComparison.Verdict, _ slot: Slot, _ engine: ReplicaEngine) {
@@ -72,7 +76,7 @@ final class DigestExchange {
             guard isDisputed, !exchange(&isDisputeRecorded, with: true) else { return }
             DigestMismatch.undecided.record("the tree at slot \(slot.rawValue) differs from another voter's", engine)
         case .agreed:
-            engine.counters.agreedDigests += 1
+            engine.diagnostics.counters.agreedDigests += 1
             guard exchange(&isDisputeRecorded, with: false) else { return }
             // If the marker survives, the next start only waits for one more comparison.
             try? DigestMismatch.undecided.forget(in: engine.directory)
@@ -86,7 +90,7 @@ final class DigestExchange {
             // Send the queued digest before stopping. The peers need it to conclude, like this replica, that no quorum
             // agrees.
             engine.links.flush()
-            engine.stop("\(reason); \(DigestMismatch.remedy(engine.directory))")
+            engine.faults.stop("\(reason); \(DigestMismatch.remedy(engine.directory))")
         }
     }
 }

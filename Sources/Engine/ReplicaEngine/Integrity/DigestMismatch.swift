@@ -25,7 +25,7 @@ enum DigestMismatch: String, CaseIterable {
         do throws(FileError) {
             try unsafe directory.fileSystem.replaceFile(path(in: directory), with: bytes.span.bytes)
         } catch {
-            engine.notices.append(
+            engine.diagnostics.log(
                 "cannot record the digest mismatch, so a restart would serve this tree", ["error": error])
         }
     }
@@ -33,7 +33,7 @@ enum DigestMismatch: String, CaseIterable {
     /// Records that a quorum has outvoted this replica, and starts replacing its store.
     static func repair(_ reason: String, _ engine: ReplicaEngine) {
         outvoted.record(reason, engine)
-        engine.storeFailed(reason)
+        engine.faults.storeFailed(reason)
     }
 
     /// Deletes the marker files of digest mismatches. Called after the store was replaced.

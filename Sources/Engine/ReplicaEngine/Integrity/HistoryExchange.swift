@@ -22,23 +22,24 @@ final class HistoryExchange {
     /// - Parameter batch: nil for a no-op.
     func add(_ batch: ProposalBatch?, in slot: Slot, _ engine: ReplicaEngine) {
         guard let first = firstSlot(inPeriodOf: slot, engine), let previous = slot == first ? 0 : hash else { return }
-        let value = engine.pending[slot].flatMap { $0.batch === batch ? $0.value : nil } ?? batch?.descriptor ?? .noOp
+        let value =
+            engine.slots.pending[slot].flatMap { $0.batch === batch ? $0.value : nil } ?? batch?.descriptor ?? .noOp
         hash = mixedBits((previous &+ slot.rawValue) ^ (UInt64(value.byteCount) << 32 | value.checksum))
     }
 
     /// Sends the hash at the applied slot to the members that understand it.
     func report(_ engine: ReplicaEngine) {
         guard let hash else { return }
-        let (slot, own) = (engine.appliedSlot, engine.options.replica)
-        for member in engine.members where engine.links.checksHistory(member.identity.replica) {
+        let (slot, own) = (engine.slots.applied, engine.cluster.own)
+        for member in engine.cluster.members where engine.links.checksHistory(member.identity.replica) {
             engine.links.send(.history(slot: slot, hash: hash), to: member.identity.replica)
         }
-        act(on: comparison.note(own: hash, at: slot, in: engine.newestMembership, own: own), slot, engine)
+        act(on: comparison.note(own: hash, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine)
     }
 
     func receive(_ hash: UInt64, at slot: Slot, from peer: ReplicaID, _ engine: ReplicaEngine) {
-        let own = engine.options.replica
-        act(on: comparison.note(hash, of: peer, at: slot, in: engine.newestMembership, own: own), slot, engine)
+        let own = engine.cluster.own
+        act(on: comparison.note(hash, of: peer, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine)
     }
 
     /// An outvoted replica must not pass its values on to peers, so it replaces its state. Without a quorum, the tree digests
@@ -52,14 +53,14 @@ final class HistoryExchange {
                 "history mismatch: a value in \(slots) differs from that of the other replicas", engine)
         }
         guard exchange(&loggedPeriod, with: first) != first else { return }
-        engine.notices.append(
+        engine.diagnostics.log(
             "history mismatch: a value differs from another voter's; check the disks and memory of the servers",
             ["first_slot": first.rawValue, "last_slot": slot.rawValue])
     }
 
     /// Nil on a standalone server.
     private func firstSlot(inPeriodOf slot: Slot, _ engine: ReplicaEngine) -> Slot? {
-        guard slot > .none, let period = engine.options.cluster?.digestPeriodSlotCount else { return nil }
+        guard slot > .none, let period = engine.cluster.options?.digestPeriodSlotCount else { return nil }
         return Slot(rawValue: slot.rawValue - (slot.rawValue - 1) % period)
     }
 }

@@ -16,7 +16,7 @@ final class PeerMemory {
     func load(_ engine: ReplicaEngine) {
         guard let file = PeersFile.read(in: engine.directory) else {
             let path = engine.directory.path.appending(PeersFile.name)
-            return engine.notices.append("ignoring an unreadable file; it will be written again", ["path": path])
+            return engine.diagnostics.log("ignoring an unreadable file; it will be written again", ["path": path])
         }
         saved = file
         for (replica, position) in file.positions { positions.restore(position, of: replica) }
@@ -24,8 +24,8 @@ final class PeerMemory {
         for directory in file.formerVoters { engine.directories.record(.formerVoter, of: directory, engine) }
         for directory in file.duplicates { engine.directories.record(.duplicate, of: directory, engine) }
         // A server may have been added again since the file was written.
-        for (replica, cutOff) in file.removed where !engine.isMember(replica) {
-            engine.membership.removed.restore(cutOff, of: replica)
+        for (replica, cutOff) in file.removed where !engine.cluster.isMember(replica) {
+            engine.cluster.removed.restore(cutOff, of: replica)
         }
     }
 
@@ -34,8 +34,8 @@ final class PeerMemory {
 
     /// Saves changes in the background, at most once per `peersFileMilliseconds`.
     func tick(_ engine: ReplicaEngine) {
-        guard engine.now >= saveTick, let period = engine.options.cluster?.peersFileMilliseconds else { return }
-        saveTick = engine.now.adding(milliseconds: period)
+        guard engine.time.now >= saveTick, let period = engine.cluster.options?.peersFileMilliseconds else { return }
+        saveTick = engine.time.now.adding(milliseconds: period)
         guard let file = unsaved(engine) else { return }
         saved = file
         let job: @Sendable () -> MaintenanceOutcome = { [directory = engine.directory] in
@@ -48,7 +48,7 @@ final class PeerMemory {
     /// The background write has failed or was cancelled, and must be repeated.
     func writeFailed(_ error: FileError?, _ engine: ReplicaEngine) {
         saved = PeersFile()
-        if let error { engine.notices.append("cannot save how far the peers have synced", ["error": error]) }
+        if let error { engine.diagnostics.log("cannot save how far the peers have synced", ["error": error]) }
     }
 
     /// Saves changes at shutdown, after the maintenance threads have stopped.
@@ -60,7 +60,7 @@ final class PeerMemory {
         var file = PeersFile()
         let isSynced = engine.options.log.syncMode != .unsafeNoSync
         if isSynced { file.positions = positions.all }
-        file.removed = engine.membership.removed.cutOffs
+        file.removed = engine.cluster.removed.cutOffs
         // The other lines need version 2 of the file, which release 0.3 would ignore after a rollback.
         if engine.commandVersion >= CommandVersion.sixth {
             if isSynced { file.earlier = positions.earlier }

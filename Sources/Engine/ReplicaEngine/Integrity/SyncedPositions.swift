@@ -62,31 +62,32 @@ final class SyncedPositions {
     /// can detect a start from an old disk image. Non-voters are skipped, because their lost state cannot affect a
     /// quorum.
     func remind(_ peer: ReplicaID, _ engine: ReplicaEngine) {
-        guard engine.voters.contains(peer), engine.links.checksHistory(peer) else { return }
+        guard engine.cluster.voters.contains(peer), engine.links.checksHistory(peer) else { return }
         if let position = positions[Int(peer.rawValue)] { engine.links.send(.synced(position), to: peer) }
         for entry in earlier where entry.replica == peer { engine.links.send(.synced(entry.position), to: peer) }
     }
 
     /// Stops this replica, and marks its directory, if it has lost what a peer knows it to have synced.
     static func check(_ position: SyncedPosition, from peer: ReplicaID, _ engine: ReplicaEngine) {
-        let promised = engine.consensus.promised
+        let promised = engine.consensus.state.promised
         // Slots covered by an installed snapshot are not in the log, but count as synced, even if the store that held
         // them was lost since.
-        let slot = max(engine.consensus.lastAcceptedSlot, engine.log.firstRetainedSlot.previous)
-        guard position.incarnation == engine.identity.incarnation, position.promised > promised || position.slot > slot,
+        let slot = max(engine.consensus.state.lastAcceptedSlot, engine.log.firstRetainedSlot.previous)
+        guard position.incarnation == engine.cluster.identity.incarnation,
+            position.promised > promised || position.slot > slot,
             // If the log was written with fsync disabled, the operator has accepted that a crash loses recent writes.
             !engine.replay.log.wasUnsafeNoSync
         else { return }
         let reason =
-            "the data directory is an old copy: server \(engine.serverID(of: peer)) saw it sync slot \(position.slot.rawValue) and "
+            "the data directory is an old copy: server \(engine.cluster.serverID(of: peer)) saw it sync slot \(position.slot.rawValue) and "
             + "ballot round \(position.promised.round), but it ends at slot \(slot.rawValue) and round \(promised.round)"
         let (directory, bytes) = (engine.directory, Array("\(reason)\n".utf8))
         do throws(FileError) {
             try unsafe directory.fileSystem.replaceFile(markerPath(in: directory), with: bytes.span.bytes)
         } catch {
-            engine.notices.append("cannot mark the data directory as an old copy", ["error": error])
+            engine.diagnostics.log("cannot mark the data directory as an old copy", ["error": error])
         }
-        engine.stop("\(reason); \(remedy(directory))")
+        engine.faults.stop("\(reason); \(remedy(directory))")
     }
 
     /// Throws if a marker file says that the data directory is an outdated copy. The marker is needed because the peers

@@ -74,8 +74,8 @@ final class Checkpointer {
     // MARK: Requests
 
     func requestCompaction(done: @escaping StoreUpkeep.Completion, _ engine: ReplicaEngine) {
-        upkeep.request(after: engine.appliedSlot, done: done)
-        if schedule.checkpointSlot < engine.appliedSlot { schedule.isRequested = true }
+        upkeep.request(after: engine.slots.applied, done: done)
+        if schedule.checkpointSlot < engine.slots.applied { schedule.isRequested = true }
         startDueWork(engine)
     }
 
@@ -87,10 +87,11 @@ final class Checkpointer {
     ///
     /// - Returns: false if no snapshot can be written now.
     func requestSnapshotForPeer(_ engine: ReplicaEngine) -> Bool {
-        guard !engine.isInstalling, engine.stopReason == nil, schedule.mayTakeSnapshot(now: engine.now) else {
+        guard !engine.isInstalling, engine.faults.stopReason == nil, schedule.mayTakeSnapshot(now: engine.time.now)
+        else {
             return false
         }
-        if !isSnapshotComing(engine) { add(SnapshotRequest(slot: engine.appliedSlot), engine) }
+        if !isSnapshotComing(engine) { add(SnapshotRequest(slot: engine.slots.applied), engine) }
         return true
     }
 
@@ -104,7 +105,8 @@ final class Checkpointer {
     /// itself, possibly from that same peer.
     func isSnapshotComing(_ engine: ReplicaEngine) -> Bool {
         if schedule.isSnapshotRunning { return true }
-        return !engine.isInstalling && requests.contains(where: \.isOwn) && schedule.mayTakeSnapshot(now: engine.now)
+        return !engine.isInstalling && requests.contains(where: \.isOwn)
+            && schedule.mayTakeSnapshot(now: engine.time.now)
     }
 
     func failRequests(_ reason: String) {
@@ -134,7 +136,7 @@ final class Checkpointer {
     /// Whether no checkpoint is known to exist. A new store may have none, not even of slot 0, and a snapshot needs
     /// one.
     private func lacksCheckpoint(_ engine: ReplicaEngine) -> Bool {
-        schedule.checkpointSlot == .none && engine.counters.checkpoints == 0
+        schedule.checkpointSlot == .none && engine.diagnostics.counters.checkpoints == 0
     }
 
     // MARK: Starting work
@@ -151,14 +153,14 @@ final class Checkpointer {
         guard !requests.isEmpty else { return }
         if !engine.isAppliedDurable, !engine.hasRoomForValues, let shortage = engine.shortage {
             failWaitingCallers(shortage.message, engine)
-        } else if schedule.heldStepCount != nil, !engine.counters.lastMaintenanceError.isEmpty {
-            failWaitingCallers(engine.counters.lastMaintenanceError, engine)
+        } else if schedule.heldStepCount != nil, !engine.diagnostics.counters.lastMaintenanceError.isEmpty {
+            failWaitingCallers(engine.diagnostics.counters.lastMaintenanceError, engine)
         }
     }
 
     func startDueWork(_ engine: ReplicaEngine) {
-        guard engine.stopReason == nil else { return }
-        let now = engine.now
+        guard engine.faults.stopReason == nil else { return }
+        let now = engine.time.now
         schedule.isDeferred = engine.deferred.isPending
         writeFrozen(engine)
         guard !engine.isInstalling else {
@@ -187,8 +189,10 @@ final class Checkpointer {
     }
 
     private func beginScrub(_ engine: ReplicaEngine) {
-        guard engine.now >= scrubbing.tick, scrubbing.running == nil, let options = engine.options.scrub else { return }
-        scrubbing.tick = engine.now.adding(milliseconds: options.intervalMilliseconds)
+        guard engine.time.now >= scrubbing.tick, scrubbing.running == nil, let options = engine.options.scrub else {
+            return
+        }
+        scrubbing.tick = engine.time.now.adding(milliseconds: options.intervalMilliseconds)
         let scrub = Scrub(bytesPerSecond: options.bytesPerSecond)
         scrubbing.running = scrub
         let (store, log, snapshots) = (engine.store, engine.log, engine.directory.snapshots)
@@ -204,9 +208,9 @@ final class Checkpointer {
             return tree.hasDeferredWork || tree.isWithinSlot ? nil : (tree.freeze(), true)
         }
         guard let (delta, isNew) = due else { return }
-        schedule.checkpointBegan(now: engine.now, isNew: isNew)
-        invariant(delta.meta.appliedSlot <= engine.appliedSlot, "a checkpoint beyond the applied slot")
-        frozen = FrozenDelta(delta: delta, sequence: engine.appliedSequence)
+        schedule.checkpointBegan(now: engine.time.now, isNew: isNew)
+        invariant(delta.meta.appliedSlot <= engine.slots.applied, "a checkpoint beyond the applied slot")
+        frozen = FrozenDelta(delta: delta, sequence: engine.slots.appliedSequence)
         writeFrozen(engine)
     }
 
@@ -223,9 +227,9 @@ final class Checkpointer {
             schedule.heldStepCount = schedule.heldStepCount ?? 0
             return
         }
-        if schedule.heldStepCount.take() != nil { engine.counters.heldCheckpoints += 1 }
+        if schedule.heldStepCount.take() != nil { engine.diagnostics.counters.heldCheckpoints += 1 }
         self.frozen = nil
-        schedule.checkpointTick = engine.now
+        schedule.checkpointTick = engine.time.now
         let (delta, store, allowsRuns) = (frozen.delta, engine.store, engine.versions.allowsRuns(engine))
         let job: @Sendable () -> MaintenanceOutcome = { [journal = engine.journal] in
             journal?.flush()
@@ -246,10 +250,12 @@ final class Checkpointer {
     private func beginSnapshot(_ request: SnapshotRequest, _ engine: ReplicaEngine) {
         invariant(!schedule.isSnapshotRunning, "two snapshots at a time")
         let (path, isOwn, done) = (request.path, request.isOwn, request.done)
-        schedule.snapshotBegan(now: engine.now, isOwn: isOwn)
+        schedule.snapshotBegan(now: engine.time.now, isOwn: isOwn)
         if isOwn { schedule.formerStoreByteCount = engine.store.byteCount }
         let (store, snapshots) = (engine.store, engine.directory.snapshots)
-        let (identity, countKept, time) = (engine.identity, engine.options.snapshotCountKept, engine.clock.wallClock())
+        let (identity, countKept, time) = (
+            engine.cluster.identity, engine.options.snapshotCountKept, engine.clock.wallClock()
+        )
         let job: @Sendable () -> MaintenanceOutcome = {
             do throws(MaintenanceFailure) {
                 let report = try store.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
@@ -271,12 +277,12 @@ final class Checkpointer {
         switch result {
         case .success(let report): checkpointSucceeded(report, engine)
         case .failure(let failure):
-            engine.counters.failedCheckpoints += 1
+            engine.diagnostics.counters.failedCheckpoints += 1
             lastFailure = failure
-            engine.counters.lastMaintenanceError = failure.message
-            schedule.checkpointFailed(retry: engine.now.adding(milliseconds: Self.checkpointRetryMilliseconds))
+            engine.diagnostics.counters.lastMaintenanceError = failure.message
+            schedule.checkpointFailed(retry: engine.time.now.adding(milliseconds: Self.checkpointRetryMilliseconds))
             failWaitingCallers(failure.message, engine)
-            if failure.isPermanent { engine.storeFailed("a checkpoint failed: \(failure.message)") }
+            if failure.isPermanent { engine.faults.storeFailed("a checkpoint failed: \(failure.message)") }
         }
     }
 
@@ -293,11 +299,11 @@ final class Checkpointer {
             // Mark the checkpoint as ended, because a failed store cannot be replaced while a checkpoint counts as
             // running.
             schedule.isRunning = false
-            return engine.storeFailed("reading the store failed after a checkpoint: \(error)")
+            return engine.faults.storeFailed("reading the store failed after a checkpoint: \(error)")
         }
-        engine.counters.checkpoints += 1
-        engine.counters.lastCheckpointMilliseconds = report.milliseconds
-        engine.counters.lastMaintenanceError = ""
+        engine.diagnostics.counters.checkpoints += 1
+        engine.diagnostics.counters.lastCheckpointMilliseconds = report.milliseconds
+        engine.diagnostics.counters.lastMaintenanceError = ""
         if requests.contains(where: { $0.slot > report.slot }) { schedule.isRequested = true }
         releaseLog(engine)
     }
@@ -307,8 +313,8 @@ final class Checkpointer {
     ) {
         switch result {
         case .success(let report):
-            engine.counters.snapshots += 1
-            if isOwn { engine.counters.lastSnapshotError = nil }
+            engine.diagnostics.counters.snapshots += 1
+            if isOwn { engine.diagnostics.counters.lastSnapshotError = nil }
             if isOwn { schedule.snapshotEnded(slot: report.slot) } else { schedule.snapshotEnded() }
             releaseLog(engine)
             done(result)
@@ -318,11 +324,12 @@ final class Checkpointer {
             requests.removeAll { isOwn && $0.isOwn && $0.slot <= report.slot }
             for request in satisfied { request.done(result) }
         case .failure(let failure):
-            engine.counters.failedSnapshots += 1
-            if isOwn { engine.counters.lastSnapshotError = failure.message }
-            schedule.snapshotEnded(retry: isOwn ? engine.now.adding(milliseconds: Self.snapshotRetryMilliseconds) : nil)
+            engine.diagnostics.counters.failedSnapshots += 1
+            if isOwn { engine.diagnostics.counters.lastSnapshotError = failure.message }
+            schedule.snapshotEnded(
+                retry: isOwn ? engine.time.now.adding(milliseconds: Self.snapshotRetryMilliseconds) : nil)
             done(result)
-            if failure.isPermanent { engine.corruptionFound("a snapshot failed: \(failure.message)") }
+            if failure.isPermanent { engine.faults.corruptionFound("a snapshot failed: \(failure.message)") }
         }
     }
 
@@ -332,19 +339,19 @@ final class Checkpointer {
     func scrubEnded(_ findings: ScrubFindings?, _ engine: ReplicaEngine) {
         scrubbing.running = nil
         guard let findings else { return }
-        engine.counters.scrubs += 1
-        engine.counters.scrubFindings = findings.all
+        engine.diagnostics.counters.scrubs += 1
+        engine.diagnostics.counters.scrubFindings = findings.all
         if let obstacle = findings.obstacle {
-            engine.counters.lastMaintenanceError = obstacle
-            scrubbing.tick = min(scrubbing.tick, engine.now.adding(milliseconds: Self.scrubRetryMilliseconds))
+            engine.diagnostics.counters.lastMaintenanceError = obstacle
+            scrubbing.tick = min(scrubbing.tick, engine.time.now.adding(milliseconds: Self.scrubRetryMilliseconds))
         }
-        if let finding = findings.ofStore.first { engine.corruptionFound(finding) }
+        if let finding = findings.ofStore.first { engine.faults.corruptionFound(finding) }
     }
 
     /// Releases obsolete segments, and tells consensus the first slot that peers can still fetch.
     func releaseLog(_ engine: ReplicaEngine) {
         engine.log.retain(checkpoint: schedule.checkpointSlot, snapshot: schedule.snapshotSlot)
         engine.journal?.logBegins(at: engine.log.firstRetainedSlot)
-        engine.consensus.retained(from: engine.log.firstRetainedSlot)
+        engine.consensus.state.retained(from: engine.log.firstRetainedSlot)
     }
 }

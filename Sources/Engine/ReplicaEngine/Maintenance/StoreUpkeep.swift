@@ -22,9 +22,9 @@ final class StoreUpkeep {
     var isOverdue: Bool { need == .overdue }
 
     func poll(_ engine: ReplicaEngine) {
-        need = engine.now < retryTick ? .none : engine.store.maintenanceNeed
-        activity.note(commandCount: engine.counters.commands, now: engine.now)
-        if need == .whenQuiet, !activity.isQuiet(now: engine.now) { need = .none }
+        need = engine.time.now < retryTick ? .none : engine.store.maintenanceNeed
+        activity.note(commandCount: engine.diagnostics.counters.commands, now: engine.time.now)
+        if need == .whenQuiet, !activity.isQuiet(now: engine.time.now) { need = .none }
     }
 
     func request(after slot: Slot, done: @escaping Completion) { requests.append((slot, done)) }
@@ -57,16 +57,16 @@ final class StoreUpkeep {
             do throws(StorageFault) {
                 try engine.shared.withLock { tree throws(StorageFault) in try tree.renewReader() }
             } catch {
-                engine.storeFailed("reading the store failed after a merge: \(error)")
+                engine.faults.storeFailed("reading the store failed after a merge: \(error)")
             }
             if let report {
                 for done in exchange(&awaiting, with: []) { done(.success(report)) }
             }
         case .failure(let failure):
-            retryTick = engine.now.adding(milliseconds: Self.retryMilliseconds)
-            engine.counters.lastMaintenanceError = failure.message
+            retryTick = engine.time.now.adding(milliseconds: Self.retryMilliseconds)
+            engine.diagnostics.counters.lastMaintenanceError = failure.message
             for done in exchange(&awaiting, with: []) { done(.failure(failure)) }
-            if failure.isPermanent { engine.storeFailed("a merge or compaction failed: \(failure.message)") }
+            if failure.isPermanent { engine.faults.storeFailed("a merge or compaction failed: \(failure.message)") }
         }
         poll(engine)
     }

@@ -37,25 +37,27 @@ final class Admission {
     func tick(_ engine: ReplicaEngine) {
         noteVote(engine)
         needsSuccessor = false
-        if engine.isProposing { proposeNextStep(engine) }
-        let leader = engine.forwarder.leader
-        guard engine.now >= requestTick, !engine.isLeading, leader != .none, needsVote(engine) else { return }
-        requestTick = engine.now.adding(milliseconds: Self.requestPeriodMilliseconds)
+        if engine.consensus.isProposing { proposeNextStep(engine) }
+        let leader = engine.consensus.followedLeader
+        guard engine.time.now >= requestTick, !engine.consensus.isLeading, leader != .none, needsVote(engine) else {
+            return
+        }
+        requestTick = engine.time.now.adding(milliseconds: Self.requestPeriodMilliseconds)
         engine.links.send(.admission, to: leader)
     }
 
     /// Whether this replica has a vote, or is about to get one.
     func isMeantToVote(_ engine: ReplicaEngine) -> Bool {
-        wantedMembers(engine).voters.contains(engine.options.replica)
+        wantedMembers(engine).voters.contains(engine.cluster.own)
     }
 
     // MARK: Requesting a vote
 
     private func noteVote(_ engine: ReplicaEngine) {
         let wasVoting = isVoting
-        isVoting = engine.consensus.mayVote && (wasVoting == true || engine.isAppliedDurable)
+        isVoting = engine.consensus.state.mayVote && (wasVoting == true || engine.isAppliedDurable)
         guard wasVoting != nil, wasVoting != isVoting else { return }
-        engine.notices.append(
+        engine.diagnostics.log(
             isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
     }
 
@@ -63,53 +65,56 @@ final class Admission {
     /// its server ID. A learner should ask only once it has caught up. If it got its vote earlier, quorums that need it
     /// would stall until it had caught up.
     private func needsVote(_ engine: ReplicaEngine) -> Bool {
-        let own = engine.consensus.configuration.identity
-        if engine.voters.contains(own.replica) { return replacesVoter(own, engine) }
+        let own = engine.consensus.state.configuration.identity
+        if engine.cluster.voters.contains(own.replica) { return replacesVoter(own, engine) }
         return isMeantToVote(engine)
-            && engine.appliedSlot.rawValue + Self.lagSlotCountMax >= engine.consensus.announcedThrough.rawValue
+            && engine.slots.applied.rawValue + Self.lagSlotCountMax >= engine.consensus.state.announcedThrough.rawValue
     }
 
     /// Whether the newest membership has a voter with the candidate's ID and another incarnation.
     private func replacesVoter(_ candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> Bool {
-        engine.members.contains { $0.isVoter && $0.identity.replica == candidate.replica && $0.identity != candidate }
+        engine.cluster.members.contains {
+            $0.isVoter && $0.identity.replica == candidate.replica && $0.identity != candidate
+        }
     }
 
     // MARK: Granting a vote
 
     func noteContact(with sender: ReplicaIdentity, _ engine: ReplicaEngine) {
-        if engine.isLeading, !replacesVoter(sender, engine) { lastContacts[sender.replica] = engine.now }
+        if engine.consensus.isLeading, !replacesVoter(sender, engine) { lastContacts[sender.replica] = engine.time.now }
     }
 
     /// Handles a peer's request to become a voter. The request takes effect only if this replica is the leader and no
     /// membership change is in flight. The peer repeats it periodically.
     func receiveRequest(from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
-        guard sender.replica != engine.options.replica, !engine.isDuplicate(sender) else { return }
-        if let id = engine.links.versions[sender.replica]?.serverID, engine.isTaken(for: id) { return }
+        guard sender.replica != engine.cluster.own, !engine.isDuplicate(sender) else { return }
+        if let id = engine.links.versions[sender.replica]?.serverID, engine.cluster.isTaken(for: id) { return }
         guard replacesVoter(sender, engine) else {
-            caughtUp[sender.replica] = (sender.incarnation, engine.now)
+            caughtUp[sender.replica] = (sender.incarnation, engine.time.now)
             return proposeNextStep(engine)
         }
-        guard mayChange(engine), let changed = engine.newestMembership.readmitting(sender) else { return }
-        let contact = max(lastContacts[sender.replica] ?? engine.leadingSince, engine.leadingSince)
-        guard engine.now < contact.adding(milliseconds: engine.consensus.electionTimeoutMilliseconds) else {
+        guard mayChange(engine), let changed = engine.cluster.newestMembership.readmitting(sender) else { return }
+        let contact = max(lastContacts[sender.replica] ?? engine.consensus.leadingSince, engine.consensus.leadingSince)
+        guard engine.time.now < contact.adding(milliseconds: engine.consensus.state.electionTimeoutMilliseconds) else {
             return propose(changed, engine)
         }
-        engine.counters.refusedAdmissions += 1
+        engine.diagnostics.counters.refusedAdmissions += 1
         let count = refused.map { $0.candidate == sender ? $0.count + 1 : 1 } ?? 1
         refused = (sender, count)
         // Log only the second refusal in a row. The first is normal, because the replaced server counts as alive for
         // one election timeout after its last message.
         if count == 2 {
-            engine.notices.append(
+            engine.diagnostics.log(
                 "a server cannot rejoin as a voter: the data directory that it would replace is still in use",
-                ["server": engine.serverID(of: sender.replica)])
+                ["server": engine.cluster.serverID(of: sender.replica)])
         }
     }
 
     // MARK: Changing the membership
 
     private func mayChange(_ engine: ReplicaEngine) -> Bool {
-        engine.isProposing && engine.appliedSlot.next >= engine.membership.firstSlot && engine.decisions.isEmpty
+        engine.consensus.isProposing && engine.slots.applied.next >= engine.membership.firstSlot
+            && engine.decisions.isEmpty
     }
 
     /// Proposes `changed` as the next membership. The command carries the first slot of the current membership and the
@@ -119,33 +124,34 @@ final class Admission {
         invariant(mayChange(engine), "a membership change while another one is in flight")
         let body = ChangeMembershipBody(
             expectedFirstSlot: engine.membership.firstSlot,
-            delaySlotCount: UInt32(engine.consensus.configuration.membershipDelaySlotCount),
-            present: MembershipCodec.encode(engine.newestMembership), changed: MembershipCodec.encode(changed))
-        _ = engine.submitInternal(.changeMembership, session: .none, attachment: .none, sequence: engine.listedVersion)
-        {
+            delaySlotCount: UInt32(engine.consensus.state.configuration.membershipDelaySlotCount),
+            present: MembershipCodec.encode(engine.cluster.newestMembership), changed: MembershipCodec.encode(changed))
+        _ = engine.submitInternal(
+            .changeMembership, session: .none, attachment: .none, sequence: engine.cluster.listedVersion
+        ) {
             body.append(to: $0)
         }
     }
 
     /// Proposes the next step towards the wanted membership. A leader keeps its own vote until it has transferred leadership.
     private func proposeNextStep(_ engine: ReplicaEngine) {
-        guard engine.now >= stepTick, mayChange(engine) else { return }
-        let nextStepTick = engine.now.adding(milliseconds: Self.stepPeriodMilliseconds)
+        guard engine.time.now >= stepTick, mayChange(engine) else { return }
+        let nextStepTick = engine.time.now.adding(milliseconds: Self.stepPeriodMilliseconds)
         // A new command version takes effect only with a proposal, so propose a no-op in case no client writes. Until
         // the new version is active, a member that has failed permanently cannot be removed.
-        if engine.options.cluster?.servers != nil, engine.versions.next(engine) > engine.commandVersion {
+        if engine.cluster.options?.servers != nil, engine.versions.next(engine) > engine.commandVersion {
             stepTick = nextStepTick
             _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
             return
         }
-        let (present, wanted) = (engine.newestMembership, wantedMembers(engine))
-        let keepsVote = wanted.voters.contains(engine.options.replica)
-        let lease = engine.commandVersion >= CommandVersion.third ? engine.policy.leaseMilliseconds : 0
+        let (present, wanted) = (engine.cluster.newestMembership, wantedMembers(engine))
+        let keepsVote = wanted.voters.contains(engine.cluster.own)
+        let lease = engine.commandVersion >= CommandVersion.third ? engine.cluster.policy.leaseMilliseconds : 0
         guard !keepsVote || wanted != ConfiguredMembers(present) || lease != present.leaseMilliseconds,
-            var next = engine.consensus.mayVote ? step(from: present, to: wanted, engine) : present
+            var next = engine.consensus.state.mayVote ? step(from: present, to: wanted, engine) : present
         else { return }
         next.leaseMilliseconds = lease
-        guard next != present else { return needsSuccessor = !keepsVote || !engine.consensus.mayVote }
+        guard next != present else { return needsSuccessor = !keepsVote || !engine.consensus.state.mayVote }
         stepTick = nextStepTick
         propose(next, engine)
     }
@@ -159,7 +165,7 @@ final class Admission {
     ///
     /// - Returns: nil if the step must wait.
     private func step(from present: Membership, to wanted: ConfiguredMembers, _ engine: ReplicaEngine) -> Membership? {
-        let own = engine.options.replica
+        let own = engine.cluster.own
         var members: [Member] = []
         for replica in wanted.voters + wanted.observers + (wanted.contains(own) ? [] : [own]) {
             let unknown = ReplicaIdentity(replica: replica, incarnation: ClusterBootstrap.unknownIncarnation)
@@ -169,7 +175,7 @@ final class Admission {
                 member.isVoter = replica == own
             } else if !member.isVoter, engine.health(of: replica) != .away {
                 guard let ready = caughtUp[replica],
-                    engine.now <= ready.at.adding(milliseconds: 3 * Self.requestPeriodMilliseconds)
+                    engine.time.now <= ready.at.adding(milliseconds: 3 * Self.requestPeriodMilliseconds)
                 else { return nil }
                 member = Member(
                     identity: ReplicaIdentity(replica: replica, incarnation: ready.incarnation), isVoter: true)
@@ -198,12 +204,12 @@ final class Admission {
     /// Otherwise they are the current members, where the configuration can promote a member to a voter but cannot
     /// demote one.
     private func wantedMembers(_ engine: ReplicaEngine) -> ConfiguredMembers {
-        if let listed = engine.listedServers?.members { return listed }
-        let configured = engine.options.cluster?.voters ?? []
-        let members = engine.members.map { member in
+        if let listed = engine.cluster.listedServers?.members { return listed }
+        let configured = engine.cluster.options?.voters ?? []
+        let members = engine.cluster.members.map { member in
             Member(identity: member.identity, isVoter: member.isVoter || configured.contains(member.identity.replica))
         }
-        return ConfiguredMembers(Membership(members) ?? engine.newestMembership)
+        return ConfiguredMembers(Membership(members) ?? engine.cluster.newestMembership)
     }
 }
 

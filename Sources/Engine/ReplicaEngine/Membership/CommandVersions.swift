@@ -30,14 +30,16 @@ final class CommandVersions {
     func next(_ engine: ReplicaEngine) -> UInt16 {
         var common = engine.options.commandVersionMax
         guard common > active else { return active }
-        guard engine.isClustered else {
+        guard engine.cluster.isClustered else {
             return max(min(engine.needsVersionToSkipACLs ? CommandVersion.fifth : wanted, common), active)
         }
-        for scheduled in engine.consensus.memberships {
-            for member in scheduled.membership.members where member.identity.replica != engine.options.replica {
+        for scheduled in engine.consensus.state.memberships {
+            for member in scheduled.membership.members where member.identity.replica != engine.cluster.own {
                 let replica = member.identity.replica
                 // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.
-                if engine.isProposing, engine.startsWithoutACLChecks, engine.links.versions[replica] == nil { continue }
+                if engine.consensus.isProposing, engine.startsWithoutACLChecks, engine.links.versions[replica] == nil {
+                    continue
+                }
                 common = min(common, engine.links.commandVersion(of: replica))
             }
         }
@@ -46,7 +48,7 @@ final class CommandVersions {
 
     /// Whether the store may write runs, which 0.1 and 0.2 cannot read. In a cluster that waits until no member can
     /// roll back.
-    func allowsRuns(_ engine: ReplicaEngine) -> Bool { !engine.isClustered || active >= CommandVersion.fifth }
+    func allowsRuns(_ engine: ReplicaEngine) -> Bool { !engine.cluster.isClustered || active >= CommandVersion.fifth }
 
     /// Adopts the version that is active in the tree.
     func follow(_ version: UInt16, since slot: Slot, _ engine: ReplicaEngine) {
@@ -54,7 +56,7 @@ final class CommandVersions {
         active = version
         // A directory that starts at this version was never used by an older binary, so there is no upgrade to log.
         guard slot.rawValue > 1 else { return }
-        engine.notices.append(
+        engine.diagnostics.log(
             "command version activated; older binaries are now refused", ["version": version, "slot": slot.rawValue])
     }
 
@@ -63,23 +65,24 @@ final class CommandVersions {
     /// If the disk is full, `mayLog` tries again before the next batch is logged. Any other failure stops the engine.
     @discardableResult
     func record(_ version: UInt16, _ engine: ReplicaEngine) -> Bool {
-        guard version > engine.identity.commandVersion else { return true }
-        var raised = engine.identity
+        guard version > engine.cluster.identity.commandVersion else { return true }
+        var raised = engine.cluster.identity
         raised.commandVersion = version
         do throws(EngineError) {
             try engine.directory.write(raised)
         } catch {
             identityFailure = error
-            if error.kind != .diskFull { engine.stop("cannot activate a new command version: \(error)") }
+            if error.kind != .diskFull { engine.faults.stop("cannot activate a new command version: \(error)") }
             return false
         }
-        (engine.identity, identityFailure) = (raised, nil)
+        (engine.cluster.identity, identityFailure) = (raised, nil)
         return true
     }
 
     /// Whether the log may take a batch. If not, the batch waits like any record that the log refuses.
     func mayLog(_ batch: ProposalBatch, _ engine: ReplicaEngine) -> Bool {
-        engine.identity.commandVersion >= engine.options.commandVersionMax || record(batch.commandVersion, engine)
+        engine.cluster.identity.commandVersion >= engine.options.commandVersionMax
+            || record(batch.commandVersion, engine)
     }
 }
 

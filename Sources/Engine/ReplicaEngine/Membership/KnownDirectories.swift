@@ -24,7 +24,8 @@ final class KnownDirectories {
         case .duplicate where !duplicates.contains(directory) && !engine.hasVoted(directory):
             duplicates = duplicates.suffix(Self.countMax - 1) + [directory]
         case .formerVoter
-        where !formerVoters.contains(directory) && engine.identity.firstMembership.voterIndex(of: directory) == nil:
+        where !formerVoters.contains(directory)
+            && engine.cluster.identity.firstMembership.voterIndex(of: directory) == nil:
             formerVoters = formerVoters.suffix(Self.countMax - 1) + [directory]
         case .duplicate, .formerVoter, .refused: return false
         }
@@ -46,12 +47,12 @@ final class KnownDirectories {
             return
         }
         // This process is running after the peer refused the other one, so its disk was not lost.
-        let own = engine.consensus.configuration.identity
-        guard directory.replica == own.replica, engine.newestMembership.voterIndex(of: own) != nil,
+        let own = engine.consensus.state.configuration.identity
+        guard directory.replica == own.replica, engine.cluster.newestMembership.voterIndex(of: own) != nil,
             !engine.hasVoted(directory)
         else { return }
         if record(.duplicate, of: directory, engine) {
-            engine.notices.append(
+            engine.diagnostics.log(
                 "duplicate server ID: another process uses this server's ID, and will get no vote; stop it",
                 ["incarnation": directory.incarnation.value])
         }

@@ -11,13 +11,6 @@ final class MembershipRecord {
     @safe @exclusivity(unchecked) private(set) var firstSlot = Slot.none
     /// The highest chosen slot that was recorded in the log.
     private(set) var recordedChosenSlot: Slot
-    /// The cluster's list of servers; nil until it is first changed.
-    private(set) var listed: ServerList?
-    /// Whether this replica is missing from the server list or, if there is no list, from the membership.
-    private(set) var isLeftOut = false
-    @safe @exclusivity(unchecked) var removed = RemovedServers()
-    /// The peers' latest report that this replica is not a member after `slot`, and when it arrived.
-    @safe @exclusivity(unchecked) var reportedRemoval: (slot: Slot, received: Tick)?
     /// The encoded newest membership while it still has to be appended to the log; nil afterwards. `isSoleVoter` says
     /// whether this replica is its only voter.
     @safe @exclusivity(unchecked) var unrecorded: (bytes: [UInt8], isSoleVoter: Bool)?
@@ -48,10 +41,10 @@ final class MembershipRecord {
         else { return }
         // Look for removed servers in the initial and the previous membership. `PeerMemory` restores those of the
         // memberships in between.
-        for former in [engine.identity.firstMembership, previous] {
+        for former in [engine.cluster.identity.firstMembership, previous] {
             followRemovals(newest, after: former, firstWithheldSlot: row.firstSlot, engine)
         }
-        for former in engine.activeMemberships { engine.directories.follow(newest, after: former, engine) }
+        for former in engine.cluster.activeMemberships { engine.directories.follow(newest, after: former, engine) }
         if let recovered {
             let isCurrent = row.newest == recovered.membership && !recovered.isMembershipUncertain
             // If the tree lags behind the log's chosen slots, the log may already hold a newer membership, which the
@@ -60,7 +53,7 @@ final class MembershipRecord {
             let mayBeOlder = tree.appliedSlot < recovered.chosenThrough && firstSlot <= recovered.chosenThrough
             if isCurrent || mayBeOlder { return }
         }
-        unrecorded = (row.newest, engine.identity.isOnlyVoter(of: newest))
+        unrecorded = (row.newest, engine.cluster.identity.isOnlyVoter(of: newest))
         record(engine)
     }
 
@@ -81,44 +74,55 @@ final class MembershipRecord {
         self.firstSlot = firstSlot
         guard let row = engine.shared.withLock({ $0.membership }), let newest = MembershipCodec.decode(row.newest),
             let previous = MembershipCodec.decode(row.previous)
-        else { return engine.stop(MembershipSchedule.unreadable(in: "\(engine.directory.path)")) }
-        guard row.firstSlot.rawValue == slot.rawValue + UInt64(engine.consensus.configuration.membershipDelaySlotCount)
+        else { return engine.faults.stop(MembershipSchedule.unreadable(in: "\(engine.directory.path)")) }
+        guard
+            row.firstSlot.rawValue == slot.rawValue
+                + UInt64(engine.consensus.state.configuration.membershipDelaySlotCount)
         else {
-            return engine.stop(
+            return engine.faults.stop(
                 "slot \(slot.rawValue) changes the membership with a delay that this version does not support")
         }
         engine.step { $0.membershipChanged(newest, chosenIn: slot, into: &$1) }
         followRemovals(newest, after: previous, firstWithheldSlot: nil, engine)
-        unrecorded = (row.newest, engine.identity.isOnlyVoter(of: newest))
+        unrecorded = (row.newest, engine.cluster.identity.isOnlyVoter(of: newest))
         record(engine)
         report(newest, after: previous, engine)
-        engine.admission.reconsider(now: engine.now)
+        engine.admission.reconsider(now: engine.time.now)
     }
 
     func readList(_ engine: ReplicaEngine) {
         do {
             let found = try engine.shared.withLock { tree throws(StorageFault) in try tree.servers() }
-            listed = try found.map { try ServerList($0.text, version: $0.version) }
+            engine.cluster.adopt(try found.map { try ServerList($0.text, version: $0.version) })
         } catch let flaw as ServerEntryError {
-            return engine.stop("this version cannot read the cluster's server list: \(flaw.text)")
+            return engine.faults.stop("this version cannot read the cluster's server list: \(flaw.text)")
         } catch {
-            return engine.storeFailed("reading the server list from the store failed: \(error)")
+            return engine.faults.storeFailed("reading the server list from the store failed: \(error)")
         }
-        let own = engine.options.replica
-        isLeftOut = listed.map { $0[own] == nil } ?? !engine.isMember(own)
-        if engine.isTaken(for: engine.identity.serverID) { isLeftOut = true }
-        for id in listed?.ids ?? [] { engine.links.lastKnownIDs[id.replica] = id }
-        engine.admission.reconsider(now: engine.now)
+        engine.admission.reconsider(now: engine.time.now)
+    }
+
+    /// Handles a peer's report that this replica is not a member after `slot`. Consensus ignores the report.
+    func noteRemoval(asOf slot: Slot, from peer: ReplicaID, _ engine: ReplicaEngine) {
+        guard slot > engine.slots.applied else { return }
+        if !engine.cluster.isLeftOut {
+            engine.diagnostics.log(
+                """
+                this server was removed from the cluster; it serves no clients until it is added with aviaryctl \
+                cluster add
+                """, ["peer": engine.cluster.serverID(of: peer), "slot": slot.rawValue])
+        }
+        engine.cluster.reportedRemoval = (slot, engine.time.now)
     }
 
     private func followRemovals(
         _ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?, _ engine: ReplicaEngine
     ) {
         engine.directories.follow(newest, after: previous, engine)
-        removed.follow(
+        engine.cluster.removed.follow(
             newest, after: previous, lastSeen: engine.peerMemory.positions.all.mapValues(\.incarnation),
-            firstWithheldSlot: firstWithheldSlot, now: engine.now)
-        removed.heard(from: engine.consensus.configuration.identity)
+            firstWithheldSlot: firstWithheldSlot, now: engine.time.now)
+        engine.cluster.removed.heard(from: engine.consensus.state.configuration.identity)
     }
 
     private func report(_ newest: Membership, after previous: Membership, _ engine: ReplicaEngine) {
@@ -126,19 +130,19 @@ final class MembershipRecord {
         for member in newest.members where member.isVoter && !previous.members.contains(member) {
             let replica = member.identity.replica
             guard previous.voters.contains(replica) else {
-                engine.notices.append("voter added", ["server": engine.serverID(of: replica), "slot": slot])
+                engine.diagnostics.log("voter added", ["server": engine.cluster.serverID(of: replica), "slot": slot])
                 continue
             }
-            engine.counters.readmissions += 1
-            engine.notices.append(
+            engine.diagnostics.counters.readmissions += 1
+            engine.diagnostics.log(
                 "voter readmitted",
                 [
-                    "server": engine.serverID(of: replica), "slot": slot,
+                    "server": engine.cluster.serverID(of: replica), "slot": slot,
                     "incarnation": member.identity.incarnation.value,
                 ])
         }
         for replica in previous.voters where !newest.voters.contains(replica) {
-            engine.notices.append("voter removed", ["server": engine.serverID(of: replica), "slot": slot])
+            engine.diagnostics.log("voter removed", ["server": engine.cluster.serverID(of: replica), "slot": slot])
         }
     }
 
@@ -155,11 +159,11 @@ final class MembershipRecord {
     /// voter is recorded only once the log holds the chosen values of all earlier slots.
     func append(_ engine: ReplicaEngine) throws(LogRefusal) {
         guard let (bytes, isSoleVoter) = unrecorded else { return }
-        if isSoleVoter, engine.chosenSlot.next < firstSlot || engine.records.lacksValue(through: firstSlot.previous) {
+        if isSoleVoter, engine.slots.chosen.next < firstSlot || engine.records.lacksValue(through: firstSlot.previous) {
             return
         }
         let sequence = try unsafe engine.log.append(membership: bytes.span.bytes)
-        engine.appliedSequence = max(engine.appliedSequence, sequence)
+        engine.slots.noteRecordOfApplied(at: sequence)
         unrecorded = nil
     }
 
@@ -171,7 +175,7 @@ final class MembershipRecord {
         let isFirst = slot.next >= firstSlot && recordedChosenSlot.next < firstSlot
         let sequence = try engine.log.append(chosenThrough: slot, isUrgent: isFirst)
         recordedChosenSlot = max(recordedChosenSlot, slot)
-        if isFirst { engine.appliedSequence = max(engine.appliedSequence, sequence) }
+        if isFirst { engine.slots.noteRecordOfApplied(at: sequence) }
         return sequence
     }
 }

@@ -31,14 +31,16 @@ final class ProgressReports {
     func connectionChanged(_ replica: ReplicaID, now: Tick) { (others[replica], dueTick) = (nil, now) }
 
     func health(of replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaHealth {
-        if replica == engine.options.replica {
-            let isFresh = engine.freshness.tick.map { engine.now < $0.adding(milliseconds: Self.periodMilliseconds) }
+        if replica == engine.cluster.own {
+            let isFresh = engine.freshness.tick.map {
+                engine.time.now < $0.adding(milliseconds: Self.periodMilliseconds)
+            }
             return isFresh == true && !engine.isInstalling ? .current : .behind
         }
         // Peers that run version 0.1 send no progress reports, so assume that they are up to date.
         if let versions = engine.links.versions[replica], versions.commands < CommandVersion.third { return .current }
         guard let report = others[replica],
-            engine.now < report.received.adding(milliseconds: 2 * Self.periodMilliseconds)
+            engine.time.now < report.received.adding(milliseconds: 2 * Self.periodMilliseconds)
         else { return .away }
         return report.currentSince == nil ? .behind : .current
     }
@@ -46,12 +48,13 @@ final class ProgressReports {
     /// Whether a quorum of the newest membership's voters has synced all slots before the one at which that membership
     /// takes effect.
     func hasQuorumSyncedEarlierSlots(_ engine: ReplicaEngine) -> Bool {
-        let count = engine.members.filter(\.isVoter).map(\.identity).count { voter in
+        let count = engine.cluster.members.filter(\.isVoter).map(\.identity).count { voter in
             let report = others[voter.replica].flatMap { $0.incarnation == voter.incarnation ? $0 : nil }
-            let durable = voter == engine.consensus.configuration.identity ? durableThrough : report?.durableThrough
+            let durable =
+                voter == engine.consensus.state.configuration.identity ? durableThrough : report?.durableThrough
             return durable.map { $0.next >= engine.membership.firstSlot } ?? false
         }
-        return count >= engine.newestMembership.quorumCount
+        return count >= engine.cluster.newestMembership.quorumCount
     }
 
     /// Sends a progress report to the peers once a second. A report also goes out at once if this replica has caught
@@ -62,27 +65,27 @@ final class ProgressReports {
             durableThrough = max(durableThrough, mark.slot)
             self.mark = nil
         }
-        if mark == nil, !engine.records.lacksValue(through: engine.appliedSlot) {
-            mark = (min(engine.appliedSlot, engine.membership.recordedChosenSlot), engine.appliedSequence)
+        if mark == nil, !engine.records.lacksValue(through: engine.slots.applied) {
+            mark = (min(engine.slots.applied, engine.membership.recordedChosenSlot), engine.slots.appliedSequence)
         }
-        let isCurrent = health(of: engine.options.replica, engine) == .current
+        let isCurrent = health(of: engine.cluster.own, engine) == .current
         let firstSlot = engine.membership.firstSlot
         let reachesMembership = sent.durableThrough.next < firstSlot && firstSlot <= durableThrough.next
-        guard engine.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
+        guard engine.time.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
         sent = (durableThrough, isCurrent)
-        dueTick = engine.now.adding(milliseconds: Self.periodMilliseconds)
+        dueTick = engine.time.now.adding(milliseconds: Self.periodMilliseconds)
         for replica in engine.links.connected where engine.links.commandVersion(of: replica) >= CommandVersion.third {
             engine.links.send(.standing(durableThrough: durableThrough, isCurrent: isCurrent), to: replica)
         }
     }
 
     func receive(durableThrough slot: Slot, isCurrent: Bool, from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
-        let since = others[sender.replica]?.currentSince ?? engine.now
+        let since = others[sender.replica]?.currentSince ?? engine.time.now
         others[sender.replica] = Report(
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
-            received: engine.now)
-        if engine.isCutOff(sender.replica) {
-            engine.links.report(.removed(asOf: engine.appliedSlot), to: sender.replica)
+            received: engine.time.now)
+        if engine.cluster.isCutOff(sender.replica) {
+            engine.links.report(.removed(asOf: engine.slots.applied), to: sender.replica)
         }
         engine.step { $0.peerReportedChosen(through: slot, from: sender.replica, into: &$1) }
     }

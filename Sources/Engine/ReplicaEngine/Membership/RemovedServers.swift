@@ -95,37 +95,3 @@ struct RemovedServers {
         }
     }
 }
-
-extension ReplicaEngine {
-    /// Whether a replica may not receive a slot, because it was removed and has not been added again.
-    func withholds(_ slot: Slot, from replica: ReplicaID) -> Bool {
-        guard let first = membership.removed.firstWithheldSlot(of: replica) else { return false }
-        return slot >= first && listedServers?[replica] == nil && !isMember(replica)
-    }
-
-    /// Whether a replica receives no new slots.
-    func isCutOff(_ replica: ReplicaID) -> Bool { withholds(Slot(rawValue: .max), from: replica) }
-
-    /// Whether this replica was a member and is none any more.
-    package var isRemoved: Bool { isReportedRemoved || isLeftOut && membership.removed.contains(options.replica) }
-
-    /// Whether a peer has reported this replica's removal, and this replica knows nothing newer. Its own tree is newer
-    /// once it has applied the reported slot. So is a leader's later confirmation, which no removed server gets.
-    var isReportedRemoved: Bool {
-        guard let (slot, received) = membership.reportedRemoval else { return false }
-        return appliedSlot < slot && consensus.confirmedTick ?? received <= received
-    }
-
-    /// Handles a peer's report that this replica is not a member after `slot`. Consensus ignores the report.
-    func noteRemoval(asOf slot: Slot, from peer: ReplicaID) {
-        guard slot > appliedSlot else { return }
-        if !isLeftOut {
-            notices.append(
-                """
-                this server was removed from the cluster; it serves no clients until it is added with aviaryctl \
-                cluster add
-                """, ["peer": serverID(of: peer), "slot": slot.rawValue])
-        }
-        membership.reportedRemoval = (slot, now)
-    }
-}

@@ -26,11 +26,11 @@ extension ReplicaEngine {
         guard let present = servers, let next = try? present.changed(by: change) else { return }
         nominees = Nominees(
             servers: next.servers.filter { present[$0.member.replica] == nil && !$0.member.isWildcard },
-            expiry: now.adding(milliseconds: Self.nominationMilliseconds))
+            expiry: time.now.adding(milliseconds: Self.nominationMilliseconds))
     }
 
     package func nominatedHost(of replica: ReplicaID) -> String? {
-        guard now < nominees.expiry, servers?[replica] == nil else { return nil }
+        guard time.now < nominees.expiry, servers?[replica] == nil else { return nil }
         return nominees.servers.first { $0.member.replica == replica }?.member.host
     }
 }

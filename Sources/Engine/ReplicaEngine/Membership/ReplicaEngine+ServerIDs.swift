@@ -1,37 +1,10 @@
 package import Consensus
-package import CoreTypes
+internal import CoreTypes
 package import ZnodeTree
 internal import ZooKeeperWire
 
-/// Translates between replica numbers, the one-byte internal IDs, and the server IDs that operators configure. Also
-/// prevents two server IDs from using the same replica number.
+/// Prevents two server IDs from using the same replica number.
 extension ReplicaEngine {
-    /// The ID to show for a replica. One that this server has never heard of appears under its replica number.
-    package func serverID(of replica: ReplicaID) -> ServerID {
-        if replica == options.replica { return identity.serverID }
-        return assignedID(of: replica) ?? links.lastKnownIDs[replica] ?? options.cluster?.servers?[replica]?.member.id
-            ?? identity.initialServerIDs[replica]
-    }
-
-    /// The server IDs of replicas, for messages.
-    package func listed(_ replicas: [ReplicaID]) -> String { replicas.map(serverID(of:)).listed }
-
-    /// The leader's ID in metrics. Without a leader it is 0, or -1 in a cluster that has a server 0.
-    package var reportedLeaderID: Int {
-        if leader != .none { return serverID(of: leader).rawValue }
-        return members.contains { serverID(of: $0.identity.replica).rawValue == 0 } ? -1 : 0
-    }
-
-    /// The server ID to which the cluster has assigned a replica number; nil if the number is free. The answer comes
-    /// from the server list or the initial membership, never from a local configuration file.
-    func assignedID(of replica: ReplicaID) -> ServerID? {
-        if let listedServers { return listedServers[replica]?.member.id }
-        return identity.initialMembers?.index(of: replica).map { _ in identity.initialServerIDs[replica] }
-    }
-
-    /// Whether the cluster has given this ID's replica number to another ID.
-    func isTaken(for id: ServerID) -> Bool { assignedID(of: id.replica).map { $0 != id } ?? false }
-
     /// Returns the reason why a peer may not connect with server ID `id`; nil if it may connect. The replica number may
     /// belong to another ID, or the peer may be a known duplicate, which would keep a real replacement from connecting.
     ///
@@ -43,7 +16,7 @@ extension ReplicaEngine {
             return "duplicate server ID \(id): the data directory was in use while server \(id) ran on another one; "
                 + "stop this duplicate, or, if it is to replace that server, restart it with an empty data directory"
         }
-        guard let reason = assignedID(of: peer.replica).flatMap(id.collision(with:)) else { return nil }
+        guard let reason = cluster.assignedID(of: peer.replica).flatMap(id.collision(with:)) else { return nil }
         let isMember = activeMemberships.contains { $0.members.contains { $0.identity == peer } }
         return isMember || health(of: options.replica) == .current ? reason : nil
     }

@@ -1,5 +1,5 @@
-package import Consensus
-package import CoreTypes
+internal import Consensus
+internal import CoreTypes
 internal import DequeModule
 internal import PeerWire
 internal import ZnodeTree
@@ -9,56 +9,6 @@ internal import ZooKeeperWire
 /// list that it was based on is still current. The leader then changes the membership to match (`Admission`). The
 /// article *0012* has the safety argument.
 extension ReplicaEngine {
-    /// The replicated server list, which is stored in the tree; nil until the first reconfiguration.
-    package var listedServers: ServerList? { membership.listed }
-
-    /// The version of the replicated server list; 0 if there is none.
-    package var listedVersion: UInt64 { membership.listed?.version ?? 0 }
-
-    /// The effective server list: the replicated one if it exists, or else the servers in the local configuration that
-    /// are members. Nil for a standalone server.
-    package var servers: ServerList? {
-        if let listedServers { return listedServers }
-        guard let configured = options.cluster?.servers else { return nil }
-        let members = configured.servers.filter { isMember($0.member.replica) && !isTaken(for: $0.member.id) }
-        return ServerList(members, policy: configured.policy)
-    }
-
-    var policy: ClusterPolicy { (listedServers ?? options.cluster?.servers)?.policy ?? ClusterPolicy() }
-
-    /// Whether a replica belongs to any membership that governs a slot that is not applied yet.
-    package func isMember(_ replica: ReplicaID) -> Bool {
-        consensus.memberships.contains { $0.membership.index(of: replica) != nil }
-    }
-
-    var newestMembership: Membership {
-        guard let newest = inPlace(&consensus, { $0.memberships.last }) else {
-            invariantBroken("a replica without a membership", #fileID, #line)
-        }
-        return newest.membership
-    }
-
-    /// The memberships that govern a slot that is not applied yet, oldest first.
-    package var activeMemberships: [Membership] { consensus.memberships.map(\.membership) }
-
-    /// The active memberships with their first slots. Unlike `activeMemberships`, this does not allocate.
-    package var scheduledMemberships: [ScheduledMembership] { consensus.memberships }
-
-    /// All members of the newest membership.
-    package var members: [Member] { newestMembership.members }
-
-    /// Whether this replica's vote counts in the next slot. For a new voter, this becomes true only once it has synced
-    /// all earlier slots.
-    package var isVoting: Bool { consensus.mayVote && admission.isVoting != false && !isReportedRemoved }
-
-    /// The voters of the newest membership.
-    package var voters: [ReplicaID] { newestMembership.voters }
-
-    /// Whether this replica was removed from the cluster or has not been added yet. It then serves no clients.
-    package var isLeftOut: Bool { membership.isLeftOut || isReportedRemoved }
-
-    // MARK: Reconfiguration
-
     /// Whether a change passes the checks that ZooKeeper makes too: the syntax, and the number of voters.
     package func isWellFormed(_ change: ServerChange) -> Bool {
         (try? servers?.parsing(change)).map { $0.voters.count >= change.voterCountMin } ?? false
@@ -95,7 +45,7 @@ extension ReplicaEngine {
         let healthy = next.servers.map(\.member.replica).filter { replica in
             // A removed server receives no slots, so it cannot catch up until it is added again. It counts as healthy
             // if it is merely connected.
-            isCutOff(replica) ? health(of: replica) != .away : health(of: replica) == .current
+            cluster.isCutOff(replica) ? health(of: replica) != .away : health(of: replica) == .current
         }
         let away = next.voters.filter { !healthy.contains($0) }
         guard change.risksOutage || away.count * 2 < next.voters.count else {
@@ -141,7 +91,7 @@ extension ReplicaEngine {
                 .unimplemented, "this server is standalone; restart it once with its own server.1 line and --initialize"
             )
         }
-        guard !isReportedRemoved, !isRemoved || isMember(options.replica) else {
+        guard !cluster.isReportedRemoved, !isRemoved || isMember(options.replica) else {
             throw ServerChangeRefusal(
                 .badArguments, "this server was removed from the cluster: make the change on a server that is a member")
         }
@@ -178,9 +128,9 @@ extension ReplicaEngine {
         plan.command.append(to: body)
         batch.append(
             CommandHeader(.setServers, session: .none, attachment: .none), identities: RawSpan(), body: body.bytes)
-        if isLeading {
+        if consensus.isLeading {
             proposals.waiting.append(batch)
-        } else if forwarder.leader != .none {
+        } else if consensus.followedLeader != .none {
             forwarder.send(batch, self)
         }
     }

@@ -462,7 +462,7 @@ extension ReplicaEngine {
     fileprivate func follow() {
         membership.readList(self)
         peerMemory.load(self)
-        step { $0.start(at: now, into: &$1) }
+        step { $0.start(at: time.now, into: &$1) }
         if DigestMismatch.outvoted.isRecorded(in: directory) {
             storeFailed(
                 "digest mismatch: before this start, the tree was found to differ from that of the other replicas")
@@ -471,15 +471,15 @@ extension ReplicaEngine {
 
     /// Makes a standalone server the leader. Blocks until its promise is durable, which must precede serving.
     fileprivate func lead() throws(EngineError) {
-        step { $0.start(at: now, into: &$1) }
+        step { $0.start(at: time.now, into: &$1) }
         log.submit()
-        while !isProposing {
+        while !consensus.isProposing {
             if let failure = log.failure { throw EngineError(.directoryNotUsable, "\(failure)") }
             let isStuck = log.isStuckOnFullDisk(progress, options.log)
             takeDurable()
             step { $0.applied(through: appliedSlot, into: &$1) }
             log.submit()
-            guard isStuck, !isProposing else { continue }
+            guard isStuck, !consensus.isProposing else { continue }
             throw EngineError(
                 .diskFull,
                 "\(directory.logPath): cannot write the transaction log: the disk is full; free some space and start again"

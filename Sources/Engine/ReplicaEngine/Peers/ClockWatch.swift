@@ -26,14 +26,14 @@ struct ClockWatch {
         let current = wall.rawValue - Int64(now.rawValue)
         let former = exchange(&offset, with: current)
         if abs(current - former) > Self.toleranceMilliseconds {
-            engine.counters.clockSteps += 1
-            engine.notices.append("wall clock stepped; check its synchronization", ["step_ms": current - former])
+            engine.diagnostics.counters.clockSteps += 1
+            engine.diagnostics.log("wall clock stepped; check its synchronization", ["step_ms": current - former])
         }
         let lag = lastStamp.rawValue - wall.rawValue
         let isLagging = lag > Self.toleranceMilliseconds
-        engine.counters.clockBehindMilliseconds = isLagging ? UInt64(lag) : 0
+        engine.diagnostics.counters.clockBehindMilliseconds = isLagging ? UInt64(lag) : 0
         if isLagging, !isLagReported {
-            engine.notices.append(
+            engine.diagnostics.log(
                 "wall clock is behind the last write; ctime and mtime stand still until it catches up",
                 ["behind_ms": lag])
         }
@@ -45,7 +45,7 @@ struct ClockWatch {
     private mutating func noteSkew(
         _ farthest: (peer: ReplicaID, milliseconds: Int64)?, at now: Tick, _ engine: ReplicaEngine
     ) {
-        engine.counters.clockSkewMilliseconds = farthest?.milliseconds.magnitude ?? 0
+        engine.diagnostics.counters.clockSkewMilliseconds = farthest?.milliseconds.magnitude ?? 0
         guard let farthest, farthest.milliseconds.magnitude > Self.skewMillisecondsMax else {
             (skewSince, isSkewReported) = (nil, false)
             return
@@ -54,8 +54,8 @@ struct ClockWatch {
         skewSince = since
         guard !isSkewReported, now >= since.adding(milliseconds: Self.skewDurationMilliseconds) else { return }
         isSkewReported = true
-        engine.notices.append(
+        engine.diagnostics.log(
             "wall clocks differ; check their synchronization",
-            ["server": engine.serverID(of: farthest.peer), "ahead_ms": farthest.milliseconds])
+            ["server": engine.cluster.serverID(of: farthest.peer), "ahead_ms": farthest.milliseconds])
     }
 }

@@ -30,22 +30,23 @@ final class ClusterClock {
         // A new leader may not have received its peers' clocks yet, and its own could be far ahead. So it briefly uses
         // no time later than the last proposal's timestamp. At worst, timestamps stand still during that wait.
         let isWaiting =
-            peers.isAlone && engine.now < engine.leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds)
-            && lastStamp > .zero && engine.newestMembership.quorumCount > 1
+            peers.isAlone
+            && engine.time.now < engine.consensus.leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds)
+            && lastStamp > .zero && engine.cluster.newestMembership.quorumCount > 1
         return isWaiting ? lastStamp : peers.time(own: wallClock(), now: now)
     }
 
     /// The time by which TTLs would be judged in the next proposal.
     func ttlTime(_ engine: ReplicaEngine) -> Int64 {
         guard engine.versions.next(engine) >= CommandVersion.sixth else {
-            return max(lastStamp, agreedWallClock(at: engine.now, engine)).rawValue
+            return max(lastStamp, agreedWallClock(at: engine.time.now, engine)).rawValue
         }
-        return engine.shared.withLock { $0.ttlClock?.time(in: term, at: engine.now) ?? $0.lastTime.rawValue }
+        return engine.shared.withLock { $0.ttlClock?.time(in: term, at: engine.time.now) ?? $0.lastTime.rawValue }
     }
 
     /// Returns the timestamp of the next proposal, and the trailer that it has from command version 6 on.
     func stamp(_ engine: ReplicaEngine) -> (time: WallClockTime, trailer: ProposalTrailer) {
-        let now = engine.readClock()
+        let now = engine.time.read()
         let wall = agreedWallClock(at: now, engine)
         (lastStamp, stampTick) = (max(lastStamp, wall), now)
         // Without the trailer, a recovery to a point in time could not tell that this timestamp is wrong.
@@ -59,7 +60,7 @@ final class ClusterClock {
     func beginTerm(_ ballot: Ballot, _ engine: ReplicaEngine) {
         let (lastTime, last) = engine.shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
         advance(to: lastTime)
-        term = Term(firstSlot: max(engine.appliedSlot, last?.firstSlot ?? .none).next, ballot: ballot)
+        term = Term(firstSlot: max(engine.slots.applied, last?.firstSlot ?? .none).next, ballot: ballot)
         stampTick = nil
     }
 
@@ -72,29 +73,27 @@ final class ClusterClock {
 
     /// Checks the wall clock and sends it to all members, once a second.
     func tick(_ engine: ReplicaEngine) {
-        guard engine.now >= reportTick else { return }
-        reportTick = engine.now.adding(milliseconds: PeerClocks.periodMilliseconds)
+        guard engine.time.now >= reportTick else { return }
+        reportTick = engine.time.now.adding(milliseconds: PeerClocks.periodMilliseconds)
         let (lastTime, lastTerm) = engine.shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
         // A leader that recovers slots after a reconfiguration can apply a later term than its own. Its decisions would
         // then be void.
-        if engine.isProposing, let lastTerm, lastTerm > term { engine.beginTerm(term.ballot) }
-        let (now, wall) = (engine.readClock(), wallClock())
+        if engine.consensus.isProposing, let lastTerm, lastTerm > term { engine.beginTerm(term.ballot) }
+        let (now, wall) = (engine.time.read(), wallClock())
         peers.compare(own: wall, now: now)
         // A pause between the two readings would look like a step.
-        if engine.readClock() < now.adding(milliseconds: 100) {
+        if engine.time.read() < now.adding(milliseconds: 100) {
             watch.check(
                 wall: wall, now: now, lastStamp: lastTime, farthest: peers.farthest(from: wall, now: now), engine)
         }
-        for member in engine.members where member.identity.replica != engine.options.replica {
-            report(to: member.identity.replica, engine)
-        }
+        for peer in engine.cluster.otherMembers { report(to: peer, engine) }
     }
 
     /// Sends this replica's wall clock to a peer. For compatibility, the time takes the place of a session ID in a
     /// `touches` message, which normally reports active sessions. Version 0.1 finds no session with that ID, and
     /// ignores it.
     func report(to replica: ReplicaID, _ engine: ReplicaEngine) {
-        let payload = engine.scratch
+        let payload = engine.links.scratch
         payload.removeAll()
         payload.append(littleEndian: UInt64(max(wallClock().rawValue, 0)))
         engine.links.send(.touches(count: 1), payload: payload.bytes, to: replica)

@@ -30,18 +30,18 @@ final class ConsensusSender {
 
     /// Sends or defers the messages in the engine's effects.
     func sendEffects(_ engine: ReplicaEngine) {
-        for envelope in engine.effects.send { send(envelope, engine) }
-        for envelope in engine.effects.sendAfterPersist {
+        for envelope in engine.consensus.effects.send { send(envelope, engine) }
+        for envelope in engine.consensus.effects.sendAfterPersist {
             invariant(deferred.last.map { $0.after <= envelope.after } ?? true, "deferred messages out of order")
             deferred.append(envelope)
         }
         releaseDeferred(engine)
-        for request in engine.effects.serve { serve(request, engine) }
+        for request in engine.consensus.effects.serve { serve(request, engine) }
     }
 
     /// Sends the messages whose records are durable now. No message may mention a record that is not on disk.
     func releaseDeferred(_ engine: ReplicaEngine) {
-        while let first = deferred.first, first.after <= engine.consensus.durable {
+        while let first = deferred.first, first.after <= engine.consensus.state.durable {
             deferred.removeFirst()
             send(first.envelope, engine)
         }
@@ -64,7 +64,7 @@ final class ConsensusSender {
         var message = envelope.message
         // A removed server's requests are dropped. It must become stale and disconnect its clients, even if the cluster
         // is idle and it misses no slot.
-        if case .heartbeat(var heartbeat) = message, engine.isCutOff(receiver) {
+        if case .heartbeat(var heartbeat) = message, engine.cluster.isCutOff(receiver) {
             heartbeat.confirmedTick = Tick(rawValue: 0)
             message = .heartbeat(heartbeat)
         }
@@ -73,8 +73,10 @@ final class ConsensusSender {
         if case .fetch = message, engine.records.isDiskBehind { return }
         var bytes = engine.noBytes
         if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
-            if engine.withholds(slot, from: receiver) { return }
-            guard let batch = engine.bytes(of: value, in: slot) else { return stopIfAwaited(message, slot, engine) }
+            if engine.cluster.withholds(slot, from: receiver) { return }
+            guard let batch = engine.slots.bytes(of: value, in: slot) else {
+                return stopIfAwaited(message, slot, engine)
+            }
             bytes = batch.bytes
         }
         let urgency = urgency(of: envelope, engine)
@@ -99,7 +101,7 @@ final class ConsensusSender {
     /// in flight, faster peers form a quorum without this peer, and it has no client that could notice the delay
     /// (article *0008*).
     private func isSpared(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
-        engine.isProposing && engine.pending.slotCount <= 1 && engine.pending.commandCount <= 1
+        engine.consensus.isProposing && engine.slots.pending.slotCount <= 1 && engine.slots.pending.commandCount <= 1
             && awaited[Int(replica.rawValue)] == .none && quickest.areQuicker(than: replica)
             && !engine.sessions.mayHaveClients(replica, engine)
     }
@@ -110,7 +112,7 @@ final class ConsensusSender {
     private func stopIfAwaited(_ message: Message, _ slot: Slot, _ engine: ReplicaEngine) {
         switch message {
         case .held, .accept:
-            engine.stop(
+            engine.faults.stop(
                 """
                 the value accepted in slot \(slot.rawValue) cannot be read from the log; restart this server to \
                 fetch it from a peer
@@ -124,27 +126,27 @@ final class ConsensusSender {
     private func serve(_ request: ServeRequest, _ engine: ReplicaEngine) {
         let receiver = request.receiver
         var slot = request.slots.first
-        guard !engine.withholds(slot, from: receiver) else { return }
-        if let last = largeResponses[receiver], last.slot == slot, engine.now < last.until { return }
+        guard !engine.cluster.withholds(slot, from: receiver) else { return }
+        if let last = largeResponses[receiver], last.slot == slot, engine.time.now < last.until { return }
         var byteCount = 0
         let deadline = engine.options.applyClock() + Self.serveNanosecondsMax
-        var next = engine.chosenValue(in: slot)
-        if next == nil, slot <= engine.appliedSlot {
+        var next = engine.slots.chosenValue(in: slot)
+        if next == nil, slot <= engine.slots.applied {
             engine.links.send(.consensus(.unavailable(firstSlot: slot.next)), to: receiver)
         }
         while let (value, ballot, batch) = next {
             byteCount += Int(value.byteCount) + 64
             let isAtEnd =
                 slot == request.slots.last || byteCount >= Self.serveByteCountMax
-                || engine.options.applyClock() > deadline || engine.withholds(slot.next, from: receiver)
-            next = isAtEnd ? nil : engine.chosenValue(in: slot.next)
+                || engine.options.applyClock() > deadline || engine.cluster.withholds(slot.next, from: receiver)
+            next = isAtEnd ? nil : engine.slots.chosenValue(in: slot.next)
             let learn = ChosenValue(slot: slot, ballot: ballot, value: value, isLast: next == nil)
             let bytes = batch?.bytes ?? engine.noBytes
             engine.links.send(.consensus(.learn(learn)), payload: bytes.bytes, to: receiver)
             slot = slot.next
         }
         guard byteCount >= Self.largeByteCountMin else { return }
-        let until = engine.readClock().adding(
+        let until = engine.time.read().adding(
             milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
         largeResponses[receiver] = (request.slots.first, until)
     }

@@ -106,29 +106,30 @@ final class LeaderPolicy {
     /// one has, or because they follow a different policy. It transfers leadership as soon as one of them has caught
     /// up.
     func restrictElections(_ engine: ReplicaEngine) {
-        let (policy, own, now) = (engine.policy, engine.options.replica, engine.now)
-        engine.consensus.hasRoom = engine.hasRoomForValues && !engine.receiver.isRepairing
-        let barredLeaders = policy.barredLeaders.filter { engine.serverID(of: $0.replica) == $0 }.map(\.replica)
-        engine.consensus.barredLeaders = barredLeaders
+        let (policy, own, now) = (engine.cluster.policy, engine.cluster.own, engine.time.now)
+        engine.consensus.state.hasRoom = engine.hasRoomForValues && !engine.receiver.isRepairing
+        let barredLeaders = policy.barredLeaders.filter { engine.cluster.serverID(of: $0.replica) == $0 }.map(\.replica)
+        engine.consensus.state.barredLeaders = barredLeaders
         guard barredLeaders.contains(own) else { return lastLed = nil }
-        let voters = engine.voters
+        let voters = engine.cluster.voters
         let hasQuorum = voters.count { engine.health(of: $0) != .away } > voters.count / 2
         let led = engine.health(of: own) == .current || !hasQuorum ? now : lastLed ?? now
         lastLed = led
         if now >= led.adding(milliseconds: Self.leaderlessMillisecondsMax) {
-            engine.consensus.barredLeaders.removeAll { $0 == own }
+            engine.consensus.state.barredLeaders.removeAll { $0 == own }
         }
     }
 
     func stepDownIfUnfit(_ engine: ReplicaEngine) {
         noteReturn(engine)
-        notePause(now: engine.now)
+        notePause(now: engine.time.now)
         compareLinks(engine)
-        guard engine.isLeading, engine.voters != [engine.options.replica], let reason = reason(engine) else {
+        guard engine.consensus.isLeading, engine.cluster.voters != [engine.cluster.own], let reason = reason(engine)
+        else {
             (unfitSince, loggedReason) = (nil, nil)
             return
         }
-        let (now, terms) = (engine.now, reason.terms)
+        let (now, terms) = (engine.time.now, reason.terms)
         let since = unfitSince ?? now
         // Reset the timer for a reason that needs no waiting time (`patience`), so that its duration does not shorten
         // the wait for a later reason.
@@ -137,7 +138,7 @@ final class LeaderPolicy {
             lastAttempt.map({ now >= $0.adding(milliseconds: terms.retry) }) ?? true
         else { return }
         lastAttempt = now
-        if loggedReason != reason { engine.notices.append("transferring leadership", ["reason": terms.text]) }
+        if loggedReason != reason { engine.diagnostics.log("transferring leadership", ["reason": terms.text]) }
         loggedReason = reason
         switch reason {
         // Resign instead of transferring leadership. A transfer requires bringing the successor up to date, and this
@@ -148,7 +149,7 @@ final class LeaderPolicy {
             lastLinkOffer = now
             engine.step { $0.offerLeadership(into: &$1) }
         case .slowLinks(let successor):
-            guard engine.pending.isEmpty else { return }
+            guard engine.slots.pending.isEmpty else { return }
             comparison.reset()
             engine.transferLeadership(to: successor)
         case .preferred(let id):
@@ -161,30 +162,35 @@ final class LeaderPolicy {
     func receive(_ message: ProbeMessage, from peer: ReplicaID, _ engine: ReplicaEngine) {
         switch message {
         case .probe(let number, _): links.report(.probes(.reply(number: number)), to: peer)
-        case .reply(let number): comparison.receiveReply(number, from: peer, now: engine.now)
+        case .reply(let number): comparison.receiveReply(number, from: peer, now: engine.time.now)
         case .request(let number, let byteCount):
-            let (own, consensus) = (engine.options.replica, engine.consensus)
-            guard peer == engine.leader, consensus.mayVote, consensus.hasRoom, !consensus.barredLeaders.contains(own),
+            let (own, consensus) = (engine.cluster.own, engine.consensus.state)
+            guard peer == engine.consensus.leader, consensus.mayVote, consensus.hasRoom,
+                !consensus.barredLeaders.contains(own),
                 !consensus.isFar(consensus.chosenThrough, behind: consensus.announcedThrough)
             else { return }
             comparison.test(
-                engine.voters.filter { $0 != own && $0 != peer }, neededCount: engine.newestMembership.quorumCount - 1,
-                byteCount: byteCount, for: (peer, number), now: engine.now)
+                engine.cluster.voters.filter { $0 != own && $0 != peer },
+                neededCount: engine.cluster.newestMembership.quorumCount - 1,
+                byteCount: byteCount, for: (peer, number), now: engine.time.now)
         }
     }
 
     private func compareLinks(_ engine: ReplicaEngine) {
-        guard engine.isProposing, isDraining || engine.now >= pauseEffectsEnd else { return comparison.reset() }
+        guard engine.consensus.isProposing, isDraining || engine.time.now >= pauseEffectsEnd else {
+            return comparison.reset()
+        }
         let pipeline = LinkComparison.Pipeline(
-            applied: engine.appliedSlot, lastProposed: engine.pending.lastSlot,
-            appliedByteCount: engine.pending.appliedByteCount,
-            firstByteCount: Int(engine.pending[engine.appliedSlot.next]?.value.byteCount ?? 0))
-        let isPreferred = engine.policy.rank(of: engine.identity.serverID) < engine.policy.leaders.count
+            applied: engine.slots.applied, lastProposed: engine.slots.pending.lastSlot,
+            appliedByteCount: engine.slots.pending.appliedByteCount,
+            firstByteCount: Int(engine.slots.pending[engine.slots.applied.next]?.value.byteCount ?? 0))
+        let isPreferred =
+            engine.cluster.policy.rank(of: engine.cluster.identity.serverID) < engine.cluster.policy.leaders.count
         comparison.watch(
-            pipeline, voters: engine.voters.filter { $0 != engine.options.replica },
-            neededCount: engine.newestMembership.quorumCount - 1,
+            pipeline, voters: engine.cluster.voters.filter { $0 != engine.cluster.own },
+            neededCount: engine.cluster.newestMembership.quorumCount - 1,
             milliseconds: isPreferred ? Self.preferredProbeMilliseconds : LinkComparison.probeMilliseconds,
-            now: engine.now)
+            now: engine.time.now)
     }
 
     private func notePause(now: Tick) {
@@ -195,13 +201,13 @@ final class LeaderPolicy {
 
     private func noteReturn(_ engine: ReplicaEngine) {
         // All servers have the same preference once the cluster stores a server list.
-        guard engine.listedServers == nil else { return resumePreference() }
-        guard let offered = preferredAt, engine.leadingSince > offered else { return }
+        guard engine.cluster.listedServers == nil else { return resumePreference() }
+        guard let offered = preferredAt, engine.consensus.leadingSince > offered else { return }
         preferredAt = nil
-        let isSoon = engine.leadingSince < offered.adding(milliseconds: Self.returnMillisecondsMax)
+        let isSoon = engine.consensus.leadingSince < offered.adding(milliseconds: Self.returnMillisecondsMax)
         returnCount = isSoon ? returnCount + 1 : 0
         guard returnCount == Self.returnCountMax else { return }
-        engine.notices.append(
+        engine.diagnostics.log(
             """
             leader preference suspended: the leadership keeps returning to this server; give all servers the same \
             aviary.leaders and aviary.neverLead, or use aviaryctl cluster set
@@ -210,18 +216,18 @@ final class LeaderPolicy {
 
     private func reason(_ engine: ReplicaEngine) -> Reason? {
         if engine.receiver.isRepairing { return .storeFailed }
-        if !engine.isProposing {
+        if !engine.consensus.isProposing {
             if !engine.hasRoomForValues { return .cannotCatchUp }
-            if engine.consensus.chosenThrough < engine.consensus.announcedThrough { return .catchingUp }
+            if engine.consensus.state.chosenThrough < engine.consensus.state.announcedThrough { return .catchingUp }
         } else if engine.records.isDiskBehind {
             return .slowDisk
         } else if let batch = engine.proposals.waiting.first, !engine.hasRoom(for: batch) {
             let byteCount = batch.bytes.count
             return engine.log.hasRoom(forByteCount: byteCount, longest: byteCount) ? .checkpointBehind : .logFull
         }
-        if engine.consensus.isDamaged(engine.appliedSlot.next) { return .corruptValue }
+        if engine.consensus.state.isDamaged(engine.slots.applied.next) { return .corruptValue }
         if engine.admission.needsSuccessor { return .losesVote }
-        if !engine.consensus.mayVote { return .hasNoVote }
+        if !engine.consensus.state.mayVote { return .hasNoVote }
         if let successor = comparison.successor { return .slowLinks(successor) }
         if hasBadLinks(engine) { return .badLinks }
         return preferredLeader(engine).map(Reason.preferred)
@@ -229,32 +235,34 @@ final class LeaderPolicy {
 
     /// Needs evidence of an outage, because links that are only slow may be as slow for every other leader.
     private func hasBadLinks(_ engine: ReplicaEngine) -> Bool {
-        guard engine.isProposing, engine.now >= pauseEffectsEnd, engine.electionTimeout.hasLongGaps else {
+        guard engine.consensus.isProposing, engine.time.now >= pauseEffectsEnd,
+            engine.consensus.electionTimeout.hasLongGaps
+        else {
             return false
         }
-        if let offer = lastLinkOffer, offer < engine.leadingSince,
-            engine.now < offer.adding(milliseconds: Self.linkOfferMilliseconds)
+        if let offer = lastLinkOffer, offer < engine.consensus.leadingSince,
+            engine.time.now < offer.adding(milliseconds: Self.linkOfferMilliseconds)
         {
             return false
         }
-        let staleCount = engine.voters.count { $0 != engine.options.replica && engine.health(of: $0) == .behind }
-        return staleCount >= engine.newestMembership.quorumCount
+        let staleCount = engine.cluster.voters.count { $0 != engine.cluster.own && engine.health(of: $0) == .behind }
+        return staleCount >= engine.cluster.newestMembership.quorumCount
     }
 
     private func preferredLeader(_ engine: ReplicaEngine) -> ServerID? {
-        let policy = engine.policy
-        guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, engine.isProposing,
-            engine.consensus.memberships.count == 1, returnCount < Self.returnCountMax,
+        let policy = engine.cluster.policy
+        guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, engine.consensus.isProposing,
+            engine.consensus.state.memberships.count == 1, returnCount < Self.returnCountMax,
             !engine.handover.isExpected(engine)
         else { return nil }
-        let eligible = engine.voters.filter { replica in
+        let eligible = engine.cluster.voters.filter { replica in
             guard engine.health(of: replica) == .current, let since = engine.reports[replica]?.currentSince else {
                 return false
             }
-            return engine.now >= since.adding(milliseconds: Self.probationMilliseconds)
-                && engine.listedServers?.voters.contains(replica) != false
+            return engine.time.now >= since.adding(milliseconds: Self.probationMilliseconds)
+                && engine.cluster.listedServers?.voters.contains(replica) != false
         }
-        let best = eligible.map(engine.serverID(of:)).min { policy.rank(of: $0) < policy.rank(of: $1) }
-        return best.flatMap { policy.rank(of: $0) < policy.rank(of: engine.identity.serverID) ? $0 : nil }
+        let best = eligible.map(engine.cluster.serverID(of:)).min { policy.rank(of: $0) < policy.rank(of: $1) }
+        return best.flatMap { policy.rank(of: $0) < policy.rank(of: engine.cluster.identity.serverID) ? $0 : nil }
     }
 }

@@ -21,6 +21,8 @@ final class PeerLinks {
     /// The server ID with which each replica number was last connected or listed. It lets log and error messages
     /// identify servers that are no longer in the server list.
     var lastKnownIDs: [ReplicaID: ServerID] = [:]
+    /// A buffer in which a sender may build a payload.
+    let scratch = ByteBuilder(capacity: 256)
     private let encoded = ByteBuilder()
 
     /// In ascending order.
@@ -60,13 +62,6 @@ final class PeerLinks {
         case .now: outbox.send(encoded.bytes, to: replica)
         case .unhurried: outbox.sendUnhurried(encoded.bytes, to: replica)
         case .later: outbox.sendLater(encoded.bytes, to: replica)
-        }
-    }
-
-    /// Sends a message without a payload to the other members of the newest membership.
-    func broadcast(_ message: PeerMessage, _ engine: ReplicaEngine) {
-        for member in engine.members where member.identity.replica != engine.options.replica {
-            send(message, to: member.identity.replica)
         }
     }
 

@@ -7,10 +7,8 @@ internal import ZnodeTree
 ///
 /// A standalone server bypasses it: its batches cannot be lost on the way to the leader.
 final class Forwarder {
+    private let consensus: ConsensusDriver
     @safe @exclusivity(unchecked) var outstanding = OutstandingBatches()
-    /// The leader that receives the batches; `none` while it is unknown.
-    private(set) var leader = ReplicaID.none
-    private var ballot = Ballot.none
     private var resendTick = Tick(rawValue: 0)
     private var resendMilliseconds = Forwarder.resendMillisecondsMin
     private var lastTick = Tick(rawValue: 0)
@@ -21,15 +19,12 @@ final class Forwarder {
     private static let resendMillisecondsMin: UInt64 = 1_000
     private static let resendMillisecondsMax: UInt64 = 8_000
 
-    /// Sets the leader to which batches are forwarded.
-    ///
-    /// - Returns: whether the leader or its ballot changed. All outstanding batches are then resent.
-    func follow(_ leader: ReplicaID, ballot: Ballot) -> Bool {
-        guard leader != self.leader || ballot != self.ballot else { return false }
-        (self.leader, self.ballot) = (leader, ballot)
-        outstanding.rewind()
-        return true
-    }
+    init(_ consensus: ConsensusDriver) { self.consensus = consensus }
+
+    private var leader: ReplicaID { consensus.followedLeader }
+
+    /// Resends all outstanding batches, after the leader or its ballot has changed.
+    func leaderChanged() { outstanding.rewind() }
 
     /// Resends all outstanding batches if the peer that has connected is the leader, because messages in flight on the
     /// previous connection are lost.
@@ -45,7 +40,7 @@ final class Forwarder {
     /// Sends the batches that the current leader has not been sent. A leader queues them for its own proposals.
     func sendUnsent(_ engine: ReplicaEngine) {
         guard !outstanding.isEmpty else { return }
-        if engine.isLeading {
+        if engine.consensus.isLeading {
             while let batch = outstanding.nextUnsent() {
                 engine.proposals.waiting.append(batch.isTaken ? batch.copy() : batch)
                 batch.isTaken = true
@@ -57,7 +52,7 @@ final class Forwarder {
     }
 
     func send(_ batch: ProposalBatch, _ engine: ReplicaEngine) {
-        invariant(leader != .none && leader != engine.options.replica, "a batch is forwarded to no other replica")
+        invariant(leader != .none && leader != engine.cluster.own, "a batch is forwarded to no other replica")
         let bytes = batch.bytes
         engine.links.send(
             .forward(commandCount: UInt32(batch.commandCount)),
@@ -66,16 +61,16 @@ final class Forwarder {
 
     /// Queues a peer's commands at the leader. Any other replica drops them, and the peer resends them to the next leader.
     func receive(_ commands: RawSpan, count: Int, from sender: ReplicaID, _ engine: ReplicaEngine) {
-        guard engine.isLeading, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
+        guard engine.consensus.isLeading, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
             engine.hasRoom(forForwardedByteCount: commands.byteCount)
         else { return }
         let batch = engine.proposals.makeBatch()
         batch.append(commands: commands, count: count)
         guard batch.isWellFormed else { return engine.recycle(batch) }
-        engine.counters.forwardedBatches += 1
+        engine.diagnostics.counters.forwardedBatches += 1
         engine.proposals.waiting.append(batch)
-        let slotCount = UInt64(engine.pending.slotCount + engine.proposals.waiting.count)
-        engine.sender.note(sender, awaits: Slot(rawValue: engine.appliedSlot.rawValue + slotCount))
+        let slotCount = UInt64(engine.slots.pending.slotCount + engine.proposals.waiting.count)
+        engine.sender.note(sender, awaits: Slot(rawValue: engine.slots.applied.rawValue + slotCount))
     }
 
     /// Marks a command as completed, and returns whether `result` is the response that its client is waiting for.
@@ -104,7 +99,7 @@ final class Forwarder {
     /// Schedules a resend if the oldest batch has made no progress for long. A stall of the log pauses the timeout. It must
     /// not restart it, because repeated stalls would then prevent the resend.
     func tick(_ engine: ReplicaEngine) {
-        let now = engine.now
+        let now = engine.time.now
         let elapsed = now.rawValue - min(exchange(&lastTick, with: now), now).rawValue
         if isLogStalled(engine) { resendTick = resendTick.adding(milliseconds: elapsed) }
         if outstanding.takeProgress() || outstanding.isEmpty || leader == .none {
@@ -112,7 +107,7 @@ final class Forwarder {
         } else {
             guard now >= resendTick else { return }
             resendMilliseconds = min(resendMilliseconds * 2, Self.resendMillisecondsMax)
-            if !engine.isLeading { resend(engine) }
+            if !engine.consensus.isLeading { resend(engine) }
         }
         // Allow for transmitting a large batch at 4 MB/s.
         resendTick = now.adding(milliseconds: max(resendMilliseconds, UInt64(outstanding.firstByteCount / 4_000)))
@@ -126,9 +121,9 @@ final class Forwarder {
     /// Whether the leader's proposals have been waiting behind one slot. No batch is applied meanwhile, lost or not, and
     /// copies from all followers would only lengthen the leader's queue.
     private func isLogStalled(_ engine: ReplicaEngine) -> Bool {
-        let isWaiting = engine.pending[engine.pending.lastSlot]?.ballot == ballot
-        if !isWaiting || advance.slot != engine.appliedSlot { advance = (engine.appliedSlot, engine.now) }
-        return engine.now >= advance.tick.adding(milliseconds: Self.resendMillisecondsMin / 2)
+        let isWaiting = engine.slots.pending[engine.slots.pending.lastSlot]?.ballot == consensus.followedBallot
+        if !isWaiting || advance.slot != engine.slots.applied { advance = (engine.slots.applied, engine.time.now) }
+        return engine.time.now >= advance.tick.adding(milliseconds: Self.resendMillisecondsMin / 2)
     }
 }
 

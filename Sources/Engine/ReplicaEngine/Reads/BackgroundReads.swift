@@ -39,7 +39,7 @@ package final class BackgroundReads {
     package var isWarm: Bool { warmth.isWarm }
     /// Whether a lookahead for several clients would probably find all of its pages.
     package func expectsCachedPages(_ engine: ReplicaEngine) -> Bool {
-        looksAhead && !warmth.hasRecentMiss(now: engine.now)
+        looksAhead && !warmth.hasRecentMiss(now: engine.time.now)
     }
     package var isScanning: Bool { scanner.count > 0 }
     package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
@@ -48,7 +48,7 @@ package final class BackgroundReads {
         let isLarge = engine.options.runsMaintenanceThreads && engine.store.byteCount > Limits.auditedAtOpenByteCountMax
         looksAhead = isLarge || engine.options.alwaysLooksAhead
         engine.shared.setLooksAhead(looksAhead)
-        warmth.tick(now: engine.now, commandCount: engine.counters.commands)
+        warmth.tick(now: engine.time.now, commandCount: engine.diagnostics.counters.commands)
     }
 
     /// Leaves the lookahead of the write that was just submitted to `loadPending`.
@@ -56,8 +56,8 @@ package final class BackgroundReads {
 
     /// Reads the pages of `lookups` on another thread, and then calls `completion` on the driver.
     package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {
-        warmth.noteMiss(now: engine.now)
-        engine.counters.coldLookups += UInt64(lookups.lookups.count)
+        warmth.noteMiss(now: engine.time.now)
+        engine.diagnostics.counters.coldLookups += UInt64(lookups.lookups.count)
         let isShareable = LoadBatch.isShareable(lookups)
         if isShareable, openBatch?.add(lookups, completion: completion) == true { return }
         let batch = LoadBatch(lookups, completion: completion)
@@ -75,7 +75,7 @@ package final class BackgroundReads {
     package func scan<Result: Sendable>(
         _ engine: ReplicaEngine, _ job: @escaping @Sendable () -> Result, completion: @escaping (Result) -> Void
     ) {
-        engine.counters.largeReads += 1
+        engine.diagnostics.counters.largeReads += 1
         let box = ResultBox<Result>()
         let run: @Sendable () -> Void = { box.result.withLock { $0 = job() } }
         scanner.perform(run) { if let result = box.result.withLock({ $0 }) { completion(result) } }
@@ -84,11 +84,11 @@ package final class BackgroundReads {
     /// Requests the pages of newly accepted slots, so that the disk reads them in parallel, during the log's sync. A
     /// chosen slot is applied even if its pages have not arrived, because reads would be stale meanwhile.
     package func loadPending(through last: Slot? = nil, _ engine: ReplicaEngine) {
-        guard looksAhead, !engine.isInstalling, engine.stopReason == nil else { return }
-        let last = last ?? engine.pending.lastSlot
-        requestedSlot = max(requestedSlot, engine.appliedSlot)
-        while requestedSlot < last, loaders.count < Self.loadCountMax, engine.pending[requestedSlot.next] != nil {
-            let cold = engine.shared.lookAhead { add(engine.pending, through: last, to: &$0, &$1) }
+        guard looksAhead, !engine.isInstalling, engine.faults.stopReason == nil else { return }
+        let last = last ?? engine.slots.pending.lastSlot
+        requestedSlot = max(requestedSlot, engine.slots.applied)
+        while requestedSlot < last, loaders.count < Self.loadCountMax, engine.slots.pending[requestedSlot.next] != nil {
+            let cold = engine.shared.lookAhead { add(engine.slots.pending, through: last, to: &$0, &$1) }
             if let cold { load(cold, engine) {} }
         }
     }

@@ -22,9 +22,9 @@ final class ActivityReports {
     }
 
     func tick(_ engine: ReplicaEngine) {
-        guard engine.now >= lastTick.adding(milliseconds: Self.periodMilliseconds) else { return }
-        lastTick = engine.now
-        let leader = engine.forwarder.leader
+        guard engine.time.now >= lastTick.adding(milliseconds: Self.periodMilliseconds) else { return }
+        lastTick = engine.time.now
+        let leader = engine.consensus.followedLeader
         guard !leases.isEmpty, leader != .none else { return }
         let (number, payload) = (numbers.upperBound + 1, payload)
         numbers = numbers.lowerBound...number
@@ -34,16 +34,16 @@ final class ActivityReports {
         for lease in reported {
             if lease.reported == nil { lease.reported = (number, lease.contact) }
             payload.append(littleEndian: lease.session.rawValue)
-            if !isLegacy { payload.append(littleEndian: engine.now.idleMilliseconds(since: lease.contact)) }
+            if !isLegacy { payload.append(littleEndian: engine.time.now.idleMilliseconds(since: lease.contact)) }
         }
         let count = UInt32(reported.count)
-        if leader == engine.options.replica {
+        if leader == engine.cluster.own {
             engine.expiry.receive(report: number, payload.bytes, from: leader, engine)
         } else if isLegacy {
             // Such a leader confirms nothing. But the connection keeps its order, so the leader has the report once it
             // has a later heartbeat reply.
             engine.links.send(.touches(count: count), payload: payload.bytes, to: leader)
-            engine.expiry.confirmAfterQuorum(number, refused: [], to: engine.options.replica, engine)
+            engine.expiry.confirmAfterQuorum(number, refused: [], to: engine.cluster.own, engine)
         } else {
             engine.links.send(.sessions(.activity(number: number, count: count)), payload: payload.bytes, to: leader)
         }
@@ -52,7 +52,7 @@ final class ActivityReports {
     /// Renews the leases that a report held, and stops reporting those without a newer contact.
     func confirm(_ number: UInt64, refused: Set<SessionID>, _ engine: ReplicaEngine) {
         guard numbers.contains(number) else { return }
-        let now = engine.readClock()
+        let now = engine.time.read()
         leases.removeAll { lease in
             guard let reported = lease.reported, reported.number <= number else { return false }
             if !refused.contains(lease.session) { lease.confirm(reported.contact, at: now) }

@@ -98,9 +98,10 @@ final class Barriers {
 
     /// See `ReplicaEngine.isFreshByLease`.
     func isFreshByLease(_ engine: ReplicaEngine) -> Bool {
-        guard engine.consensus.leaseMilliseconds > 0 else { return false }
+        guard engine.consensus.state.leaseMilliseconds > 0 else { return false }
         wantsLease = true
-        return engine.consensus.leasedSlot(at: engine.options.clock()).map { $0 <= engine.appliedSlot } ?? false
+        return engine.consensus.state.leasedSlot(at: engine.time.monotonic()).map { $0 <= engine.slots.applied }
+            ?? false
     }
 
     /// Renews the lease if that is due, and lets waiting reads use the lease's slot instead of asking the leader. It
@@ -108,13 +109,13 @@ final class Barriers {
     /// `sync`.
     private func useLease(_ engine: ReplicaEngine) {
         wantsLease = false
-        guard engine.consensus.leaseMilliseconds > 0 else { return }
-        if engine.consensus.isLeaseDue {
+        guard engine.consensus.state.leaseMilliseconds > 0 else { return }
+        if engine.consensus.state.isLeaseDue {
             lastToken += 1
             let token = ReadToken(rawValue: lastToken)
             engine.step { $0.renewLease(token, into: &$1) }
         }
-        guard hasNew, let slot = engine.consensus.leasedSlot(at: engine.options.clock()) else { return }
+        guard hasNew, let slot = engine.consensus.state.leasedSlot(at: engine.time.monotonic()) else { return }
         hasUsedLease = true
         for index in waiting.indices where waiting[index].slot.map({ $0 > slot }) ?? true {
             guard waiting[index].mayUseLease else { break }
@@ -140,7 +141,7 @@ final class Barriers {
         // With no batch outstanding, use the number that the current batch will get. It holds this iteration's
         // commands, which are not applied yet either.
         let firstOutstanding = engine.forwarder.outstanding.firstAwaitedNumber ?? engine.proposals.batchNumber + 1
-        let applied = engine.appliedSlot
+        let applied = engine.slots.applied
         // Remove the reached barriers before notifying any gateway. A gateway may close the connection in its callback,
         // which modifies `waiting`.
         var reached: [Barrier] = []

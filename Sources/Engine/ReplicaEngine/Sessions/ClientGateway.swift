@@ -73,16 +73,20 @@ extension ClientGateway {
     package func commandsDropped() {}
 }
 
-/// The gateways of an engine, and the attachment IDs of their connections.
+/// The gateways of an engine, and the attachment IDs and watches of their connections.
 ///
 /// From the most significant bit, an attachment ID has 8 bits of server ID, 20 bits of run number, a 34-bit counter and
 /// 2 bits of gateway index. The run number and the counter may wrap around, because no attachment lasts for a million
 /// restarts or seventeen billion connections.
-struct Gateways {
-    private(set) var all: [any ClientGateway] = []
+final class Gateways {
+    @safe @exclusivity(unchecked) private(set) var all: [any ClientGateway] = []
+    /// Do not add a `didSet` observer: each watch would then copy the whole table.
+    @safe @exclusivity(unchecked) var watches = WatchTable()
+    /// See `ReplicaEngine.isSlotEndAwaited`.
+    @safe @exclusivity(unchecked) var isSlotEndAwaited = false
     /// The server ID and run number bits of attachment IDs, which are unique to this run of this replica.
     private let prefix: UInt64
-    private var count: UInt64 = 0
+    @safe @exclusivity(unchecked) private var count: UInt64 = 0
 
     private static let runShift: UInt64 = 36
     private static let countMask: UInt64 = (1 << 34) - 1
@@ -91,15 +95,15 @@ struct Gateways {
         prefix = UInt64(replica.rawValue) << 56 | (runNumber % RunNumber.countInAttachments) << Self.runShift
     }
 
-    mutating func append(_ gateway: any ClientGateway) {
+    func append(_ gateway: any ClientGateway) {
         invariant(all.count < 4, "more than four gateways")
         all.append(gateway)
     }
 
     /// Ends the reference cycles with the gateways that hold the engine.
-    mutating func removeAll() { all = [] }
+    func removeAll() { all = [] }
 
-    mutating func makeAttachment(for gateway: any ClientGateway) -> AttachmentID {
+    func makeAttachment(for gateway: any ClientGateway) -> AttachmentID {
         guard let index = all.firstIndex(where: { $0 === gateway }) else {
             invariantBroken("an attachment for a gateway that is not registered", #fileID, #line)
         }

@@ -47,21 +47,21 @@ final class DeadlineHandover {
     func roleChanged(ended: (ballot: Ballot, tracker: SessionTracker)?, _ engine: ReplicaEngine) {
         if let ended, ended.tracker.count > 0 {
             outgoing = (ended.ballot, ended.tracker, 0)
-            lastServed = engine.consensus.confirmedTick ?? engine.leadingSince
+            lastServed = engine.consensus.state.confirmedTick ?? engine.consensus.leadingSince
         }
-        guard engine.consensus.promised != promised else { return }
-        untoldPrevious = exchange(&promised, with: engine.consensus.promised)
+        guard engine.consensus.state.promised != promised else { return }
+        untoldPrevious = exchange(&promised, with: engine.consensus.state.promised)
         (previousBallots, pieces) = ([:], [])
         outgoing?.place = 0
     }
 
     func tick(_ engine: ReplicaEngine) {
-        if outgoing?.place == 0, engine.now > lastServed.adding(milliseconds: Self.gapMillisecondsMax) {
+        if outgoing?.place == 0, engine.time.now > lastServed.adding(milliseconds: Self.gapMillisecondsMax) {
             outgoing = nil
         }
-        let leader = engine.forwarder.leader
+        let leader = engine.consensus.followedLeader
         guard leader != .none else { return }
-        if leader == engine.options.replica { return takeOver(engine) }
+        if leader == engine.cluster.own { return takeOver(engine) }
         if engine.links.predatesConfirmations(leader) { (untoldPrevious, outgoing) = (nil, nil) }
         if let previous = untoldPrevious.take() {
             engine.links.send(.sessions(.succession(ballot: promised, previous: previous)), to: leader)
@@ -75,14 +75,14 @@ final class DeadlineHandover {
         guard let (former, tracker, place) = outgoing else { return }
         let (sessions, next) = engine.shared.withLock { $0.openSessions(from: place, placeCount: Self.pieceCount) }
         outgoing = next.map { (former, tracker, $0) }
-        let payload = engine.scratch
+        let payload = engine.links.scratch
         payload.removeAll()
         var count: UInt32 = 0
         for session in sessions {
             guard let heard = tracker.lastContact(with: session.id, session.attachment) else { continue }
             payload.append(littleEndian: session.id.rawValue)
             payload.append(littleEndian: session.attachment.rawValue)
-            payload.append(littleEndian: engine.now.idleMilliseconds(since: heard))
+            payload.append(littleEndian: engine.time.now.idleMilliseconds(since: heard))
             count += 1
         }
         let message = SessionMessage.deadlines(ballot: promised, former: former, count: count)
@@ -96,22 +96,26 @@ final class DeadlineHandover {
     }
 
     func receive(_ entries: RawSpan, of former: Ballot, for ballot: Ballot, _ engine: ReplicaEngine) {
-        guard ballot == promised, engine.isLeading, pieces.count <= Limits.sessionCountMax / Self.pieceCount else {
+        guard ballot == promised, engine.consensus.isLeading, pieces.count <= Limits.sessionCountMax / Self.pieceCount
+        else {
             return
         }
-        pieces.append(Piece(former: former, arrival: engine.readClock(), entries: [UInt8](copying: entries)))
+        pieces.append(Piece(former: former, arrival: engine.time.read(), entries: [UInt8](copying: entries)))
     }
 
     /// Whether deadlines may still arrive or wait. A transfer of the leadership at this time would lose them.
     func isExpected(_ engine: ReplicaEngine) -> Bool {
-        engine.now < engine.leadingSince.adding(milliseconds: Self.arrivalMilliseconds)
+        engine.time.now < engine.consensus.leadingSince.adding(milliseconds: Self.arrivalMilliseconds)
             || pieces.contains { isPredecessor($0.former, engine) }
     }
 
     private func takeOver(_ engine: ReplicaEngine) {
         outgoing = nil
-        if let previous = untoldPrevious.take() { previousBallots[engine.consensus.configuration.identity] = previous }
-        guard engine.isProposing, let index = pieces.firstIndex(where: { isPredecessor($0.former, engine) }) else {
+        if let previous = untoldPrevious.take() {
+            previousBallots[engine.consensus.state.configuration.identity] = previous
+        }
+        guard engine.consensus.isProposing, let index = pieces.firstIndex(where: { isPredecessor($0.former, engine) })
+        else {
             return
         }
         let piece = pieces.remove(at: index)
@@ -126,7 +130,7 @@ final class DeadlineHandover {
 
     /// Whether no quorum can have promised a ballot between `former` and this leader's.
     private func isPredecessor(_ former: Ballot, _ engine: ReplicaEngine) -> Bool {
-        engine.consensus.memberships.map(\.membership).allSatisfy { membership in
+        engine.consensus.state.memberships.map(\.membership).allSatisfy { membership in
             previousBallots.count { $0.value <= former && membership.voterIndex(of: $0.key) != nil }
                 >= membership.quorumCount
         }

@@ -38,18 +38,18 @@ final class Reaper {
     /// Proposes a no-op if the log has been quiet for an eighth of the shortest TTL. The `TTLClock` advances only with
     /// proposals, so it loses the time since the last one when the term ends.
     private func advanceClock(_ engine: ReplicaEngine) {
-        guard let ttl = shortestTTL.last ?? shortestTTL.current, engine.pending.isEmpty, engine.proposals.isEmpty,
+        guard let ttl = shortestTTL.last ?? shortestTTL.current, engine.slots.pending.isEmpty, engine.proposals.isEmpty,
             engine.decisions.isEmpty, engine.versions.next(engine) >= CommandVersion.sixth, !engine.refusesWrites
         else { return }
         let period = min(max(ttl / 8, Self.clockMilliseconds.lowerBound), Self.clockMilliseconds.upperBound)
-        guard engine.clock.stampTick.map({ engine.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else {
+        guard engine.clock.stampTick.map({ engine.time.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else {
             return
         }
         _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
     }
 
     private func search(stepCount: Int, _ engine: ReplicaEngine) {
-        let now = engine.now
+        let now = engine.time.now
         if place == nil {
             let period = max(Self.periodMilliseconds, UInt64(checkedCount / Self.checkCountPerMillisecond))
             guard startTick.map({ now >= $0.adding(milliseconds: period) }) ?? true else { return }
@@ -61,7 +61,7 @@ final class Reaper {
         let (found, ttl, next) = engine.shared.withLock {
             $0.reapCandidates(now: time, from: first, placeCount: stepCount)
         }
-        if let ttl, !engine.isClustered, engine.versions.wanted < CommandVersion.sixth {
+        if let ttl, !engine.cluster.isClustered, engine.versions.wanted < CommandVersion.sixth {
             // The tree has TTL znodes from an earlier release. Search again by the clock that will judge them.
             engine.versions.want(CommandVersion.sixth)
             shortestTTL.last = ttl
@@ -78,7 +78,7 @@ final class Reaper {
             leftCount -= 1
             guard result == .accepted, leftCount > 0 else { return place = nil }
             proposed[candidate.node] = now
-            engine.counters.reapedNodes += 1
+            engine.diagnostics.counters.reapedNodes += 1
         }
     }
 }

@@ -7,9 +7,10 @@ extension ReplicaEngine {
     /// The command is sent once, and has no effect if the client reconnects first. The caller must repeat the request
     /// until the session is gone.
     package func requestExpiry(of session: Session) {
-        if isLeading {
+        if consensus.isLeading {
             _ = submitInternal(.expireSession, session: session.id, attachment: session.attachment) { _ in }
-        } else if stopReason == nil, forwarder.leader != .none, forwarder.leader != options.replica, links.outbox != nil
+        } else if stopReason == nil, consensus.followedLeader != .none, consensus.followedLeader != options.replica,
+            links.outbox != nil
         {
             let batch = ProposalBatch()
             let header = CommandHeader(.expireSession, session: session.id, attachment: session.attachment)

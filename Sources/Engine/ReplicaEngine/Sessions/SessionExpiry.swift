@@ -34,7 +34,9 @@ final class SessionExpiry {
     /// Called when this replica begins to serve as the leader. Each session gets its full timeout, until a former leader
     /// hands over its deadline.
     func beginLeading(_ ballot: Ballot, _ engine: ReplicaEngine) {
-        term = (ballot, SessionTracker(periodMilliseconds: engine.options.sessionPeriodMilliseconds, now: engine.now))
+        term = (
+            ballot, SessionTracker(periodMilliseconds: engine.options.sessionPeriodMilliseconds, now: engine.time.now)
+        )
         unseenPlace = 0
     }
 
@@ -52,7 +54,7 @@ final class SessionExpiry {
         case .opened, .attached:
             guard !event.isHidden, let tracker = term?.tracker else { return }
             let timeout = event.timeoutMilliseconds
-            tracker.add(event.session, event.attachment, timeoutMilliseconds: timeout, heard: engine.readClock())
+            tracker.add(event.session, event.attachment, timeoutMilliseconds: timeout, heard: engine.time.read())
         case .closed, .expired: term?.tracker.remove(event.session)
         case .refused, .moved: break
         }
@@ -63,7 +65,7 @@ final class SessionExpiry {
     /// Records the entries of a `SessionMessage.activity`. The sender repeats a report that no serving leader receives.
     func receive(report number: UInt64, _ entries: RawSpan, from sender: ReplicaID, _ engine: ReplicaEngine) {
         guard term != nil else { return }
-        let now = engine.readClock()
+        let now = engine.time.read()
         var refused: [SessionID] = []
         for offset in stride(from: 0, to: entries.byteCount, by: 12) {
             let session = SessionID(rawValue: entries.integer(at: offset, UInt64.self))
@@ -86,7 +88,7 @@ final class SessionExpiry {
     /// Starts tracking a session that the scan has not reached. Returns whether the session is open.
     private func track(_ id: SessionID, _ engine: ReplicaEngine) -> Bool {
         guard let session = engine.shared.withLock({ $0.session(id) }) else { return false }
-        term?.tracker.adopt(session, now: engine.readClock())
+        term?.tracker.adopt(session, now: engine.time.read())
         return true
     }
 
@@ -98,19 +100,21 @@ final class SessionExpiry {
     func confirmAfterQuorum(_ number: UInt64, refused: [SessionID], to receiver: ReplicaID, _ engine: ReplicaEngine) {
         if confirmations.count == Self.confirmationCountMax { confirmations.removeFirst() }
         confirmations.append(
-            Confirmation(number: number, refused: refused, receiver: receiver, tick: engine.readClock()))
+            Confirmation(number: number, refused: refused, receiver: receiver, tick: engine.time.read()))
     }
 
     /// Sends the confirmations of the reports after which a quorum has confirmed the leader. Every later leader begins
     /// after that, and so after the reported contacts.
     func confirm(_ engine: ReplicaEngine) {
-        while let next = confirmations.first, let confirmed = engine.consensus.confirmedTick, next.tick < confirmed {
+        while let next = confirmations.first, let confirmed = engine.consensus.state.confirmedTick,
+            next.tick < confirmed
+        {
             confirmations.removeFirst()
-            guard next.receiver != engine.options.replica else {
+            guard next.receiver != engine.cluster.own else {
                 engine.activity.confirm(next.number, refused: Set(next.refused), engine)
                 continue
             }
-            let payload = engine.scratch
+            let payload = engine.links.scratch
             payload.removeAll()
             for session in next.refused { payload.append(littleEndian: session.rawValue) }
             let message = SessionMessage.confirmation(number: next.number, count: UInt32(next.refused.count))
@@ -130,11 +134,11 @@ final class SessionExpiry {
         let shared = engine.shared
         if let place = unseenPlace {
             let (found, next) = shared.withLock { $0.openSessions(from: place, placeCount: stepCount) }
-            let now = engine.readClock()
+            let now = engine.time.read()
             for session in found { tracker.adopt(session, now: now) }
             unseenPlace = next
         }
-        guard let confirmed = engine.consensus.confirmedTick else { return }
+        guard let confirmed = engine.consensus.state.confirmedTick else { return }
         var leftCount = stepCount
         let horizon = min(confirmed, engine.activity.lastTick)
         let expired = tracker.takeExpired(now: horizon, lookCount: stepCount * Self.lookCountPerStep) { session in
@@ -144,7 +148,7 @@ final class SessionExpiry {
         for (session, attachment) in expired {
             // The command has no effect if the client reconnects before it is applied.
             let result = engine.submitInternal(.expireSession, session: session, attachment: attachment) { _ in }
-            if result != .accepted { tracker.retry(session, at: engine.now.adding(milliseconds: 1_000)) }
+            if result != .accepted { tracker.retry(session, at: engine.time.now.adding(milliseconds: 1_000)) }
         }
     }
 }

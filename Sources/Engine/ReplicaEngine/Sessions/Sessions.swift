@@ -50,7 +50,7 @@ final class Sessions {
     ) -> SubmitResult {
         let session = takeID()
         let body = OpenSessionBody(
-            replica: engine.options.replica, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
+            replica: engine.cluster.own, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
         let result = engine.submitInternal(.openSession, session: session, attachment: attachment) {
             body.append(to: $0)
         }
@@ -69,7 +69,7 @@ final class Sessions {
         timeoutMilliseconds timeout: UInt32, _ engine: ReplicaEngine
     ) -> SubmitResult {
         let seen = engine.shared.withLock { $0.session(session) }?.attachment.rawValue ?? 1
-        let body = AttachSessionBody(replica: engine.options.replica, timeoutMilliseconds: timeout, password: password)
+        let body = AttachSessionBody(replica: engine.cluster.own, timeoutMilliseconds: timeout, password: password)
         let result = engine.submitInternal(.attachSession, session: session, attachment: attachment, sequence: seen) {
             body.append(to: $0)
         }
@@ -85,7 +85,7 @@ final class Sessions {
         hosts = nil
         engine.expiry.follow(event, engine)
         if event.kind == .expired {
-            engine.counters.expiredSessions += 1
+            engine.diagnostics.counters.expiredSessions += 1
             for gateway in engine.gateways.all { gateway.sessionExpired(event) }
         }
         guard let gateway = engine.gateways[event.attachment] else { return }
@@ -118,7 +118,7 @@ final class Sessions {
             guard engine.shared.withLock({ $0.session(session) })?.password == password else { return nil }
             return attach(attachment, to: session, password: password, timeoutMilliseconds: timeout, engine)
         case .open(let session, let timeout, let password, let isHidden):
-            let highest = engine.shared.withLock { $0.highestSessions[engine.options.replica.rawValue] }
+            let highest = engine.shared.withLock { $0.highestSessions[engine.cluster.own.rawValue] }
             guard session <= highest else { return nil }
             nextNumber = max(nextNumber, highest.rawValue + 1)
             return open(attachment, timeoutMilliseconds: timeout, password: password, isHidden: isHidden, engine)
@@ -133,7 +133,7 @@ final class Sessions {
     }
 
     func mayOthersHaveClients(_ engine: ReplicaEngine) -> Bool {
-        knownHosts(engine)?.contains { $0 != engine.options.replica } ?? true
+        knownHosts(engine)?.contains { $0 != engine.cluster.own } ?? true
     }
 
     /// The replicas that hold at least one session; nil if there are too many sessions to scan.

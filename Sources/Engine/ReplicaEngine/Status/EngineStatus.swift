@@ -51,17 +51,18 @@ extension ReplicaEngine {
         let journal = journal?.status ?? JournalStatus()
         return shared.withLock { tree in
             EngineStatus(
-                identity: identity, dataDirectory: directory.path.string, log: log.status, counters: counters,
+                identity: identity, dataDirectory: directory.path.string, log: log.status,
+                counters: diagnostics.counters,
                 replay: replay, appliedSlot: appliedSlot, lastZxid: appliedZxid,
                 checkpointSlot: checkpoints.checkpointSlot, snapshotSlot: checkpoints.snapshotSlot,
                 znodeCount: Int(tree.nodeCount), ephemeralCount: tree.ephemeralCount, sessionCount: tree.sessionCount,
                 approximateByteCount: Int(clamping: tree.approximateByteCount), deltaByteCount: tree.deltaByteCount,
-                watchCount: watches.count, storeByteCount: store.byteCount, storeHasRuns: store.hasRuns,
+                watchCount: gateways.watches.count, storeByteCount: store.byteCount, storeHasRuns: store.hasRuns,
                 storeMetrics: store.metrics,
-                receiving: receiver.status, sending: snapshotSender.status(now: now),
+                receiving: receiver.status, sending: snapshotSender.status(now: time.now),
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
-                isVoting: isVoting, holdsLease: consensus.leasedSlot(at: now) != nil,
+                isVoting: isVoting, holdsLease: consensus.state.leasedSlot(at: time.now) != nil,
                 stopReason: stopReason, acls: acls, journal: journal)
         }
     }

@@ -17,12 +17,13 @@ extension ReplicaEngine {
 
     /// Nil unless this replica is the leader of a cluster.
     package var following: FollowingStatus? {
-        guard isClustered, isProposing else { return nil }
-        var status = FollowingStatus(leadingMilliseconds: now.rawValue - min(leadingSince.rawValue, now.rawValue))
+        guard isClustered, consensus.isProposing else { return nil }
+        var status = FollowingStatus(
+            leadingMilliseconds: time.now.rawValue - min(consensus.leadingSince.rawValue, time.now.rawValue))
         for member in members {
             if member.isVoter { status.voterCount += 1 }
             guard let heard = admission.lastContacts[member.identity.replica],
-                now < heard.adding(milliseconds: Self.silenceMilliseconds)
+                time.now < heard.adding(milliseconds: Self.silenceMilliseconds)
             else { continue }
             if member.isVoter { status.followerCount += 1 } else { status.observerCount += 1 }
         }
@@ -31,7 +32,7 @@ extension ReplicaEngine {
 
     /// The milliseconds since the last contact with each peer; empty unless this replica leads.
     package var silences: [ReplicaID: UInt64] {
-        guard isLeading else { return [:] }
-        return admission.lastContacts.mapValues { now.rawValue - min($0.rawValue, now.rawValue) }
+        guard consensus.isLeading else { return [:] }
+        return admission.lastContacts.mapValues { time.now.rawValue - min($0.rawValue, time.now.rawValue) }
     }
 }

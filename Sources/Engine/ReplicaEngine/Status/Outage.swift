@@ -73,9 +73,9 @@ extension ReplicaEngine {
     }
 
     private var undecidedSlot: Outage? {
-        guard let undecided = consensus.undecidedSlot else { return nil }
+        guard let undecided = consensus.state.undecidedSlot else { return nil }
         let missing = undecided.missingVoters
-        let lastResort = consensus.tornSlots.isEmpty ? "recover-quorum" : "cluster discard-torn-writes"
+        let lastResort = consensus.state.tornSlots.isEmpty ? "recover-quorum" : "cluster discard-torn-writes"
         return Outage(
             .undecidedSlot,
             cause:

@@ -43,7 +43,7 @@ extension ReplicaEngine {
     /// a quorum of the new voters.
     package var hasReleasedLeavers: Bool {
         guard let listed = listedServers else { return true }
-        return consensus.memberships.count == 1 && voters.allSatisfy(listed.voters.contains)
+        return consensus.state.memberships.count == 1 && voters.allSatisfy(listed.voters.contains)
             && reports.hasQuorumSyncedEarlierSlots(self)
     }
 
@@ -63,7 +63,7 @@ extension ReplicaEngine {
             return "server \(serverID(of: learner)) is waiting for its vote, and is \(health(of: learner).rawValue)"
         }
         guard hasReleasedLeavers else { return "the change of voters is in progress" }
-        guard let listedServers, consensus.leaseMilliseconds != listedServers.policy.leaseMilliseconds else {
+        guard let listedServers, consensus.state.leaseMilliseconds != listedServers.policy.leaseMilliseconds else {
             return nil
         }
         return "the change of the lease duration is in progress"
@@ -72,7 +72,7 @@ extension ReplicaEngine {
     /// All servers that are listed, vote or are connected, in ascending order of ID.
     package var serverStates: [ServerState] {
         let list = servers
-        let voting = consensus.memberships.flatMap(\.membership.voters)
+        let voting = consensus.state.memberships.flatMap(\.membership.voters)
         let listed = list?.servers.map(\.member.replica) ?? []
         return Set(listed + voting + connectedReplicas + [options.replica]).map(serverID(of:)).sorted().map { id in
             let replica = id.replica

@@ -12,12 +12,12 @@ package struct TornWrites: Equatable, Sendable {
 
 extension ReplicaEngine {
     /// The server that leads or is recovering as the leader; `none` if this replica knows of none.
-    package var electedLeader: ReplicaID { isLeading ? options.replica : leader }
+    package var electedLeader: ReplicaID { consensus.isLeading ? options.replica : leader }
 
     /// Nil unless this replica is the leader, and discarding torn records lets it continue its recovery.
     package var tornWrites: TornWrites? {
-        let slots = consensus.tornSlots
-        guard !slots.isEmpty, let missing = consensus.undecidedSlot?.missingVoters else { return nil }
+        let slots = consensus.state.tornSlots
+        guard !slots.isEmpty, let missing = consensus.state.undecidedSlot?.missingVoters else { return nil }
         return TornWrites(slots: slots, missingServers: missing.map(serverID(of:)))
     }
 
@@ -26,7 +26,7 @@ extension ReplicaEngine {
         guard stopReason == nil, let torn = tornWrites else { return }
         let slots = torn.slots.map { "\($0.rawValue)" }.joined(separator: ",")
         let missing = torn.missingServers.map { "\($0)" }.joined(separator: ",")
-        notices.append("discarding torn writes at the operator's request", ["slots": slots, "missing": missing])
+        diagnostics.log("discarding torn writes at the operator's request", ["slots": slots, "missing": missing])
         step { $0.discardTornSlots(into: &$1) }
     }
 }

@@ -15,21 +15,21 @@ package struct TreeTrust {
 
     /// Why the tree must not be served; nil if it may be.
     package func doubt(_ engine: ReplicaEngine) -> String? {
-        if engine.stopReason != nil { return "the replica has stopped" }
-        if engine.isLeftOut { return "this server is not a member of the cluster" }
+        if engine.faults.stopReason != nil { return "the replica has stopped" }
+        if engine.cluster.isLeftOut { return "this server is not a member of the cluster" }
         if engine.isInstalling { return "the store must be replaced with another server's snapshot" }
         if engine.digests.isDisputed { return "the tree differs from another voter's" }
         // The tree has been up to date at least once since the process started, so it is at worst stale.
         if engine.freshness.tick != nil { return nil }
-        if engine.appliedSlot == .none { return "the tree is empty" }
-        if engine.appliedSlot < recoveredSlot { return "the store lacks writes that only other servers can supply" }
+        if engine.slots.applied == .none { return "the tree is empty" }
+        if engine.slots.applied < recoveredSlot { return "the store lacks writes that only other servers can supply" }
         // A replica gets its vote only after it has caught up, so a voter's tree was complete at some time. An observer
         // has no such evidence on disk.
-        return engine.consensus.mayVote ? nil : "this server has no vote, and has not caught up since it started"
+        return engine.consensus.state.mayVote ? nil : "this server has no vote, and has not caught up since it started"
     }
 }
 
 extension ReplicaEngine {
     /// The last slot that the transaction log shows to be chosen. A rebuilt store can be older.
-    package var recoveredSlot: Slot { max(chosenSlot.next, log.firstRetainedSlot).previous }
+    package var recoveredSlot: Slot { max(slots.chosen.next, log.firstRetainedSlot).previous }
 }

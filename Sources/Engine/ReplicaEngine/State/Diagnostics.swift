@@ -1,8 +1,9 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// Buffers lines for the server log until the driver collects them.
-final class Notices {
+/// What the engine tells the operator: counters, and lines for the server log until the driver collects them.
+final class Diagnostics {
+    @safe @exclusivity(unchecked) var counters = EngineCounters()
     @safe @exclusivity(unchecked) private var lines: [Notice] = []
     /// Quotas that were reported, and when each may be reported again.
     private var quotas: [(path: [UInt8], isRefused: Bool, quietUntil: Tick)] = []
@@ -11,15 +12,15 @@ final class Notices {
     private static let lineCountMax = 64
     private static let quotaCountMax = 16
 
-    func append(_ message: StaticString, _ fields: KeyValuePairs<String, Any> = [:]) { append(Notice(message, fields)) }
+    func log(_ message: StaticString, _ fields: KeyValuePairs<String, Any> = [:]) { log(Notice(message, fields)) }
 
-    func append(_ line: Notice) {
+    func log(_ line: Notice) {
         if lines.count == Self.lineCountMax { lines.removeFirst() }
         lines.append(line)
     }
 
     /// Reports a subtree that exceeds its quota, at most once a minute.
-    func append(_ excess: QuotaExcess, now: Tick) {
+    func log(_ excess: QuotaExcess, now: Tick) {
         quotas.removeAll { now >= $0.quietUntil }
         guard quotas.count < Self.quotaCountMax,
             !quotas.contains(where: { $0.path == excess.path && $0.isRefused == excess.isRefused })
@@ -29,10 +30,10 @@ final class Notices {
         // The quota limits are text that a client wrote, so drop whitespace and non-ASCII characters before logging
         // them.
         let limits = String(decoding: excess.limits, as: UTF8.self).filter { $0.isASCII && !$0.isWhitespace }
-        append(
+        log(
             excess.isRefused ? "hard quota exceeded, write refused" : "soft quota exceeded",
             ["path": path, "znodes": excess.nodeCount, "bytes": excess.byteCount, "limits": limits])
     }
 
-    func takeAll() -> [Notice] { lines.isEmpty ? [] : exchange(&lines, with: []) }
+    func takeNotices() -> [Notice] { lines.isEmpty ? [] : exchange(&lines, with: []) }
 }
