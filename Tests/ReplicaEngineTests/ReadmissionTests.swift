@@ -105,11 +105,11 @@ struct ReadmissionTests {
         // Disconnect the third replica once the change is applied, so that the window's no-ops get no quorum.
         var isGone = false
         cluster.loses = { sender, receiver, _ in
-            if leader.engine?.membership.firstSlot != Slot.none { isGone = true }
+            if leader.engine?.cluster.newestFirstSlot != Slot.none { isGone = true }
             return isGone && (sender == third.identity.replica || receiver == third.identity.replica)
         }
         cluster.pass(milliseconds: 3_000)
-        let first = try #require(leader.engine?.membership.firstSlot)
+        let first = try #require(leader.engine?.cluster.newestFirstSlot)
         #expect(first > .none)
         let applied = try #require(leader.engine?.appliedSlot)
         #expect(applied < first)
@@ -164,7 +164,7 @@ struct ReadmissionTests {
         }
         cluster.pass(milliseconds: 1_000)
         #expect(leader.engine?.counters.refusedAdmissions == 3)
-        #expect(leader.engine?.membership.firstSlot == Slot.none)
+        #expect(leader.engine?.cluster.newestFirstSlot == Slot.none)
         let notices = try #require(leader.engine).takeNotices().map(\.description)
         #expect(notices.count { $0.contains("cannot rejoin as a voter") } == 1)
     }
@@ -199,10 +199,10 @@ struct ReadmissionTests {
         let (cluster, wiped) = try cluster()
         let leader = try #require(cluster.leader)
         try wipe(wiped, in: cluster)
-        for _ in 0..<400 where leader.engine?.membership.firstSlot == Slot.none {
+        for _ in 0..<400 where leader.engine?.cluster.newestFirstSlot == Slot.none {
             cluster.pass(milliseconds: 10)
             // No-ops would fill the window at once, so drop their messages.
-            cluster.loses = { _, _, _ in leader.engine?.membership.firstSlot != Slot.none }
+            cluster.loses = { _, _, _ in leader.engine?.cluster.newestFirstSlot != Slot.none }
         }
         #expect(leader.engine?.consensus.state.memberships.count == 2)
         for replica in cluster.replicas { replica.crash() }
@@ -265,9 +265,9 @@ struct ReadmissionTests {
         cluster.wait("the readmission", milliseconds: 10_000) { wiped.engine?.isVoting == true }
         for replica in cluster.replicas {
             let engine = try #require(replica.engine)
-            #expect(engine.membership.unrecorded == nil && engine.isAppliedDurable)
-            engine.membership.unrecorded = ([1], isSoleVoter: false)
-            #expect(!engine.isAppliedDurable)
+            #expect(engine.records.unrecordedMembership == nil && engine.records.isAppliedDurable)
+            engine.records.unrecordedMembership = ([1], isSoleVoter: false)
+            #expect(!engine.records.isAppliedDurable)
             let expected = newest(replica)
             replica.crash()
             let found = try DurableLog.inspect(

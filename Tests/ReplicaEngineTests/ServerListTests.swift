@@ -119,9 +119,9 @@ struct ServerListTests {
         let replica = try #require(cluster.replicas.first { !$0.isServing })
         let engine = try #require(replica.engine)
         replica.isMaintenanceHeld = true
-        #expect(engine.checkpointer.requestSnapshotForPeer(engine) && engine.checkpointer.isSnapshotComing(engine))
+        #expect(engine.checkpointer.requestSnapshotForPeer() && engine.checkpointer.isSnapshotComing())
         engine.storeFailed("test")
-        #expect(engine.isInstalling && !engine.checkpointer.isSnapshotComing(engine))
+        #expect(engine.isInstalling && !engine.checkpointer.isSnapshotComing())
     }
 
     @Test("a leader can be removed by a change that fills the list")
@@ -161,13 +161,13 @@ struct ServerListTests {
         let first = try #require(cluster.leader)
         let leader = try #require(first.engine)
         let removed = try #require(cluster.replicas.first { $0 !== first })
-        let firstSlotBefore = leader.membership.firstSlot
+        let firstSlotBefore = leader.cluster.newestFirstSlot
         // The last slot of the old membership stays open, and no later value reaches the removed server.
         cluster.loses = { _, receiver, body in
             guard case .consensus(let message)? = try? PeerWire.decode(body.span.bytes).message,
-                leader.membership.firstSlot > firstSlotBefore
+                leader.cluster.newestFirstSlot > firstSlotBefore
             else { return false }
-            let boundary = leader.membership.firstSlot
+            let boundary = leader.cluster.newestFirstSlot
             if case .accepted(let ballot, _, let last) = message {
                 return ballot.replica == first.identity.replica && last >= boundary.previous
             }

@@ -168,7 +168,7 @@ struct StoreRebuildTests {
         #expect(throws: MaintenanceFailure.self) { try client.snapshot(to: "\(scratch.path)/missing/export") }
         #expect(client.engine.status.healthWarning == nil)
         client.engine.checkpointer.snapshotEnded(
-            .failure(MaintenanceFailure("no space")), isOwn: true, { _ in }, client.engine)
+            .failure(MaintenanceFailure("no space")), isOwn: true, { _ in })
         client.create("/b", data: [])
         let count = client.engine.counters.checkpoints
         client.engine.requestCheckpoint()

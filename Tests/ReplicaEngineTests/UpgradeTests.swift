@@ -132,7 +132,7 @@ struct UpgradeTests {
     func runs() throws {
         let programs = try Programs([CommandVersion.fifth, CommandVersion.fifth, CommandVersion.fourth])
         func permissions() -> [Bool] {
-            programs.cluster.replicas.compactMap(\.engine).map { $0.versions.allowsRuns($0) }
+            programs.cluster.replicas.compactMap(\.engine).map { $0.versions.allowsRuns() }
         }
         programs.write("mixed")
         #expect(permissions() == [false, false, false])

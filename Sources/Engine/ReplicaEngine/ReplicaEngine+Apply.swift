@@ -13,15 +13,18 @@ extension ReplicaEngine {
         processMaintenance()
         guard stopReason == nil else { return }
         reads.runCompletions()
-        if !records.isTaken { appendRecords() }
-        membership.record(self)
+        if !records.isTaken { records.appendQueued() }
+        records.retryMembership()
         takeDurable()
         links.flush()
-        receiver.switchIfRecorded(self)
-        if resumes { deferred.resume(self) }
+        receiver.switchIfRecorded(isStoreIdle: checkpointer.isIdle && reads.isIdle) { continueFromSnapshot(at: $0) }
+        if resumes {
+            deferred.resume()
+            stepDeferredWork()
+        }
         applyChosen()
         if let failure = log.failure { stop("the transaction log failed: \(failure)") }
-        checkpointer.startDueWork(self)
+        checkpointer.startDueWork()
         forwarder.sendUnsent(self)
         proposeWaiting()
         endIteration()
@@ -31,34 +34,25 @@ extension ReplicaEngine {
     func processMaintenance() {
         for outcome in maintenance.takeOutcomes() {
             switch outcome {
-            case .checkpoint(let result): checkpointer.checkpointEnded(result, self)
-            case .upkeep(let result): checkpointer.upkeep.stepEnded(result, self)
+            case .checkpoint(let result): checkpointer.checkpointEnded(result)
+            case .upkeep(let result): checkpointer.upkeepStepEnded(result)
             case .snapshot(let result, let isOwn, let done):
-                checkpointer.snapshotEnded(result, isOwn: isOwn, done, self)
-            case .scrub(let findings): checkpointer.scrubEnded(findings, self)
-            case .pieceWritten(let failure): receiver.pieceWritten(failure, self)
-            case .prepared(let prepared): receiver.storeIsPrepared(prepared, self)
-            case .offered(let answer, let request): snapshotSender.finished(answer, request, self)
+                checkpointer.snapshotEnded(result, isOwn: isOwn, done)
+            case .scrub(let findings): scrubber.ended(findings)
+            case .pieceWritten(let failure): receiver.pieceWritten(failure)
+            case .prepared(let prepared): receiver.storeIsPrepared(prepared)
+            case .offered(let answer, let request): snapshotSender.finished(answer, request, source: checkpointer)
             case .peersUnsaved(let error): peerMemory.writeFailed(error, self)
             case .done: break
             }
         }
     }
 
-    /// Whether all applied slots are durable in this replica's log. A quorum can choose a slot before that.
-    var isAppliedDurable: Bool { isAppliedRecorded && slots.appliedSequence <= log.durableSequence }
-
-    /// Whether the records of all applied slots have been appended to the log, though not necessarily synced. If so,
-    /// they are at or before the log position `appliedSequence`.
-    var isAppliedRecorded: Bool {
-        membership.isRecorded(chosenSlot: slots.chosen) && !records.lacksValue(through: appliedSlot)
-    }
-
     /// Tells consensus what the log has made durable since the last call.
     func takeDurable() {
         let durable = log.durableSequence
         if records.isDiskBehind {
-            noteBacklog()
+            records.noteBacklog()
             if !records.isDiskBehind { step { $0.repeatFetch(into: &$1) } }
         }
         guard let token = records.takeDurable(through: durable) else { return }
@@ -82,12 +76,12 @@ extension ReplicaEngine {
         if hasWorked {
             deliver(observer)
             // The requests that waited for this delivery go first.
-            deferred.yield(self)
+            deferred.yield()
         }
         var cost = 0
         while appliedSlot < min(slots.chosen, last), !deferred.hasYielded, stopReason == nil, mayApply {
             guard cost < deferred.costMax, deferred.isWithinSlot || !isReadAwaitingQuota else {
-                deferred.yield(self)
+                deferred.yield()
                 break
             }
             let slot = appliedSlot.next
@@ -148,9 +142,9 @@ extension ReplicaEngine {
         }
         delivery.lastCommandIndex = done.commands.upperBound - 1
         deliver(observer)
-        if !done.isLast { deferred.yield(self) }
+        if !done.isLast { deferred.yield() }
         // A checkpoint that has waited starts before the next slot can be split too.
-        if done.isLast, isContinued { checkpointer.startDueWork(self) }
+        if done.isLast, isContinued { checkpointer.startDueWork() }
         return 1 + done.cost
     }
 
@@ -202,10 +196,10 @@ extension ReplicaEngine {
         checkpointer.schedule.noteApplied(
             commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
             nanoseconds: deferred.slotNanoseconds)
-        digests.history.add(batch, in: slot, self)
+        digests.history.add(batch, in: slot)
         slots.noteApplied(slot, sequence: sequence)
         membership.applied(slot, firstSlot: firstSlot, listChangeCount: listChangeCount, self)
-        versions.follow(version, since: slot, self)
+        versions.follow(version, since: slot)
         if let excess = output.exceededQuota, consensus.isProposing { diagnostics.log(excess, now: time.now) }
         diagnostics.counters.commands += UInt64(output.executedCount)
         journal?.record(slot, lastZxid: appliedZxid, output)
@@ -214,11 +208,11 @@ extension ReplicaEngine {
     }
 
     private func deliver(_ observer: (any ApplyObserver)?) {
-        guard delivery.run(after: observer, self) else { return deferred.yield(self) }
+        guard delivery.run(after: observer, self) else { return deferred.yield() }
         guard !deferred.isWithinSlot else { return }
         if isClustered {
             forwarder.releaseCompleted(self)
-            digests.applied(appliedSlot, self)
+            digests.applied(appliedSlot)
         }
         barriers.release(self)
     }
@@ -229,7 +223,7 @@ extension ReplicaEngine {
     }
 
     /// Continues after the tree was replaced with a snapshot. All clients were disconnected when the installation began.
-    func continueFromSnapshot(at slot: Slot) {
+    private func continueFromSnapshot(at slot: Slot) {
         slots.forgetRecordsOfApplied()
         let (memberships, version) = shared.withLock { tree in
             invariant(tree.appliedSlot == slot, "another snapshot was installed than was recorded")
@@ -241,8 +235,8 @@ extension ReplicaEngine {
             return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
         }
         guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
-        versions.record(version, self)
-        versions.follow(version, since: slot, self)
+        versions.record(version)
+        versions.follow(version, since: slot)
         slots.skip(through: slot)
         membership.readList(self)
         (diagnostics.counters.storeCorruption, diagnostics.counters.lastSnapshotError) = (nil, nil)
@@ -255,13 +249,9 @@ extension ReplicaEngine {
         digests.reset()
         for gateway in gateways.all { gateway.commandsDropped() }
         noteCongestion()
-        checkpointer.schedule.installed(slot: slot, now: time.now)
-        checkpointer.schedule.formerStoreByteCount = store.byteCount
-        checkpointer.upkeep.failRequests(
-            MaintenanceFailure("the store was replaced by a peer's snapshot, and is compact"))
-        checkpointer.upkeep.poll(self)
+        checkpointer.installed(slot: slot)
         step { $0.installed(through: slot, memberships, into: &$1) }
         _ = try? log.append(chosenThrough: slot)
-        checkpointer.releaseLog(self)
+        checkpointer.releaseLog()
     }
 }

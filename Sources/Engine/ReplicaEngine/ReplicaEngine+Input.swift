@@ -19,7 +19,7 @@ package enum SubmitResult: Equatable, Sendable {
 extension ReplicaEngine {
     /// The cause and the remedy, after a command was rejected with `SubmitResult.diskFull`.
     package var writeRefusal: MaintenanceFailure {
-        if let shortage { return shortage }
+        if let shortage = records.shortage { return shortage }
         guard checkpointer.schedule.isStuck(options), let failure = checkpointer.lastFailure else {
             return MaintenanceFailure("the transaction log's disk is full; free some space", isOutOfSpace: true)
         }
@@ -32,12 +32,6 @@ extension ReplicaEngine {
     package var refusesWrites: Bool {
         refusal(ofByteCount: 0, leaving: log.sessionsRoomByteCount) == .diskFull
             || checkpointer.schedule.isStuck(options)
-    }
-
-    /// The lack of space or of another resource that keeps records out of the log.
-    var shortage: MaintenanceFailure? {
-        if let error = log.status.shortage { return MaintenanceFailure("\(error)", isOutOfSpace: error.isOutOfSpace) }
-        return versions.identityFailure.map { MaintenanceFailure("\($0)", isOutOfSpace: true) }
     }
 
     /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.
@@ -255,7 +249,7 @@ extension ReplicaEngine {
         // without that space would get no response until space is freed.
         let needed = proposals.byteCount + byteCount + 4_096 + leftByteCount
         // Writes may have used up the space for sessions before the disk was known to be full.
-        let usesReserve = leftByteCount == 0 && usesLogReserve
+        let usesReserve = leftByteCount == 0 && records.usesLogReserve
         let isFull =
             !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
         return isFull || !log.canHold(backlogByteCount: needed + slots.pending.byteCount) ? .diskFull : .accepted

@@ -53,26 +53,26 @@ extension ReplicaEngine {
         to path: String?, done: @escaping @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void
     ) {
         if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
-        checkpointer.requestSnapshot(to: path.map { FilePath($0) }, done: done, self)
+        checkpointer.requestSnapshot(to: path.map { FilePath($0) }, through: begunSlot, done: done)
     }
 
     /// Rewrites the store without its free space, while the engine serves. `done` is called on the engine's thread.
     package func requestCompaction(done: @escaping @Sendable (Result<CompactionReport, MaintenanceFailure>) -> Void) {
         if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
-        checkpointer.requestCompaction(done: done, self)
+        checkpointer.requestCompaction(done: done)
     }
 
     /// Starts a checkpoint soon, even if none is due.
     package func requestCheckpoint() {
         checkpointer.schedule.isRequested = true
-        checkpointer.startDueWork(self)
+        checkpointer.startDueWork()
     }
 
     /// Replaces a store that is corrupt, or differs from those of the other replicas, with a peer's snapshot. A standalone
     /// server or a sole voter stops, and rebuilds the store at its next start.
     ///
     /// - Parameter reason: for the operator.
-    package func storeFailed(_ reason: String) { if stopReason == nil { receiver.repair(reason, self) } }
+    package func storeFailed(_ reason: String) { if stopReason == nil { receiver.repair(reason) } }
 
     /// Handles corruption that a read, a snapshot or a scrub found. The next start rebuilds the store, unless a peer's
     /// snapshot replaces it first. Writes do not depend on those rows yet, so a sole voter keeps serving the others.
@@ -106,7 +106,7 @@ extension ReplicaEngine {
         reads.stop()
         shared.endLoads()
         checkpointer.failRequests("cancelled because the store was closed")
-        checkpointer.cancelScrub()
+        scrubber.cancel()
         receiver.cancel()
         maintenance.stop()
         processMaintenance()
@@ -117,7 +117,7 @@ extension ReplicaEngine {
         var failure = stopReason
         if failure == nil { failure = lastCheckpoint() }
         // A restore from the log or its archive ends at the last slot that is recorded as chosen.
-        if failure == nil, isAppliedDurable { _ = try? log.append(chosenThrough: appliedSlot) }
+        if failure == nil, records.isAppliedDurable { _ = try? log.append(chosenThrough: appliedSlot) }
         if !options.log.runsOwnThreads { log.stepMark(isCleanStop: failure == nil) }
         log.close()
         if failure == nil { failure = log.failure?.description }
@@ -156,7 +156,8 @@ extension ReplicaEngine {
     private func finishBegunSlot() {
         let slot = begunSlot
         while deferred.hasYielded, stopReason == nil, !isInstalling {
-            deferred.resume(self)
+            deferred.resume()
+            stepDeferredWork()
             applyChosen(through: slot)
         }
     }
@@ -173,9 +174,9 @@ extension ReplicaEngine {
         do throws(MaintenanceFailure) {
             guard appliedSlot > checkpointer.schedule.checkpointSlot else { return nil }
             // A store without runs stays so, because the operator may be stopping it to roll back.
-            let allowsRuns = versions.allowsRuns(self) && store.hasRuns
+            let allowsRuns = versions.allowsRuns() && store.hasRuns
             guard !deferred.isWithinSlot else { return "a slot is partly applied; the next start will replay it" }
-            guard isAppliedDurable else {
+            guard records.isAppliedDurable else {
                 return "cannot write the transaction log; the next start will fetch the missing slots"
             }
             if let frozen = shared.withLock({ $0.frozenDelta }) {

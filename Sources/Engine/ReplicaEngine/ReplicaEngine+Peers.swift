@@ -73,12 +73,13 @@ extension ReplicaEngine {
         case .touches: receiveTouches(payload, from: peer)
         case .sessions(let message): receive(message, payload, from: sender)
         case .probes(let message): leaderPolicy.receive(message, from: peer, self)
-        case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer, self)
-        case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer, self)
+        case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer)
+        case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer)
         case .fetchSnapshot(let after, let name, let offset):
             snapshotSender.receive(
-                SnapshotOffers.PieceRequest(receiver: peer, after: after, name: name, offset: offset), self)
-        case .snapshotPiece(let name, let offset): receiver.receive(payload, of: name, at: offset, from: peer, self)
+                SnapshotOffers.PieceRequest(receiver: peer, after: after, name: name, offset: offset),
+                source: checkpointer)
+        case .snapshotPiece(let name, let offset): receiver.receive(payload, of: name, at: offset, from: peer)
         case .formation: break
         case .admission: admission.receiveRequest(from: sender, self)
         case .directory(let directory, let finding): directories.receive(finding, of: directory, self)
@@ -152,13 +153,13 @@ extension ReplicaEngine {
         if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
             // Drop the message if there is no capacity for its value, or if the payload does not match the value's
             // checksum or command count. That is safe, because the value will be sent again.
-            guard hasRoom(forValueOf: payload.byteCount, in: slot), UInt64(crc32c(payload)) == value.checksum,
+            guard records.hasRoom(forValueOf: payload.byteCount, in: slot), UInt64(crc32c(payload)) == value.checksum,
                 (try? ProposalHeader(payload))?.commandCount == value.commandCount
             else { return }
             if let refusal = options.refusal(of: payload, in: slot) { return stop(refusal) }
             let batch = proposals.makeBatch()
             batch.replace(with: payload, commandCount: Int(value.commandCount))
-            arrived = (slot, batch)
+            records.arrived = (slot, batch)
         }
         switch message {
         case .accepted(ballot: _, first: _, let last):
@@ -171,7 +172,7 @@ extension ReplicaEngine {
         }
         step { $0.receive(message, from: peer, into: &$1) }
         barriers.release(self)
-        guard let (slot, batch) = arrived.take() else { return }
+        guard let (slot, batch) = records.arrived.take() else { return }
         if slots.pending[slot]?.batch !== batch { recycle(batch) }
     }
 

@@ -23,7 +23,7 @@ extension ReplicaEngine {
         prepareElections(elapsed: elapsed)
         step { $0.tick(time.now, into: &$1) }
         // Retry the records that the log refused for lack of space. Nothing notifies the engine when space is freed.
-        appendRecords()
+        records.appendQueued()
         let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
         gateways.watches.clear(pathCount: stepCount)
         shared.withLock { $0.views.expire(at: now) }
@@ -36,10 +36,18 @@ extension ReplicaEngine {
             proposeACLSetting()
         }
         if isClustered { clusterTick() }
-        deferred.step(self)
-        checkpointer.tick(self)
+        stepDeferredWork()
+        checkpointer.tick()
         if let notice = journal?.takeNotice() { diagnostics.log(notice) }
-        if stopReason == nil { reads.noteStoreSize(self) }
+        if stopReason == nil { noteStoreSize() }
+    }
+
+    /// Decides whether requests pass through a `Lookahead`.
+    func noteStoreSize() {
+        let isLarge = options.runsMaintenanceThreads && store.byteCount > Limits.auditedAtOpenByteCountMax
+        reads.update(
+            looksAhead: isLarge || options.alwaysLooksAhead, now: time.now, commandCount: diagnostics.counters.commands)
+        shared.setLooksAhead(reads.looksAhead)
     }
 
     private func prepareElections(elapsed: UInt64) {
@@ -66,14 +74,14 @@ extension ReplicaEngine {
         cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
         handover.tick(self)
         reports.tick(self)
-        digests.tick(self)
+        digests.tick()
         peerMemory.tick(self)
         admission.tick(self)
         leaderPolicy.stepDownIfUnfit(self)
         forwarder.releaseCompleted(self)
         forwarder.tick(self)
-        receiver.tick(self)
-        snapshotSender.tick(self)
+        receiver.tick()
+        snapshotSender.tick()
         barriers.requestReadIndex(self)
         barriers.release(self)
     }

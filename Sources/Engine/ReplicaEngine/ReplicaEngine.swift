@@ -60,10 +60,6 @@ package final class ReplicaEngine {
     /// Leader only: the commands that the leader issued on its own initiative in this event-loop iteration, such as
     /// session expiries, znode deletions and membership changes. They are never forwarded to another leader.
     @safe @exclusivity(unchecked) var decisions = ProposalBatch()
-    /// The slot and batch carried by the peer message that is currently being handled; nil at other times.
-    @safe @exclusivity(unchecked) var arrived: (slot: Slot, batch: ProposalBatch)?
-    /// The consensus records that are not yet durable.
-    @safe @exclusivity(unchecked) var records = RecordQueue()
     // The state that several components share.
     let time: DriverClock
     let diagnostics = Diagnostics()
@@ -81,8 +77,6 @@ package final class ReplicaEngine {
     let handover: DeadlineHandover
     let reaper = Reaper()
     let barriers: Barriers
-    let checkpointer: Checkpointer
-    let deferred: DeferredWork
     let delivery = Delivery()
     let membership: MembershipRecord
     let admission = Admission()
@@ -91,14 +85,19 @@ package final class ReplicaEngine {
     let leaderPolicy: LeaderPolicy
     let sender = ConsensusSender()
     let forwarder: Forwarder
-    let snapshotSender: SnapshotSender
-    let receiver: SnapshotReceiver
-    let digests: DigestExchange
     let peerMemory = PeerMemory()
     let clock: ClusterClock
-    let versions: CommandVersions
     var freshness = Freshness()
     var nominees = Nominees()
+    let versions: CommandVersions
+    let acls: ACLChecks
+    let records: RecordLog
+    let scrubber: Scrubber
+    let receiver: SnapshotReceiver
+    let snapshotSender: SnapshotSender
+    let deferred: DeferredWork
+    let checkpointer: Checkpointer
+    let digests: DigestExchange
 
     /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
     /// need. It also reports itself differently, and activates formats later; see the article *ReplicaEngine*.
@@ -114,7 +113,6 @@ package final class ReplicaEngine {
         output.changes = parts.journal?.makeRecorder()
         maintenance = parts.maintenance
         reads = parts.reads
-        deferred = parts.deferred
         prefetcher = Prefetcher(parts.shared)
         isClustered = parts.options.cluster != nil
         time = DriverClock(now: parts.now, monotonic: options.clock)
@@ -128,15 +126,28 @@ package final class ReplicaEngine {
         activity = ActivityReports(runNumber: parts.runNumber)
         handover = DeadlineHandover(promised: parts.consensus.promised)
         barriers = Barriers(runNumber: parts.runNumber)
-        checkpointer = Checkpointer(parts)
-        membership = MembershipRecord(chosenSlot: parts.chosenSlot)
-        snapshotSender = SnapshotSender(parts.directory, parts.options.cluster)
-        receiver = SnapshotReceiver(parts.directory, parts.identity, commandVersionMax: parts.options.commandVersionMax)
+        membership = MembershipRecord()
         progress = parts.progress
         clock = ClusterClock(lastStamp: parts.lastStamp, wallClock: parts.wallClock, now: parts.options.clock())
-        digests = DigestExchange(parts.directory, isClustered: isClustered)
-        versions = CommandVersions(parts.shared)
         replay = parts.replay
+        versions = CommandVersions(
+            options, diagnostics, faults, directory, links, consensus, slots, cluster, tree: shared)
+        acls = ACLChecks(shared, versions, setting: options.aclSetting)
+        records = RecordLog(options, faults, log, journal, consensus, slots, cluster, versions)
+        scrubber = Scrubber(time, diagnostics, faults, directory, log, store, maintenance, parts: parts)
+        receiver = SnapshotReceiver(
+            time, diagnostics, faults, directory, log, store, shared, maintenance, links, consensus, slots, cluster,
+            gateways, scrubber, commandVersionMax: options.commandVersionMax)
+        snapshotSender = SnapshotSender(time, diagnostics, maintenance, links, slots, cluster, directory: directory)
+        deferred = DeferredWork(diagnostics, shared, wake: parts.wake)
+        let jobs = StoreJobs(store, journal, maintenance, cluster, parts: parts)
+        let upkeep = StoreUpkeep(time, diagnostics, faults, store, shared, maintenance)
+        checkpointer = Checkpointer(
+            options, time, diagnostics, faults, log, store, shared, slots, versions, records, scrubber, receiver,
+            snapshotSender, deferred, jobs, upkeep, parts: parts)
+        let history = HistoryExchange(diagnostics, faults, directory, links, slots, cluster)
+        digests = DigestExchange(
+            time, diagnostics, faults, directory, shared, links, consensus, slots, cluster, receiver, deferred, history)
         faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
     }

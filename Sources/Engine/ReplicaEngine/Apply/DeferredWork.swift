@@ -4,6 +4,9 @@ package import ZnodeTree
 /// Bounds the work that applying slots does per wake-up of the driver, and wakes the driver for the rest (article
 /// *LargeWrites*).
 final class DeferredWork {
+    private let diagnostics: Diagnostics
+    private let shared: SharedTree
+
     /// Whether applied writes have left a clean-up or a quota count in the tree.
     @safe @exclusivity(unchecked) private(set) var hasBackgroundWork = false
     /// Whether the slot after the applied one is partly applied.
@@ -26,7 +29,10 @@ final class DeferredWork {
     /// Checkpoints and digests wait while this is true.
     var isPending: Bool { hasBackgroundWork || isWithinSlot }
 
-    init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
+    init(_ diagnostics: Diagnostics, _ shared: SharedTree, wake: @escaping @Sendable () -> Void) {
+        (self.diagnostics, self.shared) = (diagnostics, shared)
+        self.wake = wake
+    }
 
     /// Called for a tree that was just opened.
     func adopt(_ tree: inout ZnodeTree, stepSize: Int) {
@@ -44,33 +50,23 @@ final class DeferredWork {
     }
 
     /// Lets the driver serve its sockets before the apply continues.
-    func yield(_ engine: ReplicaEngine) {
+    func yield() {
         guard !exchange(&hasYielded, with: true) else { return }
-        engine.diagnostics.counters.largeWriteSteps += 1
+        diagnostics.counters.largeWriteSteps += 1
         wake()
     }
 
     /// Called once per wake-up. The caller must continue the apply.
-    func resume(_ engine: ReplicaEngine) {
-        hasYielded = false
-        step(engine)
-    }
+    func resume() { hasYielded = false }
 
-    func step(_ engine: ReplicaEngine) {
-        guard hasBackgroundWork, !engine.isInstalling else { return }
-        engine.diagnostics.counters.largeWriteSteps += 1
-        do throws(StorageFault) {
-            let byteCount = try engine.shared.withLock { tree throws(StorageFault) in
-                try tree.continueDeferredWork()
-                note(tree)
-                return tree.activeByteCount
-            }
-            if byteCount >= engine.options.deltaByteCountCheckpoint { engine.checkpointer.schedule.isRequested = true }
-        } catch {
-            return engine.faults.storeFailed("reading the store failed while completing a large write: \(error)")
+    /// Does one step of the background work, and returns the size of the active delta.
+    func step() throws(StorageFault) -> Int {
+        diagnostics.counters.largeWriteSteps += 1
+        return try shared.withLock { tree throws(StorageFault) in
+            try tree.continueDeferredWork()
+            note(tree)
+            return tree.activeByteCount
         }
-        // A checkpoint that has waited starts before the next slot can defer more work.
-        if !isPending { engine.checkpointer.startDueWork(engine) }
     }
 }
 
@@ -106,4 +102,15 @@ extension ReplicaEngine {
 
     /// Whether a read that a gateway has already accepted needs the quota count in progress.
     var isReadAwaitingQuota: Bool { deferred.isCountingQuota && gateways.all.contains { $0.hasReadAwaitingQuota } }
+
+    func stepDeferredWork() {
+        guard deferred.hasBackgroundWork, !isInstalling else { return }
+        do throws(StorageFault) {
+            if try deferred.step() >= options.deltaByteCountCheckpoint { checkpointer.schedule.isRequested = true }
+        } catch {
+            return storeFailed("reading the store failed while completing a large write: \(error)")
+        }
+        // A checkpoint that has waited starts before the next slot can defer more work.
+        if !deferred.isPending { checkpointer.startDueWork() }
+    }
 }

@@ -11,6 +11,21 @@ internal import ZooKeeperWire
 ///
 /// The article *Installation* gives the order of the steps, and shows that a crash between any two of them loses nothing.
 final class SnapshotReceiver {
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let directory: DataDirectory
+    private let log: DurableLog
+    private let store: any EngineStore
+    private let shared: SharedTree
+    private let maintenance: Maintenance
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let gateways: Gateways
+    private let scrubber: Scrubber
+
     let incoming: IncomingSnapshot
     @safe @exclusivity(unchecked) private var installation: Installation?
     /// How many times peers have reported that their logs no longer hold the slot that this replica needs next, and
@@ -25,9 +40,18 @@ final class SnapshotReceiver {
     /// not enough, because another peer's log may reach further back.
     private static let needCountMin = 2
 
-    init(_ directory: DataDirectory, _ identity: DirectoryIdentity, commandVersionMax: UInt16) {
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
+        _ log: DurableLog, _ store: any EngineStore, _ shared: SharedTree, _ maintenance: Maintenance,
+        _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, _ gateways: Gateways,
+        _ scrubber: Scrubber, commandVersionMax: UInt16
+    ) {
+        (self.time, self.diagnostics, self.faults, self.directory) = (time, diagnostics, faults, directory)
+        (self.log, self.store, self.shared, self.maintenance, self.links) = (log, store, shared, maintenance, links)
+        (self.consensus, self.slots, self.cluster, self.gateways) = (consensus, slots, cluster, gateways)
+        self.scrubber = scrubber
         incoming = IncomingSnapshot(
-            directory.snapshots, directory.fileSystem, identity, commandVersionMax: commandVersionMax)
+            directory.snapshots, directory.fileSystem, cluster.identity, commandVersionMax: commandVersionMax)
     }
 
     var isInstalling: Bool { installation != nil }
@@ -62,116 +86,116 @@ final class SnapshotReceiver {
     // MARK: Beginning and ending
 
     /// A peer's log no longer holds the values that this replica needs next.
-    func note(_ reported: SnapshotNeed, _ engine: ReplicaEngine) {
+    func note(_ reported: SnapshotNeed) {
         guard installation == nil else { return }
-        engine.diagnostics.counters.snapshotNeeds += 1
-        need = (engine.slots.applied, need.slot == engine.slots.applied ? need.count + 1 : 1)
+        diagnostics.counters.snapshotNeeds += 1
+        need = (slots.applied, need.slot == slots.applied ? need.count + 1 : 1)
         guard need.count >= Self.needCountMin else { return }
         // Prefer a follower, because the leader is busier.
-        let follower = reported.peer == engine.consensus.followedLeader ? nextPeer(after: reported.peer, engine) : nil
-        begin(from: follower ?? reported.peer, repairReason: nil, engine)
+        let follower = reported.peer == consensus.followedLeader ? nextPeer(after: reported.peer) : nil
+        begin(from: follower ?? reported.peer, repairReason: nil)
     }
 
     /// Starts replacing a failed store with a peer's snapshot, or stops the engine if no peer can supply one. See
     /// `ReplicaEngine.storeFailed`.
-    func repair(_ reason: String, _ engine: ReplicaEngine) {
-        let leader = engine.consensus.followedLeader
-        guard engine.cluster.hasOtherVoters, let other = nextPeer(after: leader, engine) else {
-            return engine.faults.stop(reason)
+    func repair(_ reason: String) {
+        let leader = consensus.followedLeader
+        guard cluster.hasOtherVoters, let other = nextPeer(after: leader) else {
+            return faults.stop(reason)
         }
         guard !isRepairing else { return }
-        engine.diagnostics.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
-        engine.diagnostics.counters.storeRepairs += 1
-        begin(from: leader == .none || engine.consensus.isLeading ? other : leader, repairReason: reason, engine)
+        diagnostics.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
+        diagnostics.counters.storeRepairs += 1
+        begin(from: leader == .none || consensus.isLeading ? other : leader, repairReason: reason)
     }
 
-    private func begin(from donor: ReplicaID, repairReason: String?, _ engine: ReplicaEngine) {
-        invariant(donor != engine.cluster.own, "a replica requests its own snapshot")
-        let installation = Installation(from: donor, repairReason: repairReason, now: engine.time.now)
+    private func begin(from donor: ReplicaID, repairReason: String?) {
+        invariant(donor != cluster.own, "a replica requests its own snapshot")
+        let installation = Installation(from: donor, repairReason: repairReason, now: time.now)
         self.installation = installation
-        engine.checkpointer.cancelScrub()
-        for gateway in engine.gateways.all { gateway.servingChanged(false) }
-        request(installation, engine)
+        scrubber.cancel()
+        for gateway in gateways.all { gateway.servingChanged(false) }
+        request(installation)
     }
 
-    private func end(_ engine: ReplicaEngine) {
+    private func end() {
         installation = nil
-        discardFiles(engine)
-        for gateway in engine.gateways.all { gateway.servingChanged(true) }
+        discardFiles()
+        for gateway in gateways.all { gateway.servingChanged(true) }
     }
 
-    private func discardFiles(_ engine: ReplicaEngine) {
+    private func discardFiles() {
         let job: @Sendable () -> MaintenanceOutcome = { [incoming] in
             incoming.discard()
             return .done
         }
-        engine.maintenance.transfers.perform(job) { .done }
+        maintenance.transfers.perform(job) { .done }
     }
 
-    private func nextPeer(after replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaID? {
+    private func nextPeer(after replica: ReplicaID) -> ReplicaID? {
         // Consider connected peers as well as known members, because a replica that is far behind may know none of the
         // current members.
-        let others = Set(engine.cluster.members.map(\.identity.replica) + engine.links.connected)
-            .subtracting([engine.cluster.own]).sorted()
+        let others = Set(cluster.members.map(\.identity.replica) + links.connected)
+            .subtracting([cluster.own]).sorted()
         return others.first { $0 > replica } ?? others.first
     }
 
     // MARK: Receiving
 
     /// Repeats a request that was not answered, or turns to another peer.
-    func tick(_ engine: ReplicaEngine) {
+    func tick() {
         guard let installation else { return }
         // A removed server gets no snapshot. It keeps asking, because it may be added again.
-        if !engine.cluster.isReportedRemoved, installation.notice.isDue(now: engine.time.now) {
-            engine.diagnostics.log(
-                status.notice("receiving a snapshot from a peer", peer: engine.cluster.serverID(of: installation.donor))
+        if !cluster.isReportedRemoved, installation.notice.isDue(now: time.now) {
+            diagnostics.log(
+                status.notice("receiving a snapshot from a peer", peer: cluster.serverID(of: installation.donor))
             )
         }
         guard installation.phase == .receiving else { return }
         // The applied slot has advanced, so a peer's log supplied the missing values after all and the snapshot is no
         // longer needed.
-        if !installation.isRepair, engine.slots.applied != need.slot { return end(engine) }
-        guard engine.time.now >= installation.deadline, !isWriting else { return }
+        if !installation.isRepair, slots.applied != need.slot { return end() }
+        guard time.now >= installation.deadline, !isWriting else { return }
         if let reason = installation.repairReason,
-            engine.time.now >= installation.lastProgress.adding(milliseconds: Installation.repairMillisecondsMax)
+            time.now >= installation.lastProgress.adding(milliseconds: Installation.repairMillisecondsMax)
         {
-            return engine.faults.stop(
+            return faults.stop(
                 "\(reason); no other server has supplied a snapshot for a minute; restart this server")
         }
         installation.repetitionCount += 1
-        if installation.repetitionCount > Installation.repetitionCountMax { restart(installation, after: 0, engine) }
-        request(installation, engine)
+        if installation.repetitionCount > Installation.repetitionCountMax { restart(installation, after: 0) }
+        request(installation)
     }
 
-    private func request(_ installation: Installation, _ engine: ReplicaEngine) {
-        let after = lastUselessSlot(installation, engine)
-        engine.links.send(
+    private func request(_ installation: Installation) {
+        let after = lastUselessSlot(installation)
+        links.send(
             .fetchSnapshot(after: after, installation.name, offset: installation.offset), to: installation.donor)
-        installation.deadline = engine.time.now.adding(milliseconds: Installation.pieceMilliseconds)
+        installation.deadline = time.now.adding(milliseconds: Installation.pieceMilliseconds)
     }
 
     /// The slot that a peer's snapshot must be later than to be useful. Normally that is the applied slot. To replace a
     /// failed store it is the slot before, because a snapshot at the applied slot will also do.
-    private func lastUselessSlot(_ installation: Installation, _ engine: ReplicaEngine) -> Slot {
-        installation.isRepair && engine.slots.applied > .none ? engine.slots.applied.previous : engine.slots.applied
+    private func lastUselessSlot(_ installation: Installation) -> Slot {
+        installation.isRepair && slots.applied > .none ? slots.applied.previous : slots.applied
     }
 
     func receive(
-        _ bytes: RawSpan, of name: SnapshotName, at offset: UInt64, from donor: ReplicaID, _ engine: ReplicaEngine
+        _ bytes: RawSpan, of name: SnapshotName, at offset: UInt64, from donor: ReplicaID
     ) {
         guard let installation, installation.phase == .receiving, installation.donor == donor else { return }
         guard name != .none else {
-            return installation.deadline = engine.time.now.adding(milliseconds: Installation.refusalMilliseconds)
+            return installation.deadline = time.now.adding(milliseconds: Installation.refusalMilliseconds)
         }
-        installation.lastProgress = engine.time.now
+        installation.lastProgress = time.now
         guard bytes.byteCount > 0 else {
             // An empty piece is a progress report: the peer is still preparing the snapshot. Keep waiting for it
             // instead of asking another peer.
             installation.repetitionCount = 0
-            installation.deadline = engine.time.now.adding(milliseconds: Installation.pieceMilliseconds)
+            installation.deadline = time.now.adding(milliseconds: Installation.pieceMilliseconds)
             return installation.donorWork = (offset, name.byteCount)
         }
-        if installation.name == .none, name.slot > lastUselessSlot(installation, engine), offset == 0 {
+        if installation.name == .none, name.slot > lastUselessSlot(installation), offset == 0 {
             installation.name = name
         }
         guard name == installation.name, offset == installation.offset,
@@ -181,10 +205,10 @@ final class SnapshotReceiver {
         installation.repetitionCount = 0
         installation.donorWork = nil
         unwrittenPieceCount += 1
-        engine.diagnostics.counters.installedByteCount += UInt64(bytes.byteCount)
+        diagnostics.counters.installedByteCount += UInt64(bytes.byteCount)
         let isLast = installation.offset == name.byteCount
         installation.phase = isLast ? .preparing : .receiving
-        let (incoming, store, copy) = (incoming, engine.store, [UInt8](copying: bytes))
+        let (incoming, store, copy) = (incoming, store, [UInt8](copying: bytes))
         let job: @Sendable () -> MaintenanceOutcome = {
             do throws(MaintenanceFailure) {
                 return try incoming.take(copy, of: name, at: offset, for: store).map { .prepared($0) }
@@ -193,78 +217,80 @@ final class SnapshotReceiver {
                 return .pieceWritten(error)
             }
         }
-        engine.maintenance.transfers.perform(job) {
+        maintenance.transfers.perform(job) {
             .pieceWritten(MaintenanceFailure("cancelled because the store was closed"))
         }
-        if !isLast, !isWriting { request(installation, engine) }
+        if !isLast, !isWriting { request(installation) }
     }
 
     /// The transfer thread has written a piece, or has failed to.
-    func pieceWritten(_ failure: MaintenanceFailure?, _ engine: ReplicaEngine) {
+    func pieceWritten(_ failure: MaintenanceFailure?) {
         let wasWriting = isWriting
         unwrittenPieceCount -= 1
         guard let installation else { return }
-        if wasWriting, !isWriting, installation.phase == .receiving { request(installation, engine) }
-        if let failure { fail(installation, failure.message, engine) }
+        if wasWriting, !isWriting, installation.phase == .receiving { request(installation) }
+        if let failure { fail(installation, failure.message) }
     }
 
-    private func fail(_ installation: Installation, _ reason: String, _ engine: ReplicaEngine) {
-        engine.diagnostics.counters.failedInstallations += 1
-        engine.diagnostics.counters.lastMaintenanceError = reason
-        restart(installation, after: Installation.retryMilliseconds, engine)
+    private func fail(_ installation: Installation, _ reason: String) {
+        diagnostics.counters.failedInstallations += 1
+        diagnostics.counters.lastMaintenanceError = reason
+        restart(installation, after: Installation.retryMilliseconds)
     }
 
-    private func restart(_ installation: Installation, after milliseconds: UInt64, _ engine: ReplicaEngine) {
-        let next = nextPeer(after: installation.donor, engine) ?? installation.donor
-        if installation.name != .none { discardFiles(engine) }
-        installation.restart(from: next, at: engine.time.now.adding(milliseconds: milliseconds))
+    private func restart(_ installation: Installation, after milliseconds: UInt64) {
+        let next = nextPeer(after: installation.donor) ?? installation.donor
+        if installation.name != .none { discardFiles() }
+        installation.restart(from: next, at: time.now.adding(milliseconds: milliseconds))
     }
 
     // MARK: Switching stores
 
     /// Called when the store built from the peer's snapshot is durable next to the old store. Appends a log record that
     /// makes the snapshot the log's new base.
-    func storeIsPrepared(_ prepared: PreparedStore, _ engine: ReplicaEngine) {
-        pieceWritten(nil, engine)
+    func storeIsPrepared(_ prepared: PreparedStore) {
+        pieceWritten(nil)
         // If later pieces are queued, this store is from an abandoned transfer, and they will replace it.
         guard let installation, installation.phase == .preparing, unwrittenPieceCount == 0 else { return }
-        guard prepared.slot > lastUselessSlot(installation, engine) else { return end(engine) }
+        guard prepared.slot > lastUselessSlot(installation) else { return end() }
         do throws(LogRefusal) {
-            let sequence = try engine.log.append(base: LogBase(slot: prepared.slot, description: []))
-            engine.log.submit()
+            let sequence = try log.append(base: LogBase(slot: prepared.slot, description: []))
+            log.submit()
             installation.phase = .recording(prepared, sequence)
         } catch {
-            fail(installation, "cannot record the snapshot in the transaction log", engine)
+            fail(installation, "cannot record the snapshot in the transaction log")
         }
     }
 
     /// Switches to the store built from the peer's snapshot, once the log record of the new base is durable and no
     /// thread uses the old store.
-    func switchIfRecorded(_ engine: ReplicaEngine) {
+    ///
+    /// - Parameter resume: continues from the new tree at the given slot, before the gateways serve again.
+    func switchIfRecorded(isStoreIdle: @autoclosure () -> Bool, resume: (Slot) -> Void) {
         guard let installation, case .recording(let prepared, let sequence) = installation.phase,
-            engine.log.durableSequence >= sequence, engine.checkpointer.isIdle, engine.reads.isIdle
+            log.durableSequence >= sequence, isStoreIdle()
         else { return }
         do {
-            try engine.shared.replace { old in
+            try shared.replace { old in
                 old.close()
-                try engine.store.switchToPrepared()
-                return try ZnodeTree.open(engine.store)
+                try store.switchToPrepared()
+                return try ZnodeTree.open(store)
             }
-            try DigestMismatch.forget(in: engine.directory)
+            try DigestMismatch.forget(in: directory)
         } catch {
-            return engine.faults.stop(
+            return faults.stop(
                 "cannot switch to the store built from a peer's snapshot: \(error); restart this server")
         }
-        engine.continueFromSnapshot(at: prepared.slot)
-        let milliseconds = engine.time.now.rawValue - installation.beginTick.rawValue
-        engine.diagnostics.counters.installations += 1
-        engine.diagnostics.counters.lastInstallationMilliseconds = milliseconds
-        engine.diagnostics.log(
+        resume(prepared.slot)
+        let milliseconds = time.now.rawValue - installation.beginTick.rawValue
+        diagnostics.counters.installations += 1
+        diagnostics.counters.lastInstallationMilliseconds = milliseconds
+        diagnostics.log(
             "snapshot installed",
             [
-                "peer": engine.cluster.serverID(of: installation.donor), "slot": prepared.slot.rawValue,
+                "peer": cluster.serverID(of: installation.donor), "slot": prepared.slot.rawValue,
                 "milliseconds": milliseconds,
             ])
-        end(engine)
+        end()
     }
 }

@@ -10,17 +10,36 @@ internal import ZnodeTree
 /// snapshots, so it also reveals replicas that applied different values long ago. Replicas compare digests at every
 /// slot that is a multiple of `digestPeriodSlotCount`, and at least once a second.
 final class DigestExchange {
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let directory: DataDirectory
+    private let shared: SharedTree
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let receiver: SnapshotReceiver
+    private let deferred: DeferredWork
+    let history: HistoryExchange
+
     @safe @exclusivity(unchecked) private var comparison = DigestComparison()
     private var reportTick = Tick(rawValue: 0)
     private var slotAtLastTick: Slot?
     /// Whether the store's directory has the marker `DigestMismatch.undecided`.
     private var isDisputeRecorded: Bool
-    let history = HistoryExchange()
 
     private static let periodMilliseconds: UInt64 = 1_000
 
-    init(_ directory: DataDirectory, isClustered: Bool) {
-        isDisputeRecorded = isClustered && DigestMismatch.undecided.isRecorded(in: directory)
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
+        _ shared: SharedTree, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView,
+        _ receiver: SnapshotReceiver, _ deferred: DeferredWork, _ history: HistoryExchange
+    ) {
+        (self.time, self.diagnostics, self.faults, self.directory) = (time, diagnostics, faults, directory)
+        (self.shared, self.links, self.consensus, self.slots, self.cluster) = (shared, links, consensus, slots, cluster)
+        (self.receiver, self.deferred, self.history) = (receiver, deferred, history)
+        isDisputeRecorded = cluster.isClustered && DigestMismatch.undecided.isRecorded(in: directory)
         comparison.isDisputed = isDisputeRecorded
     }
 
@@ -35,62 +54,62 @@ final class DigestExchange {
 
     /// Called after `slot` was applied. Broadcasts this replica's digest if the slot is a multiple of
     /// `digestPeriodSlotCount`, or if a peer has already sent its digest for that slot.
-    func applied(_ slot: Slot, _ engine: ReplicaEngine) {
-        guard let period = engine.cluster.options?.digestPeriodSlotCount else { return }
-        if slot.rawValue % period == 0 || comparison.lacksOwn(at: slot) { report(engine) }
+    func applied(_ slot: Slot) {
+        guard let period = cluster.options?.digestPeriodSlotCount else { return }
+        if slot.rawValue % period == 0 || comparison.lacksOwn(at: slot) { report() }
     }
 
     /// Starts a digest comparison once a second, by broadcasting the digest at the applied slot. A peer can answer only
     /// if it has not passed that slot. So the leader starts comparisons, because no replica is ahead of it. A replica
     /// that has applied nothing for a second does so too, because there may be no leader.
-    func tick(_ engine: ReplicaEngine) {
-        guard engine.time.now >= reportTick else { return }
-        reportTick = engine.time.now.adding(milliseconds: Self.periodMilliseconds)
-        let isIdle = exchange(&slotAtLastTick, with: engine.slots.applied) == engine.slots.applied
-        if engine.consensus.isLeading || isIdle { report(engine) }
+    func tick() {
+        guard time.now >= reportTick else { return }
+        reportTick = time.now.adding(milliseconds: Self.periodMilliseconds)
+        let isIdle = exchange(&slotAtLastTick, with: slots.applied) == slots.applied
+        if consensus.isLeading || isIdle { report() }
     }
 
-    func receive(_ digest: UInt64, at slot: Slot, from peer: ReplicaID, _ engine: ReplicaEngine) {
-        let own = engine.cluster.own
-        act(
-            on: comparison.note(digest, of: peer, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine
-        )
-        if slot == engine.slots.applied, comparison.lacksOwn(at: slot) { report(engine) }
+    func receive(_ digest: UInt64, at slot: Slot, from peer: ReplicaID) {
+        let own = cluster.own
+        act(on: comparison.note(digest, of: peer, at: slot, in: cluster.newestMembership, own: own), slot)
+        if slot == slots.applied, comparison.lacksOwn(at: slot) { report() }
     }
 
-    private func report(_ engine: ReplicaEngine) {
-        let (slot, own) = (engine.slots.applied, engine.cluster.own)
-        guard slot > .none, !engine.isInstalling, !engine.deferred.isPending, engine.faults.stopReason == nil else {
+    private func report() {
+        let (slot, own) = (slots.applied, cluster.own)
+        guard slot > .none, !receiver.isInstalling, !deferred.isPending, faults.stopReason == nil else {
             return
         }
-        let digest = engine.shared.withLock { $0.digest() }
+        let digest = shared.withLock { $0.digest() }
         let number = digest.znodes ^ (digest.sessions << 1 | digest.sessions >> 63)
-        for peer in engine.cluster.otherMembers { engine.links.send(.digest(slot: slot, digest: number), to: peer) }
-        history.report(engine)
-        act(on: comparison.note(own: number, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine)
+        for peer in cluster.otherMembers { links.send(.digest(slot: slot, digest: number), to: peer) }
+        history.report()
+        act(on: comparison.note(own: number, at: slot, in: cluster.newestMembership, own: own), slot)
     }
 
-    private func act(on verdict: DigestComparison.Verdict, _ slot: Slot, _ engine: ReplicaEngine) {
+    private func act(on verdict: DigestComparison.Verdict, _ slot: Slot) {
         switch verdict {
         case .undecided:
             guard isDisputed, !exchange(&isDisputeRecorded, with: true) else { return }
-            DigestMismatch.undecided.record("the tree at slot \(slot.rawValue) differs from another voter's", engine)
+            DigestMismatch.undecided.record(
+                "the tree at slot \(slot.rawValue) differs from another voter's", in: directory, diagnostics)
         case .agreed:
-            engine.diagnostics.counters.agreedDigests += 1
+            diagnostics.counters.agreedDigests += 1
             guard exchange(&isDisputeRecorded, with: false) else { return }
             // If the marker survives, the next start only waits for one more comparison.
-            try? DigestMismatch.undecided.forget(in: engine.directory)
+            try? DigestMismatch.undecided.forget(in: directory)
         case .differs:
-            DigestMismatch.repair(
-                "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas", engine)
+            let reason = "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas"
+            DigestMismatch.outvoted.record(reason, in: directory, diagnostics)
+            faults.storeFailed(reason)
         case .noQuorumAgrees:
             let reason =
                 "digest mismatch: the replicas' trees differ at slot \(slot.rawValue), and no quorum agrees on one"
-            DigestMismatch.disputed.record(reason, engine)
+            DigestMismatch.disputed.record(reason, in: directory, diagnostics)
             // Send the queued digest before stopping. The peers need it to conclude, like this replica, that no quorum
             // agrees.
-            engine.links.flush()
-            engine.faults.stop("\(reason); \(DigestMismatch.remedy(engine.directory))")
+            links.flush()
+            faults.stop("\(reason); \(DigestMismatch.remedy(directory))")
         }
     }
 }

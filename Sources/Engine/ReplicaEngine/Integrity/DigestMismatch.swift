@@ -20,20 +20,14 @@ enum DigestMismatch: String, CaseIterable {
     }
 
     /// Writes the marker file for this mismatch, with `reason` as its content. The file is durable on return.
-    func record(_ reason: String, _ engine: ReplicaEngine) {
-        let (directory, bytes) = (engine.directory, Array("\(reason)\n".utf8))
+    func record(_ reason: String, in directory: DataDirectory, _ diagnostics: Diagnostics) {
+        let bytes = Array("\(reason)\n".utf8)
         do throws(FileError) {
             try unsafe directory.fileSystem.replaceFile(path(in: directory), with: bytes.span.bytes)
         } catch {
-            engine.diagnostics.log(
+            diagnostics.log(
                 "cannot record the digest mismatch, so a restart would serve this tree", ["error": error])
         }
-    }
-
-    /// Records that a quorum has outvoted this replica, and starts replacing its store.
-    static func repair(_ reason: String, _ engine: ReplicaEngine) {
-        outvoted.record(reason, engine)
-        engine.faults.storeFailed(reason)
     }
 
     /// Deletes the marker files of digest mismatches. Called after the store was replaced.

@@ -8,59 +8,76 @@ internal import PeerWire
 /// hash of the chosen values, and sends it with each digest. The hash restarts with every digest period, so it needs no
 /// place in checkpoints or snapshots. A replica that starts within a period takes part from the next one.
 final class HistoryExchange {
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let directory: DataDirectory
+    private let links: PeerLinks
+    private let slots: Slots
+    private let cluster: ClusterView
+
     /// Nil if this process has not applied every slot of the current period.
     @safe @exclusivity(unchecked) private var hash: UInt64?
     private var comparison = DigestComparison()
     /// The first slot of the last period for which an unresolved mismatch was logged.
     private var loggedPeriod = Slot.none
 
+    init(
+        _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory, _ links: PeerLinks, _ slots: Slots,
+        _ cluster: ClusterView
+    ) {
+        (self.diagnostics, self.faults, self.directory, self.links) = (diagnostics, faults, directory, links)
+        (self.slots, self.cluster) = (slots, cluster)
+    }
+
     /// Called after a snapshot has replaced the tree.
     func reset() { (hash, comparison) = (nil, DigestComparison()) }
 
-    /// Adds the next slot's value to the hash. It must be called before the slot leaves `ReplicaEngine.pending`.
+    /// Adds the next slot's value to the hash. It must be called before the slot leaves `Slots.pending`.
     ///
     /// - Parameter batch: nil for a no-op.
-    func add(_ batch: ProposalBatch?, in slot: Slot, _ engine: ReplicaEngine) {
-        guard let first = firstSlot(inPeriodOf: slot, engine), let previous = slot == first ? 0 : hash else { return }
+    func add(_ batch: ProposalBatch?, in slot: Slot) {
+        guard let first = firstSlot(inPeriodOf: slot), let previous = slot == first ? 0 : hash else { return }
         let value =
-            engine.slots.pending[slot].flatMap { $0.batch === batch ? $0.value : nil } ?? batch?.descriptor ?? .noOp
+            slots.pending[slot].flatMap { $0.batch === batch ? $0.value : nil } ?? batch?.descriptor ?? .noOp
         hash = mixedBits((previous &+ slot.rawValue) ^ (UInt64(value.byteCount) << 32 | value.checksum))
     }
 
     /// Sends the hash at the applied slot to the members that understand it.
-    func report(_ engine: ReplicaEngine) {
+    func report() {
         guard let hash else { return }
-        let (slot, own) = (engine.slots.applied, engine.cluster.own)
-        for member in engine.cluster.members where engine.links.checksHistory(member.identity.replica) {
-            engine.links.send(.history(slot: slot, hash: hash), to: member.identity.replica)
+        let (slot, own) = (slots.applied, cluster.own)
+        for member in cluster.members where links.checksHistory(member.identity.replica) {
+            links.send(.history(slot: slot, hash: hash), to: member.identity.replica)
         }
-        act(on: comparison.note(own: hash, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine)
+        act(on: comparison.note(own: hash, at: slot, in: cluster.newestMembership, own: own), slot)
     }
 
-    func receive(_ hash: UInt64, at slot: Slot, from peer: ReplicaID, _ engine: ReplicaEngine) {
-        let own = engine.cluster.own
-        act(on: comparison.note(hash, of: peer, at: slot, in: engine.cluster.newestMembership, own: own), slot, engine)
+    func receive(_ hash: UInt64, at slot: Slot, from peer: ReplicaID) {
+        let own = cluster.own
+        act(on: comparison.note(hash, of: peer, at: slot, in: cluster.newestMembership, own: own), slot)
     }
 
     /// An outvoted replica must not pass its values on to peers, so it replaces its state. Without a quorum, the tree digests
     /// decide who may serve.
-    private func act(on verdict: DigestComparison.Verdict, _ slot: Slot, _ engine: ReplicaEngine) {
-        guard verdict == .differs || comparison.isDisputed(at: slot), let first = firstSlot(inPeriodOf: slot, engine)
+    private func act(on verdict: DigestComparison.Verdict, _ slot: Slot) {
+        guard verdict == .differs || comparison.isDisputed(at: slot), let first = firstSlot(inPeriodOf: slot)
         else { return }
         if verdict == .differs {
-            let slots = "slots \(first.rawValue) to \(slot.rawValue)"
-            return DigestMismatch.repair(
-                "history mismatch: a value in \(slots) differs from that of the other replicas", engine)
+            let reason =
+                "history mismatch: a value in slots \(first.rawValue) to \(slot.rawValue) differs from that of the other "
+                + "replicas"
+            DigestMismatch.outvoted.record(reason, in: directory, diagnostics)
+            return faults.storeFailed(reason)
         }
         guard exchange(&loggedPeriod, with: first) != first else { return }
-        engine.diagnostics.log(
+        diagnostics.log(
             "history mismatch: a value differs from another voter's; check the disks and memory of the servers",
             ["first_slot": first.rawValue, "last_slot": slot.rawValue])
     }
 
     /// Nil on a standalone server.
-    private func firstSlot(inPeriodOf slot: Slot, _ engine: ReplicaEngine) -> Slot? {
-        guard slot > .none, let period = engine.cluster.options?.digestPeriodSlotCount else { return nil }
+    private func firstSlot(inPeriodOf slot: Slot) -> Slot? {
+        guard slot > .none, let period = cluster.options?.digestPeriodSlotCount else { return nil }
         return Slot(rawValue: slot.rawValue - (slot.rawValue - 1) % period)
     }
 }

@@ -62,7 +62,7 @@ final class PeerMemory {
         if isSynced { file.positions = positions.all }
         file.removed = engine.cluster.removed.cutOffs
         // The other lines need version 2 of the file, which release 0.3 would ignore after a rollback.
-        if engine.commandVersion >= CommandVersion.sixth {
+        if engine.versions.active >= CommandVersion.sixth {
             if isSynced { file.earlier = positions.earlier }
             (file.formerVoters, file.duplicates) = (engine.directories.formerVoters, engine.directories.duplicates)
         }

@@ -6,6 +6,13 @@ internal import ZnodeTree
 final class StoreUpkeep {
     typealias Completion = @Sendable (Result<CompactionReport, MaintenanceFailure>) -> Void
 
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let store: any EngineStore
+    private let shared: SharedTree
+    private let maintenance: Maintenance
+
     @safe @exclusivity(unchecked) private(set) var isRunning = false
     /// The store's need when it was last asked.
     @safe @exclusivity(unchecked) private var need = MaintenanceNeed.none
@@ -18,13 +25,21 @@ final class StoreUpkeep {
 
     private static let retryMilliseconds: UInt64 = 2_000
 
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ store: any EngineStore,
+        _ shared: SharedTree, _ maintenance: Maintenance
+    ) {
+        (self.time, self.diagnostics, self.faults, self.store, self.shared) = (time, diagnostics, faults, store, shared)
+        self.maintenance = maintenance
+    }
+
     /// Whether the next checkpoint should wait for the merge. After a failure it does not, and reports its own.
     var isOverdue: Bool { need == .overdue }
 
-    func poll(_ engine: ReplicaEngine) {
-        need = engine.time.now < retryTick ? .none : engine.store.maintenanceNeed
-        activity.note(commandCount: engine.diagnostics.counters.commands, now: engine.time.now)
-        if need == .whenQuiet, !activity.isQuiet(now: engine.time.now) { need = .none }
+    func poll() {
+        need = time.now < retryTick ? .none : store.maintenanceNeed
+        activity.note(commandCount: diagnostics.counters.commands, now: time.now)
+        if need == .whenQuiet, !activity.isQuiet(now: time.now) { need = .none }
     }
 
     func request(after slot: Slot, done: @escaping Completion) { requests.append((slot, done)) }
@@ -35,39 +50,38 @@ final class StoreUpkeep {
         }
     }
 
-    func startStep(checkpointSlot: Slot, _ engine: ReplicaEngine) {
+    func startStep(checkpointSlot: Slot) {
         guard !isRunning, need != .none || !requests.isEmpty else { return }
         let ready = requests.prefix { $0.slot <= checkpointSlot }.map(\.done)
         guard need != .none || !ready.isEmpty else { return }
         requests.removeFirst(ready.count)
         awaiting += ready
         isRunning = true
-        let (store, compacts) = (engine.store, !awaiting.isEmpty)
+        let (store, compacts) = (store, !awaiting.isEmpty)
         let job: @Sendable () -> MaintenanceOutcome = {
             .upkeep(Result { () throws(MaintenanceFailure) in try store.maintain(compacts: compacts) })
         }
-        engine.maintenance.checkpoints.perform(job) { .upkeep(.success(nil)) }
+        maintenance.checkpoints.perform(job) { .upkeep(.success(nil)) }
     }
 
-    func stepEnded(_ result: Result<CompactionReport?, MaintenanceFailure>, _ engine: ReplicaEngine) {
+    func stepEnded(_ result: Result<CompactionReport?, MaintenanceFailure>) {
         isRunning = false
-        engine.checkpointer.schedule.heldStepCount? += 1
         switch result {
         case .success(let report):
             do throws(StorageFault) {
-                try engine.shared.withLock { tree throws(StorageFault) in try tree.renewReader() }
+                try shared.withLock { tree throws(StorageFault) in try tree.renewReader() }
             } catch {
-                engine.faults.storeFailed("reading the store failed after a merge: \(error)")
+                faults.storeFailed("reading the store failed after a merge: \(error)")
             }
             if let report {
                 for done in exchange(&awaiting, with: []) { done(.success(report)) }
             }
         case .failure(let failure):
-            retryTick = engine.time.now.adding(milliseconds: Self.retryMilliseconds)
-            engine.diagnostics.counters.lastMaintenanceError = failure.message
+            retryTick = time.now.adding(milliseconds: Self.retryMilliseconds)
+            diagnostics.counters.lastMaintenanceError = failure.message
             for done in exchange(&awaiting, with: []) { done(.failure(failure)) }
-            if failure.isPermanent { engine.faults.storeFailed("a merge or compaction failed: \(failure.message)") }
+            if failure.isPermanent { faults.storeFailed("a merge or compaction failed: \(failure.message)") }
         }
-        poll(engine)
+        poll()
     }
 }

@@ -55,7 +55,7 @@ final class Admission {
 
     private func noteVote(_ engine: ReplicaEngine) {
         let wasVoting = isVoting
-        isVoting = engine.consensus.state.mayVote && (wasVoting == true || engine.isAppliedDurable)
+        isVoting = engine.consensus.state.mayVote && (wasVoting == true || engine.records.isAppliedDurable)
         guard wasVoting != nil, wasVoting != isVoting else { return }
         engine.diagnostics.log(
             isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
@@ -113,7 +113,7 @@ final class Admission {
     // MARK: Changing the membership
 
     private func mayChange(_ engine: ReplicaEngine) -> Bool {
-        engine.consensus.isProposing && engine.slots.applied.next >= engine.membership.firstSlot
+        engine.consensus.isProposing && engine.slots.applied.next >= engine.cluster.newestFirstSlot
             && engine.decisions.isEmpty
     }
 
@@ -123,7 +123,7 @@ final class Admission {
     private func propose(_ changed: Membership, _ engine: ReplicaEngine) {
         invariant(mayChange(engine), "a membership change while another one is in flight")
         let body = ChangeMembershipBody(
-            expectedFirstSlot: engine.membership.firstSlot,
+            expectedFirstSlot: engine.cluster.newestFirstSlot,
             delaySlotCount: UInt32(engine.consensus.state.configuration.membershipDelaySlotCount),
             present: MembershipCodec.encode(engine.cluster.newestMembership), changed: MembershipCodec.encode(changed))
         _ = engine.submitInternal(
@@ -139,14 +139,14 @@ final class Admission {
         let nextStepTick = engine.time.now.adding(milliseconds: Self.stepPeriodMilliseconds)
         // A new command version takes effect only with a proposal, so propose a no-op in case no client writes. Until
         // the new version is active, a member that has failed permanently cannot be removed.
-        if engine.cluster.options?.servers != nil, engine.versions.next(engine) > engine.commandVersion {
+        if engine.cluster.options?.servers != nil, engine.versions.next() > engine.versions.active {
             stepTick = nextStepTick
             _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
             return
         }
         let (present, wanted) = (engine.cluster.newestMembership, wantedMembers(engine))
         let keepsVote = wanted.voters.contains(engine.cluster.own)
-        let lease = engine.commandVersion >= CommandVersion.third ? engine.cluster.policy.leaseMilliseconds : 0
+        let lease = engine.versions.active >= CommandVersion.third ? engine.cluster.policy.leaseMilliseconds : 0
         guard !keepsVote || wanted != ConfiguredMembers(present) || lease != present.leaseMilliseconds,
             var next = engine.consensus.state.mayVote ? step(from: present, to: wanted, engine) : present
         else { return }

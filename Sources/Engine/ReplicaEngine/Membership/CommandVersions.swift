@@ -12,13 +12,27 @@ internal import ZnodeTree
 /// - A replica never applies or accepts commands of a version that it does not support. It stops instead.
 /// - The directory's identity file records the required version before the log holds any command of that version.
 final class CommandVersions {
+    private let options: EngineOptions
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let directory: DataDirectory
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+
     @safe @exclusivity(unchecked) private(set) var active: UInt16
     /// The highest version that a request has needed. A standalone server activates a version only on such demand.
     @safe @exclusivity(unchecked) private(set) var wanted: UInt16
     /// Why the last write of the identity file failed; nil if it succeeded.
     private(set) var identityFailure: EngineError?
 
-    init(_ tree: SharedTree) {
+    init(
+        _ options: EngineOptions, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
+        _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, tree: SharedTree
+    ) {
+        (self.options, self.diagnostics, self.faults, self.directory) = (options, diagnostics, faults, directory)
+        (self.links, self.consensus, self.slots, self.cluster) = (links, consensus, slots, cluster)
         active = tree.withLock { $0.commandVersion }
         // An existing tree may hold quota znodes from before quota usage was tracked. Tracking needs version 2.
         wanted = tree.withLock { (try? $0.hasQuotas()) == true } ? CommandVersion.second : 1
@@ -27,20 +41,20 @@ final class CommandVersions {
     func want(_ version: UInt16) { wanted = max(wanted, version) }
 
     /// The version of the next proposal: the highest that every member supports, and never lower than the active one.
-    func next(_ engine: ReplicaEngine) -> UInt16 {
-        var common = engine.options.commandVersionMax
+    func next() -> UInt16 {
+        var common = options.commandVersionMax
         guard common > active else { return active }
-        guard engine.cluster.isClustered else {
-            return max(min(engine.needsVersionToSkipACLs ? CommandVersion.fifth : wanted, common), active)
+        guard cluster.isClustered else {
+            return max(min(needsVersionToSkipACLs ? CommandVersion.fifth : wanted, common), active)
         }
-        for scheduled in engine.consensus.state.memberships {
-            for member in scheduled.membership.members where member.identity.replica != engine.cluster.own {
+        for scheduled in consensus.state.memberships {
+            for member in scheduled.membership.members where member.identity.replica != cluster.own {
                 let replica = member.identity.replica
                 // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.
-                if engine.consensus.isProposing, engine.startsWithoutACLChecks, engine.links.versions[replica] == nil {
+                if consensus.isProposing, startsWithoutACLChecks, links.versions[replica] == nil {
                     continue
                 }
-                common = min(common, engine.links.commandVersion(of: replica))
+                common = min(common, links.commandVersion(of: replica))
             }
         }
         return max(common, active)
@@ -48,15 +62,15 @@ final class CommandVersions {
 
     /// Whether the store may write runs, which 0.1 and 0.2 cannot read. In a cluster that waits until no member can
     /// roll back.
-    func allowsRuns(_ engine: ReplicaEngine) -> Bool { !engine.cluster.isClustered || active >= CommandVersion.fifth }
+    func allowsRuns() -> Bool { !cluster.isClustered || active >= CommandVersion.fifth }
 
     /// Adopts the version that is active in the tree.
-    func follow(_ version: UInt16, since slot: Slot, _ engine: ReplicaEngine) {
+    func follow(_ version: UInt16, since slot: Slot) {
         guard version > active else { return }
         active = version
         // A directory that starts at this version was never used by an older binary, so there is no upgrade to log.
         guard slot.rawValue > 1 else { return }
-        engine.diagnostics.log(
+        diagnostics.log(
             "command version activated; older binaries are now refused", ["version": version, "slot": slot.rawValue])
     }
 
@@ -64,25 +78,49 @@ final class CommandVersions {
     ///
     /// If the disk is full, `mayLog` tries again before the next batch is logged. Any other failure stops the engine.
     @discardableResult
-    func record(_ version: UInt16, _ engine: ReplicaEngine) -> Bool {
-        guard version > engine.cluster.identity.commandVersion else { return true }
-        var raised = engine.cluster.identity
+    func record(_ version: UInt16) -> Bool {
+        guard version > cluster.identity.commandVersion else { return true }
+        var raised = cluster.identity
         raised.commandVersion = version
         do throws(EngineError) {
-            try engine.directory.write(raised)
+            try directory.write(raised)
         } catch {
             identityFailure = error
-            if error.kind != .diskFull { engine.faults.stop("cannot activate a new command version: \(error)") }
+            if error.kind != .diskFull { faults.stop("cannot activate a new command version: \(error)") }
             return false
         }
-        (engine.cluster.identity, identityFailure) = (raised, nil)
+        (cluster.identity, identityFailure) = (raised, nil)
         return true
     }
 
     /// Whether the log may take a batch. If not, the batch waits like any record that the log refuses.
-    func mayLog(_ batch: ProposalBatch, _ engine: ReplicaEngine) -> Bool {
-        engine.cluster.identity.commandVersion >= engine.options.commandVersionMax
-            || record(batch.commandVersion, engine)
+    func mayLog(_ batch: ProposalBatch) -> Bool {
+        cluster.identity.commandVersion >= options.commandVersionMax
+            || record(batch.commandVersion)
+    }
+
+    /// Whether the tree is new and this replica is configured to skip ACL checks, so that as the leader it would start
+    /// the tree without them. A tree imported from ZooKeeper counts as new only on the first server start, even if no
+    /// client connected to an earlier run.
+    var startsWithoutACLChecks: Bool {
+        options.aclSetting != .check && active == 1 && slots.applied.rawValue <= (options.isFirstStart ? 1 : 0)
+    }
+
+    private var needsVersionToSkipACLs: Bool { options.aclSetting == .skip || startsWithoutACLChecks }
+
+    /// Leader only: requests an upgrade to command version 5 if the batch holds a write by the SASL user `super`, whose
+    /// privileges need that version. Logs a notice if the cluster cannot upgrade yet.
+    func wantForSASLSuper(in batch: ProposalBatch) {
+        guard max(active, wanted) < CommandVersion.fifth else { return }
+        let bytes = batch.bytes
+        guard CommandVersion.hasWriteBySASLSuper(bytes.bytes, commandCount: batch.commandCount) else { return }
+        want(CommandVersion.fifth)
+        guard next() < CommandVersion.fifth else { return }
+        diagnostics.log(
+            """
+            writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a \
+            release before 0.3; upgrade and start all servers
+            """)
     }
 }
 
@@ -106,7 +144,7 @@ extension ReplicaEngine {
     package func begins(version: UInt16) -> Bool {
         if isClustered { return commandVersion >= version }
         versions.want(min(version, options.commandVersionMax))
-        return versions.next(self) >= version
+        return versions.next() >= version
     }
 }
 

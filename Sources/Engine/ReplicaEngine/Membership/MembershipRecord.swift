@@ -4,38 +4,19 @@ internal import DurableLog
 internal import PeerWire
 internal import ZnodeTree
 
-/// Tracks the membership and the server list, which are stored in the tree. It also copies each new membership to the
-/// transaction log, where the offline tools read it. The article *Replication* has the safety argument.
+/// Tracks the membership and the server list, which are stored in the tree. The article *Replication* has
+/// the safety argument.
 final class MembershipRecord {
-    /// The first slot of the newest membership; `none` for the initial one.
-    @safe @exclusivity(unchecked) private(set) var firstSlot = Slot.none
-    /// The highest chosen slot that was recorded in the log.
-    private(set) var recordedChosenSlot: Slot
-    /// The encoded newest membership while it still has to be appended to the log; nil afterwards. `isSoleVoter` says
-    /// whether this replica is its only voter.
-    @safe @exclusivity(unchecked) var unrecorded: (bytes: [UInt8], isSoleVoter: Bool)?
     /// The tree's count of server list changes when the list was last read. A different count means that the list must
     /// be read again.
     @safe @exclusivity(unchecked) private var listChangeCount = 0
-
-    init(chosenSlot: Slot) { recordedChosenSlot = chosenSlot }
-
-    /// Whether the log has the newest membership. No checkpoint begins while this is false.
-    ///
-    /// It is also true while `append` deliberately delays a membership that makes this replica the sole voter. That
-    /// delay lasts until all earlier slots are chosen, which may need a quorum, and checkpoints must not wait for that.
-    func isRecorded(chosenSlot: Slot) -> Bool {
-        unrecorded.map { $0.isSoleVoter && chosenSlot.next < firstSlot } ?? true
-    }
-
-    // MARK: Following the tree
 
     /// Adopts the membership of a tree at start-up or after a snapshot installation. The caller informs consensus.
     ///
     /// - Parameter recovered: the log, at start-up.
     func adopt(_ tree: borrowing ZnodeTree, recovered: RecoveredLog? = nil, _ engine: ReplicaEngine) {
-        (firstSlot, listChangeCount) = (tree.membershipFirstSlot, tree.serverChangeCount)
-        recordedChosenSlot = max(recordedChosenSlot, tree.appliedSlot)
+        (engine.cluster.newestFirstSlot, listChangeCount) = (tree.membershipFirstSlot, tree.serverChangeCount)
+        engine.records.noteRecordedChosen(through: tree.appliedSlot)
         guard let row = tree.membership, let previous = MembershipCodec.decode(row.previous),
             let newest = MembershipCodec.decode(row.newest)
         else { return }
@@ -50,17 +31,17 @@ final class MembershipRecord {
             // If the tree lags behind the log's chosen slots, the log may already hold a newer membership, which the
             // tree's must not supersede. That is possible only if the tree's membership has taken effect within those
             // slots.
-            let mayBeOlder = tree.appliedSlot < recovered.chosenThrough && firstSlot <= recovered.chosenThrough
+            let mayBeOlder =
+                tree.appliedSlot < recovered.chosenThrough && tree.membershipFirstSlot <= recovered.chosenThrough
             if isCurrent || mayBeOlder { return }
         }
-        unrecorded = (row.newest, engine.cluster.identity.isOnlyVoter(of: newest))
-        record(engine)
+        engine.records.record(membership: row.newest, isSoleVoter: engine.cluster.identity.isOnlyVoter(of: newest))
     }
 
     /// Called after each applied slot, to detect a change of the membership or the server list. `firstSlot` is the
     /// first slot of the tree's newest membership, and `listChangeCount` is the tree's count of server list changes.
     func applied(_ slot: Slot, firstSlot: Slot, listChangeCount: Int, _ engine: ReplicaEngine) {
-        if firstSlot != self.firstSlot { membershipChanged(in: slot, firstSlot: firstSlot, engine) }
+        if firstSlot != engine.cluster.newestFirstSlot { membershipChanged(in: slot, firstSlot: firstSlot, engine) }
         followList(changeCount: listChangeCount, engine)
     }
 
@@ -70,8 +51,8 @@ final class MembershipRecord {
     }
 
     private func membershipChanged(in slot: Slot, firstSlot: Slot, _ engine: ReplicaEngine) {
-        invariant(firstSlot > self.firstSlot, "a membership takes effect before its predecessor")
-        self.firstSlot = firstSlot
+        invariant(firstSlot > engine.cluster.newestFirstSlot, "a membership takes effect before its predecessor")
+        engine.cluster.newestFirstSlot = firstSlot
         guard let row = engine.shared.withLock({ $0.membership }), let newest = MembershipCodec.decode(row.newest),
             let previous = MembershipCodec.decode(row.previous)
         else { return engine.faults.stop(MembershipSchedule.unreadable(in: "\(engine.directory.path)")) }
@@ -84,8 +65,7 @@ final class MembershipRecord {
         }
         engine.step { $0.membershipChanged(newest, chosenIn: slot, into: &$1) }
         followRemovals(newest, after: previous, firstWithheldSlot: nil, engine)
-        unrecorded = (row.newest, engine.cluster.identity.isOnlyVoter(of: newest))
-        record(engine)
+        engine.records.record(membership: row.newest, isSoleVoter: engine.cluster.identity.isOnlyVoter(of: newest))
         report(newest, after: previous, engine)
         engine.admission.reconsider(now: engine.time.now)
     }
@@ -126,7 +106,7 @@ final class MembershipRecord {
     }
 
     private func report(_ newest: Membership, after previous: Membership, _ engine: ReplicaEngine) {
-        let slot = firstSlot.rawValue
+        let slot = engine.cluster.newestFirstSlot.rawValue
         for member in newest.members where member.isVoter && !previous.members.contains(member) {
             let replica = member.identity.replica
             guard previous.voters.contains(replica) else {
@@ -146,36 +126,4 @@ final class MembershipRecord {
         }
     }
 
-    // MARK: Recording in the log
-
-    /// Appends the newest membership to the log, unless it is already there. If the log is full, the membership stays
-    /// pending for a later call.
-    func record(_ engine: ReplicaEngine) { try? append(engine) }
-
-    /// Appends the newest membership to the log. It must be called before appending any value of a slot that the
-    /// membership governs.
-    ///
-    /// The offline tools treat all values in a sole voter's log as chosen. So a membership that makes this replica the sole
-    /// voter is recorded only once the log holds the chosen values of all earlier slots.
-    func append(_ engine: ReplicaEngine) throws(LogRefusal) {
-        guard let (bytes, isSoleVoter) = unrecorded else { return }
-        if isSoleVoter, engine.slots.chosen.next < firstSlot || engine.records.lacksValue(through: firstSlot.previous) {
-            return
-        }
-        let sequence = try unsafe engine.log.append(membership: bytes.span.bytes)
-        engine.slots.noteRecordOfApplied(at: sequence)
-        unrecorded = nil
-    }
-
-    /// Appends a log record which says that all slots through `slot` are chosen.
-    ///
-    /// The first such record that covers every slot before the newest membership takes effect is synced at once,
-    /// because a new voter may vote only after that record is durable. Any other record waits for the next group.
-    func append(chosenThrough slot: Slot, _ engine: ReplicaEngine) throws(LogRefusal) -> LogSequence {
-        let isFirst = slot.next >= firstSlot && recordedChosenSlot.next < firstSlot
-        let sequence = try engine.log.append(chosenThrough: slot, isUrgent: isFirst)
-        recordedChosenSlot = max(recordedChosenSlot, slot)
-        if isFirst { engine.slots.noteRecordOfApplied(at: sequence) }
-        return sequence
-    }
 }

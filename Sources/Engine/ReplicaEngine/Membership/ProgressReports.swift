@@ -35,7 +35,7 @@ final class ProgressReports {
             let isFresh = engine.freshness.tick.map {
                 engine.time.now < $0.adding(milliseconds: Self.periodMilliseconds)
             }
-            return isFresh == true && !engine.isInstalling ? .current : .behind
+            return isFresh == true && !engine.receiver.isInstalling ? .current : .behind
         }
         // Peers that run version 0.1 send no progress reports, so assume that they are up to date.
         if let versions = engine.links.versions[replica], versions.commands < CommandVersion.third { return .current }
@@ -52,7 +52,7 @@ final class ProgressReports {
             let report = others[voter.replica].flatMap { $0.incarnation == voter.incarnation ? $0 : nil }
             let durable =
                 voter == engine.consensus.state.configuration.identity ? durableThrough : report?.durableThrough
-            return durable.map { $0.next >= engine.membership.firstSlot } ?? false
+            return durable.map { $0.next >= engine.cluster.newestFirstSlot } ?? false
         }
         return count >= engine.cluster.newestMembership.quorumCount
     }
@@ -66,10 +66,10 @@ final class ProgressReports {
             self.mark = nil
         }
         if mark == nil, !engine.records.lacksValue(through: engine.slots.applied) {
-            mark = (min(engine.slots.applied, engine.membership.recordedChosenSlot), engine.slots.appliedSequence)
+            mark = (min(engine.slots.applied, engine.records.recordedChosenSlot), engine.slots.appliedSequence)
         }
         let isCurrent = health(of: engine.cluster.own, engine) == .current
-        let firstSlot = engine.membership.firstSlot
+        let firstSlot = engine.cluster.newestFirstSlot
         let reachesMembership = sent.durableThrough.next < firstSlot && firstSlot <= durableThrough.next
         guard engine.time.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
         sent = (durableThrough, isCurrent)

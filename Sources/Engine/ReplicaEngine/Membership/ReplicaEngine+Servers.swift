@@ -95,7 +95,7 @@ extension ReplicaEngine {
             throw ServerChangeRefusal(
                 .badArguments, "this server was removed from the cluster: make the change on a server that is a member")
         }
-        guard versions.next(self) >= CommandVersion.third else {
+        guard versions.next() >= CommandVersion.third else {
             let missing = members.map(\.identity.replica).filter {
                 $0 != options.replica && links.commandVersion(of: $0) < CommandVersion.third
             }

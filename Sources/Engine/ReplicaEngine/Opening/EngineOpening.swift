@@ -405,7 +405,7 @@ struct EngineOpening {
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
             log: log, maintenance: maintenance,
             reads: BackgroundReads(runsThreads: options.runsMaintenanceThreads, onProgress: onOutcome),
-            deferred: DeferredWork(wake: onOutcome), consensus: consensus, progress: progress, wallClock: wallClock,
+            wake: onOutcome, consensus: consensus, progress: progress, wallClock: wallClock,
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: treeTime,
             snapshotSlot: newestSnapshot(directory, through: appliedSlot),
@@ -421,7 +421,7 @@ struct EngineOpening {
             retentionMilliseconds: options.log.archiveRetentionMilliseconds, wallClock: wallClock)
         log.archive(with: archiver, snapshot: parts.snapshotSlot)
         if options.cluster == nil { try engine.lead() } else { engine.follow() }
-        engine.reads.noteStoreSize(engine)
+        engine.noteStoreSize()
         if options.runsMaintenanceThreads {
             maintenance.start()
             journal?.start()

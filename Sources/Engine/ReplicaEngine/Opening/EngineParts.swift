@@ -13,7 +13,8 @@ struct EngineParts {
     var log: DurableLog
     var maintenance: Maintenance
     var reads: BackgroundReads
-    var deferred: DeferredWork
+    /// Asks the driver to call `processCompletions`.
+    var wake: @Sendable () -> Void
     var consensus: ConsensusReplica
     var progress: WakeSignal
     var wallClock: @Sendable () -> WallClockTime

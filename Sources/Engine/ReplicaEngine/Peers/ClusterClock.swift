@@ -38,7 +38,7 @@ final class ClusterClock {
 
     /// The time by which TTLs would be judged in the next proposal.
     func ttlTime(_ engine: ReplicaEngine) -> Int64 {
-        guard engine.versions.next(engine) >= CommandVersion.sixth else {
+        guard engine.versions.next() >= CommandVersion.sixth else {
             return max(lastStamp, agreedWallClock(at: engine.time.now, engine)).rawValue
         }
         return engine.shared.withLock { $0.ttlClock?.time(in: term, at: engine.time.now) ?? $0.lastTime.rawValue }

@@ -107,7 +107,7 @@ final class LeaderPolicy {
     /// up.
     func restrictElections(_ engine: ReplicaEngine) {
         let (policy, own, now) = (engine.cluster.policy, engine.cluster.own, engine.time.now)
-        engine.consensus.state.hasRoom = engine.hasRoomForValues && !engine.receiver.isRepairing
+        engine.consensus.state.hasRoom = engine.records.hasRoomForValues && !engine.receiver.isRepairing
         let barredLeaders = policy.barredLeaders.filter { engine.cluster.serverID(of: $0.replica) == $0 }.map(\.replica)
         engine.consensus.state.barredLeaders = barredLeaders
         guard barredLeaders.contains(own) else { return lastLed = nil }
@@ -217,7 +217,7 @@ final class LeaderPolicy {
     private func reason(_ engine: ReplicaEngine) -> Reason? {
         if engine.receiver.isRepairing { return .storeFailed }
         if !engine.consensus.isProposing {
-            if !engine.hasRoomForValues { return .cannotCatchUp }
+            if !engine.records.hasRoomForValues { return .cannotCatchUp }
             if engine.consensus.state.chosenThrough < engine.consensus.state.announcedThrough { return .catchingUp }
         } else if engine.records.isDiskBehind {
             return .slowDisk

@@ -44,11 +44,10 @@ package final class BackgroundReads {
     package var isScanning: Bool { scanner.count > 0 }
     package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
 
-    func noteStoreSize(_ engine: ReplicaEngine) {
-        let isLarge = engine.options.runsMaintenanceThreads && engine.store.byteCount > Limits.auditedAtOpenByteCountMax
-        looksAhead = isLarge || engine.options.alwaysLooksAhead
-        engine.shared.setLooksAhead(looksAhead)
-        warmth.tick(now: engine.time.now, commandCount: engine.diagnostics.counters.commands)
+    /// Called at each tick.
+    func update(looksAhead: Bool, now: Tick, commandCount: UInt64) {
+        self.looksAhead = looksAhead
+        warmth.tick(now: now, commandCount: commandCount)
     }
 
     /// Leaves the lookahead of the write that was just submitted to `loadPending`.
@@ -84,7 +83,7 @@ package final class BackgroundReads {
     /// Requests the pages of newly accepted slots, so that the disk reads them in parallel, during the log's sync. A
     /// chosen slot is applied even if its pages have not arrived, because reads would be stale meanwhile.
     package func loadPending(through last: Slot? = nil, _ engine: ReplicaEngine) {
-        guard looksAhead, !engine.isInstalling, engine.faults.stopReason == nil else { return }
+        guard looksAhead, !engine.receiver.isInstalling, engine.faults.stopReason == nil else { return }
         let last = last ?? engine.slots.pending.lastSlot
         requestedSlot = max(requestedSlot, engine.slots.applied)
         while requestedSlot < last, loaders.count < Self.loadCountMax, engine.slots.pending[requestedSlot.next] != nil {

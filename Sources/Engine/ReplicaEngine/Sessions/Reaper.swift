@@ -39,7 +39,7 @@ final class Reaper {
     /// proposals, so it loses the time since the last one when the term ends.
     private func advanceClock(_ engine: ReplicaEngine) {
         guard let ttl = shortestTTL.last ?? shortestTTL.current, engine.slots.pending.isEmpty, engine.proposals.isEmpty,
-            engine.decisions.isEmpty, engine.versions.next(engine) >= CommandVersion.sixth, !engine.refusesWrites
+            engine.decisions.isEmpty, engine.versions.next() >= CommandVersion.sixth, !engine.refusesWrites
         else { return }
         let period = min(max(ttl / 8, Self.clockMilliseconds.lowerBound), Self.clockMilliseconds.upperBound)
         guard engine.clock.stampTick.map({ engine.time.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else {

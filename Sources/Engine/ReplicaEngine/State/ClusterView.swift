@@ -15,6 +15,8 @@ final class ClusterView {
     let options: ReplicationOptions?
     let isClustered: Bool
     var identity: DirectoryIdentity
+    /// The first slot of the newest membership; `none` for the initial one.
+    @safe @exclusivity(unchecked) var newestFirstSlot = Slot.none
     /// The replicated server list, which is stored in the tree; nil until the first reconfiguration.
     private(set) var listedServers: ServerList?
     /// Whether this replica is missing from the server list or, if there is no list, from the membership.

@@ -17,7 +17,7 @@ package struct TreeTrust {
     package func doubt(_ engine: ReplicaEngine) -> String? {
         if engine.faults.stopReason != nil { return "the replica has stopped" }
         if engine.cluster.isLeftOut { return "this server is not a member of the cluster" }
-        if engine.isInstalling { return "the store must be replaced with another server's snapshot" }
+        if engine.receiver.isInstalling { return "the store must be replaced with another server's snapshot" }
         if engine.digests.isDisputed { return "the tree differs from another voter's" }
         // The tree has been up to date at least once since the process started, so it is at worst stale.
         if engine.freshness.tick != nil { return nil }

@@ -38,33 +38,39 @@ package enum ACLStatus: Equatable, Sendable {
     }
 }
 
-/// Support for `skipACL` and for the SASL user `super`, the two features of command version 5.
+/// Whether ACLs are checked, which `skipACL` controls from command version 5 on.
 ///
 /// A replica never acts directly on its own `ACLSetting`. The leader puts its setting into each proposal, and the state
 /// machine decides at apply time whether ACLs are checked, so all replicas agree.
-extension ReplicaEngine {
-    package var skipsACLs: Bool { aclState.isSkipping }
+final class ACLChecks {
+    private let shared: SharedTree
+    private let versions: CommandVersions
 
-    package var aclStatus: ACLStatus {
+    private let setting: ACLSetting
+
+    init(_ shared: SharedTree, _ versions: CommandVersions, setting: ACLSetting) {
+        (self.shared, self.versions) = (shared, versions)
+        self.setting = setting
+    }
+
+    var isSkipping: Bool { aclState.isSkipping }
+
+    var status: ACLStatus {
         let state = aclState
-        let wantsSkipping = state.applying(options.aclSetting, isNewTree: startsWithoutACLChecks).isSkipping
+        let wantsSkipping = state.applying(setting, isNewTree: versions.startsWithoutACLChecks).isSkipping
         if state.isSkipping { return wantsSkipping ? .skipped : .skippedByLeader }
         if wantsSkipping { return .checkedByLeader }
-        return options.aclSetting == .check ? .checked : .checkedWithoutOptIn
+        return setting == .check ? .checked : .checkedWithoutOptIn
     }
 
     private var aclState: ACLState {
-        commandVersion < CommandVersion.fifth ? ACLState() : shared.withLock { $0.aclState }
+        versions.active < CommandVersion.fifth ? ACLState() : shared.withLock { $0.aclState }
     }
+}
 
-    /// Whether the tree is new and this replica is configured to skip ACL checks, so that as the leader it would start
-    /// the tree without them. A tree imported from ZooKeeper counts as new only on the first server start, even if no
-    /// client connected to an earlier run.
-    var startsWithoutACLChecks: Bool {
-        options.aclSetting != .check && commandVersion == 1 && appliedSlot.rawValue <= (options.isFirstStart ? 1 : 0)
-    }
-
-    var needsVersionToSkipACLs: Bool { options.aclSetting == .skip || startsWithoutACLChecks }
+extension ReplicaEngine {
+    package var skipsACLs: Bool { acls.isSkipping }
+    package var aclStatus: ACLStatus { acls.status }
 
     /// Leader only: if the cluster's ACL checking differs from this replica's setting, proposes a no-op. Every proposal
     /// carries the setting, so it then takes effect without waiting for a client's write.
@@ -72,23 +78,8 @@ extension ReplicaEngine {
         guard slots.pending.isEmpty, proposals.isEmpty, decisions.isEmpty else { return }
         let status = aclStatus
         guard status == .skippedByLeader || status == .checkedByLeader,
-            versions.next(self) >= CommandVersion.fifth
+            versions.next() >= CommandVersion.fifth
         else { return }
         _ = submitInternal(.noOp, session: .none, attachment: .none) { _ in }
-    }
-
-    /// Leader only: requests an upgrade to command version 5 if the batch holds a write by the SASL user `super`, whose
-    /// privileges need that version. Logs a notice if the cluster cannot upgrade yet.
-    func requestVersionForSASLSuper(in batch: ProposalBatch) {
-        guard max(commandVersion, versions.wanted) < CommandVersion.fifth else { return }
-        let bytes = batch.bytes
-        guard CommandVersion.hasWriteBySASLSuper(bytes.bytes, commandCount: batch.commandCount) else { return }
-        versions.want(CommandVersion.fifth)
-        guard versions.next(self) < CommandVersion.fifth else { return }
-        diagnostics.log(
-            """
-            writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a \
-            release before 0.3; upgrade and start all servers
-            """)
     }
 }
