@@ -25,7 +25,7 @@ extension ReplicaEngine {
         applyChosen()
         if let failure = log.failure { stop("the transaction log failed: \(failure)") }
         checkpointer.startDueWork()
-        forwarder.sendUnsent(self)
+        forwarder.sendUnsent()
         proposeWaiting()
         endIteration()
     }
@@ -57,7 +57,7 @@ extension ReplicaEngine {
         }
         guard let token = records.takeDurable(through: durable) else { return }
         step { $0.persisted(through: token, into: &$1) }
-        sender.releaseDeferred(self)
+        sender.releaseDeferred()
     }
 
     /// Applies the slots known to be chosen before a read, because another client may already have seen their results. A
@@ -80,7 +80,7 @@ extension ReplicaEngine {
         }
         var cost = 0
         while appliedSlot < min(slots.chosen, last), !deferred.hasYielded, stopReason == nil, mayApply {
-            guard cost < deferred.costMax, deferred.isWithinSlot || !isReadAwaitingQuota else {
+            guard cost < deferred.costMax, deferred.isWithinSlot || !delivery.isReadAwaitingQuota else {
                 deferred.yield()
                 break
             }
@@ -104,9 +104,9 @@ extension ReplicaEngine {
     /// to do so, and that replica should know of the write by then (article *0009*). Batches that are waiting to be
     /// proposed go out in the same messages.
     private func notifyPeersFirst() {
-        guard isClustered, consensus.isProposing, sessions.mayOthersHaveClients(self) else { return }
-        closeCurrent()
-        forwarder.sendUnsent(self)
+        guard isClustered, consensus.isProposing, hosts.mayOthersHaveClients() else { return }
+        intake.closeCurrent()
+        forwarder.sendUnsent()
         proposeWaiting()
         flushToPeers()
     }
@@ -123,7 +123,7 @@ extension ReplicaEngine {
     private var mayApply: Bool {
         if receiver.blocksApply { return false }
         if consensus.isLeading || deferred.isWithinSlot { return true }
-        return !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
+        return !capacity.mustWait && !capacity.isStuck
     }
 
     /// Does the next step of a slot, which for most slots is the only one.
@@ -154,7 +154,7 @@ extension ReplicaEngine {
             stop(refusal)
             return false
         }
-        if let batch { barriers.release(before: batch, self) }
+        if let batch { barriers.release(before: batch) }
         output.removeAll()
         delivery.reset()
         let isTimed = batch?.hidesReplayTime != true && checkpointer.schedule.isWorthTiming(bytes: bytes.count)
@@ -204,22 +204,17 @@ extension ReplicaEngine {
         diagnostics.counters.commands += UInt64(output.executedCount)
         journal?.record(slot, lastZxid: appliedZxid, output)
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: appliedZxid, output: output)
-        if let batch { recycle(batch) }
+        if let batch { intake.recycle(batch) }
     }
 
     private func deliver(_ observer: (any ApplyObserver)?) {
-        guard delivery.run(after: observer, self) else { return deferred.yield() }
+        guard delivery.run(after: observer) else { return deferred.yield() }
         guard !deferred.isWithinSlot else { return }
         if isClustered {
-            forwarder.releaseCompleted(self)
+            forwarder.releaseCompleted()
             digests.applied(appliedSlot)
         }
-        barriers.release(self)
-    }
-
-    /// Keeps a batch for reuse, unless the forwarder or a record that waits for the log still holds it.
-    func recycle(_ batch: ProposalBatch) {
-        if batch.number == 0 || !isClustered, !records.holds(batch) { proposals.reuse(batch) }
+        barriers.release()
     }
 
     /// Continues after the tree was replaced with a snapshot. All clients were disconnected when the installation began.
@@ -244,11 +239,10 @@ extension ReplicaEngine {
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))
         barriers.removeAll()
         gateways.watches = WatchTable()
-        proposals.removeAll()
-        forwarder.outstanding = OutstandingBatches()
+        intake.removeAll()
         digests.reset()
         for gateway in gateways.all { gateway.commandsDropped() }
-        noteCongestion()
+        intake.noteCongestion()
         checkpointer.installed(slot: slot)
         step { $0.installed(through: slot, memberships, into: &$1) }
         _ = try? log.append(chosenThrough: slot)

@@ -18,21 +18,16 @@ package enum SubmitResult: Equatable, Sendable {
 
 extension ReplicaEngine {
     /// The cause and the remedy, after a command was rejected with `SubmitResult.diskFull`.
-    package var writeRefusal: MaintenanceFailure {
-        if let shortage = records.shortage { return shortage }
-        guard checkpointer.schedule.isStuck(options), let failure = checkpointer.lastFailure else {
-            return MaintenanceFailure("the transaction log's disk is full; free some space", isOutOfSpace: true)
-        }
-        return MaintenanceFailure(
-            "checkpoints keep failing: \(failure.message); writes resume when a checkpoint succeeds",
-            isOutOfSpace: failure.isOutOfSpace)
-    }
+    package var writeRefusal: MaintenanceFailure { capacity.writeRefusal }
 
     /// Whether even the smallest write would be rejected with `SubmitResult.diskFull`.
-    package var refusesWrites: Bool {
-        refusal(ofByteCount: 0, leaving: log.sessionsRoomByteCount) == .diskFull
-            || checkpointer.schedule.isStuck(options)
-    }
+    package var refusesWrites: Bool { intake.refusesWrites }
+
+    /// The number of the batch that is currently collecting commands. Commands submitted while it has the same value
+    /// share a slot.
+    package var batchNumber: UInt64 { inPlace(&intake.proposals) { $0.batchNumber } }
+
+    package var isCongested: Bool { intake.proposals.isCongested }
 
     /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.
     package func register(_ gateway: any ClientGateway) {
@@ -52,7 +47,7 @@ extension ReplicaEngine {
         _ attachment: AttachmentID, timeoutMilliseconds: UInt32, password: SessionPassword, isHidden: Bool = false
     ) -> SubmitResult {
         sessions.open(
-            attachment, timeoutMilliseconds: timeoutMilliseconds, password: password, isHidden: isHidden, self)
+            attachment, timeoutMilliseconds: timeoutMilliseconds, password: password, isHidden: isHidden)
     }
 
     /// Requests to attach to an existing session. The request is validated at apply time, and the gateway receives the
@@ -60,7 +55,7 @@ extension ReplicaEngine {
     package func attachSession(
         _ attachment: AttachmentID, session: SessionID, password: SessionPassword, timeoutMilliseconds: UInt32
     ) -> SubmitResult {
-        sessions.attach(attachment, to: session, password: password, timeoutMilliseconds: timeoutMilliseconds, self)
+        sessions.attach(attachment, to: session, password: password, timeoutMilliseconds: timeoutMilliseconds)
     }
 
     /// Submits a session's command. The gateway receives the result after the command is applied.
@@ -77,10 +72,10 @@ extension ReplicaEngine {
         // Sessions can still open and close when writes are rejected, because readers need them and they use little
         // space.
         let isWrite = kind != OpCode.closeSession.rawValue
-        let refusal = refusal(
+        let refusal = intake.refusal(
             ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? log.sessionsRoomByteCount : 0)
         guard refusal == .accepted else { return refusal }
-        if isWrite, checkpointer.schedule.isStuck(options) { return .diskFull }
+        if isWrite, capacity.isStuck { return .diskFull }
         if !isClustered, commandVersion < options.commandVersionMax {
             versions.want(CommandVersion.needed(by: kind, body))
         }
@@ -88,9 +83,9 @@ extension ReplicaEngine {
         let operation = OpCode(rawValue: kind)
         if operation != .setData, TicketAdmission.applies(to: operation, body) {
             let rewritten = shared.withLock { TicketAdmission.rewrite(operation, body, identities: identities, &$0) }
-            take(header, identities: identities, body: rewritten.bytes)
+            intake.take(header, identities: identities, body: rewritten.bytes)
         } else {
-            take(header, identities: identities, body: body)
+            intake.take(header, identities: identities, body: body)
         }
         return .accepted
     }
@@ -100,7 +95,7 @@ extension ReplicaEngine {
     package func endHiddenSessions() {
         let open = shared.withLock { $0.openSessions }
         for session in open where session.isHidden && session.replica == options.replica {
-            _ = submitInternal(.expireSession, session: session.id, attachment: session.attachment) { _ in }
+            _ = intake.submitInternal(.expireSession, session: session.id, attachment: session.attachment) { _ in }
         }
     }
 
@@ -113,8 +108,8 @@ extension ReplicaEngine {
         // Stop waiting for the result of the attachment's open-session or attach-session command, because no session
         // event will be delivered to a detached attachment. The command may already be in a closed batch, or still in
         // the current one.
-        forwarder.outstanding.forgetAttaching(attachment)
-        _ = proposals.current.complete(attachment, 0)
+        intake.outstanding.forgetAttaching(attachment)
+        _ = intake.proposals.current.complete(attachment, 0)
     }
 
     /// Calls `barrierReached` on the attachment's gateway once this replica has applied every command that it accepted
@@ -127,22 +122,23 @@ extension ReplicaEngine {
         _ attachment: AttachmentID, token: UInt64, followsCommands: Bool = true, mayUseLease: Bool = false
     ) {
         if isClustered {
-            let batchNumber = followsCommands ? proposals.lastNumber : 0
+            let batchNumber = followsCommands ? intake.proposals.lastNumber : 0
             barriers.add(attachment, token: token, afterBatch: batchNumber, mayUseLease: mayUseLease)
-        } else if proposals.isEmpty && slots.pending.isEmpty && !delivery.isPaused {
+        } else if intake.proposals.isEmpty && slots.pending.isEmpty && !delivery.isPaused {
             gateways[attachment]?.barrierReached(attachment, token: token)
         } else {
             // The barrier must wait for the last command accepted so far. Batches get consecutive slots in order, so
             // that command's slot is the applied slot, plus the number of proposed but unapplied slots, plus the number
             // of batches that have no slot yet.
-            let slot = Slot(rawValue: appliedSlot.rawValue + UInt64(slots.pending.slotCount + proposals.slotCount))
+            let slot = Slot(
+                rawValue: appliedSlot.rawValue + UInt64(slots.pending.slotCount + intake.proposals.slotCount))
             barriers.add(attachment, token: token, afterSlot: slot)
         }
     }
 
     /// Whether a lease proves that this replica has applied every acknowledged write. The reads that have arrived are then
     /// linearizable without a barrier.
-    package func isFreshByLease() -> Bool { barriers.isFreshByLease(self) }
+    package func isFreshByLease() -> Bool { barriers.isFreshByLease() }
 
     /// Ends an event-loop iteration. The commands submitted since the last call share one slot.
     ///
@@ -156,8 +152,8 @@ extension ReplicaEngine {
         // is waiting for this replica's acknowledgement.
         let appliesLater = writesLog && isClustered && !records.isDurable
         if isClustered, !appliesLater { applyChosen() }
-        closeCurrent()
-        forwarder.sendUnsent(self)
+        intake.closeCurrent()
+        forwarder.sendUnsent()
         proposeWaiting()
         return endIteration(writesLog: writesLog) || appliesLater
     }
@@ -182,12 +178,22 @@ extension ReplicaEngine {
     /// Sends the consensus updates that no other message has carried, and flushes all peer messages.
     func flushToPeers() {
         guard isClustered else { return }
-        let hasRequested = barriers.endIteration(self)
+        if barriers.takeLeaseDemand() {
+            if let token = barriers.beginLeaseRenewal() { step { $0.renewLease(token, into: &$1) } }
+            barriers.useLease()
+        }
+        let hasRequested = barriers.needsReadIndex
+        if hasRequested { requestReadIndex() }
         step { $0.flush(into: &$1) }
         // A sole voter needs no peer to confirm its read-index request, so the answer is already here and the waiting
         // barriers can be released.
-        if hasRequested { barriers.release(self) }
+        if hasRequested { barriers.release() }
         links.flush()
+    }
+
+    /// Asks the leader for the slots that the barriers must wait for.
+    func requestReadIndex() {
+        if let token = barriers.beginReadIndex() { step { $0.readIndex(token, into: &$1) } }
     }
 
     /// Prefetches the znodes of the pending commands while `write` waits for the disk.
@@ -208,7 +214,7 @@ extension ReplicaEngine {
     /// - Returns: false if there was nothing to do.
     package func prepare() -> Bool {
         guard Prefetcher.isWorthwhile, !isClustered else { return false }
-        if !proposals.waiting.isEmpty, !checkpointer.schedule.mustWait(options) { proposeWaiting() }
+        if !intake.proposals.waiting.isEmpty, !capacity.mustWait { proposeWaiting() }
         guard let batch = slots.pending.firstBatch(where: { !$0.isLookedUp && !Prefetcher.leavesOut($0) }) else {
             return false
         }
@@ -233,90 +239,11 @@ extension ReplicaEngine {
     ///
     /// A gateway uses this to execute a read between two writes of one connection, when the first write's result
     /// arrives.
-    package func endBatch() { closeCurrent() }
+    package func endBatch() { intake.closeCurrent() }
 
     /// The bytes of accepted commands that this replica has not synced yet.
-    package var waitingByteCount: Int { proposals.byteCount + log.waitingByteCount }
+    package var waitingByteCount: Int { intake.proposals.byteCount + log.waitingByteCount }
 
-    // MARK: Internals
-
-    /// Returns whether a command of `byteCount` bytes can be accepted.
-    ///
-    /// - Parameter leftByteCount: the free space that must remain in the log after the command.
-    func refusal(ofByteCount byteCount: Int, leaving leftByteCount: Int = 0) -> SubmitResult {
-        if stopReason != nil { return .stopped }
-        // The log needs space for the queued commands, this command and its framing. A command that was accepted
-        // without that space would get no response until space is freed.
-        let needed = proposals.byteCount + byteCount + 4_096 + leftByteCount
-        // Writes may have used up the space for sessions before the disk was known to be full.
-        let usesReserve = leftByteCount == 0 && records.usesLogReserve
-        let isFull =
-            !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
-        return isFull || !log.canHold(backlogByteCount: needed + slots.pending.byteCount) ? .diskFull : .accepted
-    }
-
-    func submitInternal(
-        _ kind: InternalCommand, session: SessionID, attachment: AttachmentID, sequence: UInt64 = 0,
-        _ fill: (ByteBuilder) -> Void
-    ) -> SubmitResult {
-        let refusal = refusal(ofByteCount: 0)
-        guard refusal == .accepted else { return refusal }
-        let scratch = scratch
-        scratch.removeAll()
-        fill(scratch)
-        var header = CommandHeader(kind, session: session, attachment: attachment)
-        header.sequence = sequence
-        take(header, identities: RawSpan(), body: scratch.bytes)
-        return .accepted
-    }
-
-    private func take(_ header: CommandHeader, identities: RawSpan, body: RawSpan) {
-        if isClustered, header.isDecision {
-            let byteCount = CommandHeader.encodedByteCount + body.byteCount
-            if !decisions.hasRoom(commandByteCount: byteCount) { closeDecisions() }
-            decisions.append(header, identities: identities, body: body)
-            return
-        }
-        let byteCount = CommandHeader.encodedByteCount + identities.byteCount + body.byteCount
-        while !proposals.hasTaken(header, identities: identities, body: body, byteCount: byteCount) { closeCurrent() }
-        if isClustered { expect(header) }
-        noteCongestion()
-    }
-
-    /// Records that a gateway is waiting for the command's result, so the command survives a change of leader.
-    private func expect(_ header: CommandHeader) {
-        let isInternal = InternalCommand(rawValue: header.kind) != nil
-        proposals.current.expect(header.attachment, isInternal ? 0 : header.sequence)
-    }
-
-    /// Queues the commands that the leader issued on its own initiative, such as session expiries, for proposal. Drops
-    /// them if this replica no longer leads, because the next leader issues its own.
-    private func closeDecisions() {
-        guard !decisions.isEmpty else { return }
-        if consensus.isProposing {
-            proposals.waiting.append(decisions)
-            decisions = proposals.makeBatch()
-        } else {
-            decisions.removeAll()
-        }
-    }
-
-    func closeCurrent() {
-        closeDecisions()
-        guard let batch = proposals.closeCurrent() else { return }
-        if isClustered { forwarder.outstanding.append(batch) } else { proposals.waiting.append(batch) }
-    }
-}
-
-extension CommandHeader {
-    /// Whether the leader issues this command on its own initiative. If such a command is lost, the current leader
-    /// issues it again when it is due.
-    fileprivate var isDecision: Bool {
-        switch InternalCommand(rawValue: kind) {
-        case .expireSession, .reap, .noOp, .changeMembership, .setServers: true
-        case .openSession, .attachSession, nil: false
-        }
-    }
 }
 
 extension AttachmentID {

@@ -88,7 +88,7 @@ extension ReplicaEngine {
         guard stopReason == nil else { return }
         faults.markStopped(reason)
         consensus.feed { $0.storageFailed(into: &$1) }
-        sender.sendEffects(self)
+        sender.sendEffects()
         if consensus.follow(.none, ballot: .none) { forwarder.leaderChanged() }
         checkpointer.failRequests(reason)
         for gateway in gateways.all { gateway.engineStopped(reason) }
@@ -166,7 +166,8 @@ extension ReplicaEngine {
     /// and also completes its proposals if it needs no other voter to choose them.
     private var isWorkInFlight: Bool {
         if !records.isDurable, log.failure == nil { return true }
-        return consensus.isProposing && !cluster.hasOtherVoters && !(slots.pending.isEmpty && proposals.waiting.isEmpty)
+        return consensus.isProposing && !cluster.hasOtherVoters
+            && !(slots.pending.isEmpty && intake.proposals.waiting.isEmpty)
     }
 
     /// Writes the in-memory deltas to the store on this thread. Returns the error message if that fails.

@@ -69,7 +69,7 @@ extension ReplicaEngine {
             .consensus(.askLease) where cluster.isCutOff(peer):
             break
         case .consensus(let message): receive(message, payload, from: sender)
-        case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer, self)
+        case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer)
         case .touches: receiveTouches(payload, from: peer)
         case .sessions(let message): receive(message, payload, from: sender)
         case .probes(let message): leaderPolicy.receive(message, from: peer, self)
@@ -113,7 +113,7 @@ extension ReplicaEngine {
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)
         leaderPolicy.resumePreference()
-        clock.report(to: replica, self)
+        clock.report(to: replica)
         return nil
     }
 
@@ -157,7 +157,7 @@ extension ReplicaEngine {
                 (try? ProposalHeader(payload))?.commandCount == value.commandCount
             else { return }
             if let refusal = options.refusal(of: payload, in: slot) { return stop(refusal) }
-            let batch = proposals.makeBatch()
+            let batch = intake.proposals.makeBatch()
             batch.replace(with: payload, commandCount: Int(value.commandCount))
             records.arrived = (slot, batch)
         }
@@ -171,9 +171,9 @@ extension ReplicaEngine {
         default: break
         }
         step { $0.receive(message, from: peer, into: &$1) }
-        barriers.release(self)
+        barriers.release()
         guard let (slot, batch) = records.arrived.take() else { return }
-        if slots.pending[slot]?.batch !== batch { recycle(batch) }
+        if slots.pending[slot]?.batch !== batch { intake.recycle(batch) }
     }
 
     /// Handles a peer's `touches` message, a list of 64-bit numbers. Each is either the ID of a session whose client
@@ -184,15 +184,15 @@ extension ReplicaEngine {
             if number < ClusterClock.sessionNumberMin {
                 clock.receive(WallClockTime(rawValue: Int64(number)), from: peer, now: time.read())
             } else {
-                expiry.record(time.read(), with: SessionID(rawValue: number), self)
+                expiry.record(time.read(), with: SessionID(rawValue: number))
             }
         }
     }
 
     func beginTerm(_ ballot: Ballot) {
         consensus.beginLeading(at: time.now)
-        expiry.beginLeading(ballot, self)
-        clock.beginTerm(ballot, self)
+        expiry.beginLeading(ballot)
+        clock.beginTerm(ballot)
         reaper.beginTerm()
     }
 
@@ -204,7 +204,7 @@ extension ReplicaEngine {
             case .candidate(let ballot): (.none, ballot)
             case .leader(let ballot, _): (options.replica, ballot)
             }
-        handover.roleChanged(ended: expiry.endTerm(), self)
+        handover.roleChanged(ended: expiry.endTerm())
         if case .leader(_, isServing: true) = role { beginTerm(ballot) }
         let previous = consensus.followedLeader
         guard consensus.follow(leader, ballot: ballot) else { return }
@@ -216,6 +216,6 @@ extension ReplicaEngine {
         admission.reconsider(now: time.now)
         barriers.leaderChanged()
         sender.quickest.forget()
-        proposals.waiting.removeAll()
+        intake.proposals.waiting.removeAll()
     }
 }

@@ -7,20 +7,20 @@ internal import ZnodeTree
 extension ReplicaEngine {
     /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
-        while consensus.isProposing, let batch = proposals.waiting.first, hasRoom(for: batch),
+        while consensus.isProposing, let batch = intake.proposals.waiting.first, capacity.hasRoom(for: batch),
             !consensus.state.isBacklogged,
             !leaderPolicy.isDraining
         {
             guard propose(batch) else { break }
         }
-        noteCongestion()
+        intake.noteCongestion()
     }
 
     /// Proposes the first waiting batch in the next slot. Returns false if consensus refuses it, because too many
     /// proposed slots are not chosen yet.
     private func propose(_ batch: ProposalBatch) -> Bool {
         versions.wantForSASLSuper(in: batch)
-        let (time, trailer) = clock.stamp(self)
+        let (time, trailer) = clock.stamp()
         let version = versions.next()
         batch.stamp(
             time, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
@@ -32,42 +32,12 @@ extension ReplicaEngine {
             return false
         }
         batch.seal()
-        proposals.waiting.removeFirst()
-        if !isClustered { proposals.byteCount -= batch.commandByteCount }
+        intake.proposals.waiting.removeFirst()
+        if !isClustered { intake.proposals.byteCount -= batch.commandByteCount }
         slots.pending.hold(PendingValue(ballot: consensus.state.promised, value: value, batch: batch), in: slot)
         diagnostics.counters.proposals += 1
         interpretEffects()
         return true
-    }
-
-    func noteCongestion() {
-        guard proposals.updateCongestion() else { return }
-        for gateway in gateways.all { gateway.congestionChanged(proposals.isCongested) }
-    }
-
-    /// Whether a batch can be proposed now. Once the deltas reach their limits, writers wait for the running
-    /// checkpoint.
-    func hasRoom(for batch: ProposalBatch) -> Bool {
-        guard stopReason == nil, records.isTaken else { return false }
-        // If checkpoints keep failing, a leader stops proposing. A sole voter keeps proposing so that sessions can still
-        // open and close, and instead refuses writes when they are submitted or forwarded.
-        let isStuck = checkpointer.schedule.isStuck(options) && cluster.hasOtherVoters
-        if records.isDiskBehind || checkpointer.schedule.mustWait(options) || isStuck {
-            diagnostics.counters.congestions += 1
-            return false
-        }
-        return log.hasRoom(
-            forByteCount: batch.bytes.count, longest: batch.bytes.count, usesReserve: records.usesLogReserve)
-    }
-
-    /// Whether the leader queues a forwarded batch. A sole voter proposes all that it has queued, so it checks for space
-    /// here.
-    func hasRoom(forForwardedByteCount byteCount: Int) -> Bool {
-        guard proposals.waiting.hasRoomForForwarded else { return false }
-        let isShort =
-            checkpointer.schedule.isStuck(options)
-            || !log.hasRoom(forByteCount: proposals.waiting.byteCount + byteCount)
-        return !isShort || cluster.hasOtherVoters
     }
 
     /// Carries out the effects that consensus returned, in their prescribed order.
@@ -78,7 +48,7 @@ extension ReplicaEngine {
             records.persist(consensus.effects.persist, through: consensus.effects.persistThrough)
             guard stopReason == nil else { return }
         }
-        if consensus.hasMessages { sender.sendEffects(self) }
+        if consensus.hasMessages { sender.sendEffects() }
         if let chosen = consensus.effects.chosenThrough { slots.noteChosen(through: chosen) }
         if let role = consensus.effects.role { roleChanged(role) }
         if !consensus.effects.readAnswers.isEmpty {

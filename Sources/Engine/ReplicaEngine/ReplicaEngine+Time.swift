@@ -27,12 +27,12 @@ extension ReplicaEngine {
         let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
         gateways.watches.clear(pathCount: stepCount)
         shared.withLock { $0.views.expire(at: now) }
-        clock.tick(self)
-        activity.tick(self)
-        expiry.confirm(self)
+        clock.tick { beginTerm($0) }
+        activity.tick(expiry: expiry)
+        expiry.confirm()
         if consensus.isProposing {
-            expiry.expire(stepCount: stepCount, self)
-            reaper.reap(stepCount: stepCount, self)
+            expiry.expire(stepCount: stepCount)
+            reaper.reap(stepCount: stepCount)
             proposeACLSetting()
         }
         if isClustered { clusterTick() }
@@ -72,17 +72,17 @@ extension ReplicaEngine {
                 confirmed: consensus.state.confirmedTick)
         }
         cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
-        handover.tick(self)
+        handover.tick()
         reports.tick(self)
         digests.tick()
         peerMemory.tick(self)
         admission.tick(self)
         leaderPolicy.stepDownIfUnfit(self)
-        forwarder.releaseCompleted(self)
-        forwarder.tick(self)
+        forwarder.releaseCompleted()
+        forwarder.tick()
         receiver.tick()
         snapshotSender.tick()
-        barriers.requestReadIndex(self)
-        barriers.release(self)
+        requestReadIndex()
+        barriers.release()
     }
 }

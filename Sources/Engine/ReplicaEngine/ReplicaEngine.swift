@@ -43,7 +43,6 @@ package final class ReplicaEngine {
     let progress: WakeSignal
 
     let output = ApplyOutput()
-    let scratch = ByteBuilder(capacity: 256)
     /// The bytes of a no-op.
     let noBytes = ByteBuilder()
     /// Is notified of every applied slot. Used by the audit log and the simulator.
@@ -51,15 +50,6 @@ package final class ReplicaEngine {
     /// Whether the observer needs tree events even when no watches are set.
     @safe @exclusivity(unchecked) package var keepsAllEvents = false
 
-    /// Commands that have no slot yet.
-    @safe @exclusivity(unchecked) var proposals = ProposalQueue()
-    /// The number of the batch that is currently collecting commands. Commands submitted while it has the same value
-    /// share a slot.
-    package var batchNumber: UInt64 { inPlace(&proposals) { $0.batchNumber } }
-    package var isCongested: Bool { proposals.isCongested }
-    /// Leader only: the commands that the leader issued on its own initiative in this event-loop iteration, such as
-    /// session expiries, znode deletions and membership changes. They are never forwarded to another leader.
-    @safe @exclusivity(unchecked) var decisions = ProposalBatch()
     // The state that several components share.
     let time: DriverClock
     let diagnostics = Diagnostics()
@@ -71,22 +61,12 @@ package final class ReplicaEngine {
     let gateways: Gateways
 
     // Each component owns the state of one job, and is passed the engine when it needs the rest.
-    let sessions: Sessions
-    let activity: ActivityReports
-    let expiry = SessionExpiry()
-    let handover: DeadlineHandover
-    let reaper = Reaper()
-    let barriers: Barriers
-    let delivery = Delivery()
     let membership: MembershipRecord
     let admission = Admission()
     let directories = KnownDirectories()
     let reports = ProgressReports()
     let leaderPolicy: LeaderPolicy
-    let sender = ConsensusSender()
-    let forwarder: Forwarder
     let peerMemory = PeerMemory()
-    let clock: ClusterClock
     var freshness = Freshness()
     var nominees = Nominees()
     let versions: CommandVersions
@@ -98,6 +78,19 @@ package final class ReplicaEngine {
     let deferred: DeferredWork
     let checkpointer: Checkpointer
     let digests: DigestExchange
+    let capacity: WriteCapacity
+    let intake: CommandIntake
+    let hosts: SessionHosts
+    let sender: ConsensusSender
+    let forwarder: Forwarder
+    let activity: ActivityReports
+    let expiry: SessionExpiry
+    let sessions: Sessions
+    let handover: DeadlineHandover
+    let clock: ClusterClock
+    let reaper: Reaper
+    let delivery: Delivery
+    let barriers: Barriers
 
     /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
     /// need. It also reports itself differently, and activates formats later; see the article *ReplicaEngine*.
@@ -120,15 +113,9 @@ package final class ReplicaEngine {
         slots = Slots(log, applied: parts.appliedSlot, chosen: parts.chosenSlot, appliedZxid: parts.appliedZxid)
         cluster = ClusterView(parts.identity, options, consensus, links, slots)
         gateways = Gateways(options.replica, runNumber: parts.runNumber)
-        forwarder = Forwarder(consensus)
         leaderPolicy = LeaderPolicy(links)
-        sessions = Sessions(nextNumber: parts.nextSessionNumber)
-        activity = ActivityReports(runNumber: parts.runNumber)
-        handover = DeadlineHandover(promised: parts.consensus.promised)
-        barriers = Barriers(runNumber: parts.runNumber)
         membership = MembershipRecord()
         progress = parts.progress
-        clock = ClusterClock(lastStamp: parts.lastStamp, wallClock: parts.wallClock, now: parts.options.clock())
         replay = parts.replay
         versions = CommandVersions(
             options, diagnostics, faults, directory, links, consensus, slots, cluster, tree: shared)
@@ -148,6 +135,22 @@ package final class ReplicaEngine {
         let history = HistoryExchange(diagnostics, faults, directory, links, slots, cluster)
         digests = DigestExchange(
             time, diagnostics, faults, directory, shared, links, consensus, slots, cluster, receiver, deferred, history)
+        capacity = WriteCapacity(options, diagnostics, faults, log, slots, cluster, records, checkpointer)
+        intake = CommandIntake(consensus, cluster, gateways, records, capacity)
+        hosts = SessionHosts(shared, cluster)
+        sender = ConsensusSender(options, time, faults, links, consensus, slots, cluster, records, hosts)
+        forwarder = Forwarder(time, diagnostics, links, consensus, slots, cluster, intake, sender)
+        activity = ActivityReports(time, links, consensus, cluster, runNumber: parts.runNumber)
+        expiry = SessionExpiry(options, time, shared, links, consensus, cluster, intake, activity)
+        sessions = Sessions(
+            diagnostics, shared, cluster, gateways, intake, hosts, expiry, nextNumber: parts.nextSessionNumber)
+        handover = DeadlineHandover(time, shared, links, consensus, cluster, expiry)
+        clock = ClusterClock(
+            time, diagnostics, shared, links, consensus, slots, cluster, versions, lastStamp: parts.lastStamp,
+            wallClock: parts.wallClock)
+        reaper = Reaper(time, diagnostics, shared, slots, cluster, versions, intake, clock)
+        delivery = Delivery(diagnostics, output, cluster, gateways, acls, deferred, forwarder, sessions)
+        barriers = Barriers(time, consensus, slots, gateways, intake, delivery, runNumber: parts.runNumber)
         faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
     }

@@ -75,11 +75,11 @@ extension ReplicaEngine {
     /// Leader only: if the cluster's ACL checking differs from this replica's setting, proposes a no-op. Every proposal
     /// carries the setting, so it then takes effect without waiting for a client's write.
     func proposeACLSetting() {
-        guard slots.pending.isEmpty, proposals.isEmpty, decisions.isEmpty else { return }
+        guard slots.pending.isEmpty, intake.isEmpty else { return }
         let status = aclStatus
         guard status == .skippedByLeader || status == .checkedByLeader,
             versions.next() >= CommandVersion.fifth
         else { return }
-        _ = submitInternal(.noOp, session: .none, attachment: .none) { _ in }
+        intake.submitNoOp()
     }
 }

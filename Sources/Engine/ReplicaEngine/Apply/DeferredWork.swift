@@ -100,9 +100,6 @@ extension ReplicaEngine {
         return shared.withLock { $0.awaitsCleanup(list, of: path) }
     }
 
-    /// Whether a read that a gateway has already accepted needs the quota count in progress.
-    var isReadAwaitingQuota: Bool { deferred.isCountingQuota && gateways.all.contains { $0.hasReadAwaitingQuota } }
-
     func stepDeferredWork() {
         guard deferred.hasBackgroundWork, !isInstalling else { return }
         do throws(StorageFault) {

@@ -12,7 +12,16 @@ internal import ZnodeTree
 ///
 /// A delivery of very many events pauses. `ReplicaEngine.isDeliveryPaused` gives the rule for that time.
 final class Delivery {
-    /// The positions of the next items in the engine's output.
+    private let diagnostics: Diagnostics
+    private let output: ApplyOutput
+    private let cluster: ClusterView
+    private let gateways: Gateways
+    private let acls: ACLChecks
+    private let deferred: DeferredWork
+    private let forwarder: Forwarder
+    private let sessions: Sessions
+
+    /// The positions of the next items in `output`.
     @safe @exclusivity(unchecked) private var next = (result: 0, event: 0, sessionEvent: 0)
     /// The last executed command of the slot.
     @safe @exclusivity(unchecked) var lastCommandIndex: Int32 = 0
@@ -21,7 +30,18 @@ final class Delivery {
     @safe @exclusivity(unchecked) private var budget = 0
     private var fired = FiredWatches()
 
-    /// Called when the engine's output is cleared.
+    init(
+        _ diagnostics: Diagnostics, _ output: ApplyOutput, _ cluster: ClusterView, _ gateways: Gateways,
+        _ acls: ACLChecks, _ deferred: DeferredWork, _ forwarder: Forwarder, _ sessions: Sessions
+    ) {
+        (self.diagnostics, self.output, self.cluster, self.gateways) = (diagnostics, output, cluster, gateways)
+        (self.acls, self.deferred, self.forwarder, self.sessions) = (acls, deferred, forwarder, sessions)
+    }
+
+    /// Whether a read that a gateway has already accepted needs the quota count in progress.
+    var isReadAwaitingQuota: Bool { deferred.isCountingQuota && gateways.all.contains { $0.hasReadAwaitingQuota } }
+
+    /// Called when the output is cleared.
     func reset() { (next, isPaused) = ((0, 0, 0), false) }
 
     func renewBudget(stepCost: Int, eventCountPerZnode: Int) {
@@ -31,71 +51,71 @@ final class Delivery {
     /// Returns false if the delivery has paused, and must be called again.
     ///
     /// - Parameter observer: its work on the commands comes first.
-    func run(after observer: (any ApplyObserver)?, _ engine: ReplicaEngine) -> Bool {
-        isPaused = observer?.continueWork(engine.output) == false || !send(engine) || engine.isReadAwaitingQuota
+    func run(after observer: (any ApplyObserver)?) -> Bool {
+        isPaused = observer?.continueWork(output) == false || !send() || isReadAwaitingQuota
         guard !isPaused else { return false }
-        if engine.gateways.isSlotEndAwaited {
-            engine.gateways.isSlotEndAwaited = false
-            for gateway in engine.gateways.all { gateway.slotEnded() }
+        if gateways.isSlotEndAwaited {
+            gateways.isSlotEndAwaited = false
+            for gateway in gateways.all { gateway.slotEnded() }
         }
         return true
     }
 
-    private func send(_ engine: ReplicaEngine) -> Bool {
-        let output = engine.output
+    private func send() -> Bool {
+        let output = output
         // There are no events if no watches are set.
         let hasEvents = next.event < output.events.count || next.sessionEvent < output.sessionEvents.count
         // Cache the gateway: results of one attachment are usually consecutive, and each lookup costs a retain.
-        var (attachment, gateway) = (AttachmentID.none, engine.gateways[.none])
+        var (attachment, gateway) = (AttachmentID.none, gateways[.none])
         while next.result < output.results.count {
             let result = output.results[next.result]
-            if hasEvents, !sendEvents(through: result.commandIndex, isBeforeResult: true, engine) { return false }
+            if hasEvents, !sendEvents(through: result.commandIndex, isBeforeResult: true) { return false }
             next.result += 1
-            if case .repeated = result.outcome { engine.diagnostics.counters.repeatedCommands += 1 }
-            if case .gap = result.outcome { engine.diagnostics.counters.refusedGaps += 1 }
+            if case .repeated = result.outcome { diagnostics.counters.repeatedCommands += 1 }
+            if case .gap = result.outcome { diagnostics.counters.refusedGaps += 1 }
             if result.attachment != attachment {
-                (attachment, gateway) = (result.attachment, engine.gateways[result.attachment])
+                (attachment, gateway) = (result.attachment, gateways[result.attachment])
             }
-            guard gateway != nil, !engine.cluster.isClustered || engine.forwarder.completes(result) else { continue }
+            guard gateway != nil, !cluster.isClustered || forwarder.completes(result) else { continue }
             gateway?.commandApplied(result, body: output.body(of: result))
         }
-        return !hasEvents || sendEvents(through: lastCommandIndex, isBeforeResult: false, engine)
+        return !hasEvents || sendEvents(through: lastCommandIndex, isBeforeResult: false)
     }
 
     /// - Parameter isBeforeResult: leaves out the session events of the last command, which follow its result.
-    private func sendEvents(through commandIndex: Int32, isBeforeResult: Bool, _ engine: ReplicaEngine) -> Bool {
-        let output = engine.output
+    private func sendEvents(through commandIndex: Int32, isBeforeResult: Bool) -> Bool {
+        let output = output
         while next.sessionEvent < output.sessionEvents.count {
             let event = output.sessionEvents[next.sessionEvent]
             if isBeforeResult, event.commandIndex >= commandIndex { break }
-            guard fire(through: event.commandIndex, engine) else { return false }
+            guard fire(through: event.commandIndex) else { return false }
             next.sessionEvent += 1
-            engine.sessions.follow(event, engine)
+            sessions.follow(event)
         }
-        return fire(through: commandIndex, engine)
+        return fire(through: commandIndex)
     }
 
-    private func fire(through commandIndex: Int32, _ engine: ReplicaEngine) -> Bool {
-        let output = engine.output
+    private func fire(through commandIndex: Int32) -> Bool {
+        let output = output
         while next.event < output.events.count, output.events[next.event].commandIndex <= commandIndex {
             guard budget > 0 else { return false }
-            fire(output.events[next.event], engine)
+            fire(output.events[next.event])
             next.event += 1
         }
         return true
     }
 
-    private func fire(_ event: TreeEvent, _ engine: ReplicaEngine) {
-        let output = engine.output
+    private func fire(_ event: TreeEvent) {
+        let output = output
         let path = output.path(of: event)
-        engine.gateways.watches.fire(event.type, path: path, into: &fired)
+        gateways.watches.fire(event.type, path: path, into: &fired)
         budget -= 1 + fired.watchers.count
         guard !fired.isEmpty else { return }
         // The gateways use the ACL to decide which watchers may see the event. If ACL checks are skipped, they get an
         // empty ACL, which lets every watcher see it.
         let acl = output.acl(of: event)
-        let checkedByteCount = acl.byteCount > 0 && engine.skipsACLs ? 0 : acl.byteCount
-        for (index, gateway) in engine.gateways.all.enumerated() {
+        let checkedByteCount = acl.byteCount > 0 && acls.isSkipping ? 0 : acl.byteCount
+        for (index, gateway) in gateways.all.enumerated() {
             let watchers = fired.watchers.filter { Int($0.rawValue & 3) == index }
             guard !watchers.isEmpty else { continue }
             gateway.watchFired(event, path: path, acl: acl.extracting(first: checkedByteCount), watchers: watchers)

@@ -114,7 +114,7 @@ final class Admission {
 
     private func mayChange(_ engine: ReplicaEngine) -> Bool {
         engine.consensus.isProposing && engine.slots.applied.next >= engine.cluster.newestFirstSlot
-            && engine.decisions.isEmpty
+            && !engine.intake.hasDecisions
     }
 
     /// Proposes `changed` as the next membership. The command carries the first slot of the current membership and the
@@ -126,7 +126,7 @@ final class Admission {
             expectedFirstSlot: engine.cluster.newestFirstSlot,
             delaySlotCount: UInt32(engine.consensus.state.configuration.membershipDelaySlotCount),
             present: MembershipCodec.encode(engine.cluster.newestMembership), changed: MembershipCodec.encode(changed))
-        _ = engine.submitInternal(
+        _ = engine.intake.submitInternal(
             .changeMembership, session: .none, attachment: .none, sequence: engine.cluster.listedVersion
         ) {
             body.append(to: $0)
@@ -141,7 +141,7 @@ final class Admission {
         // the new version is active, a member that has failed permanently cannot be removed.
         if engine.cluster.options?.servers != nil, engine.versions.next() > engine.versions.active {
             stepTick = nextStepTick
-            _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
+            engine.intake.submitNoOp()
             return
         }
         let (present, wanted) = (engine.cluster.newestMembership, wantedMembers(engine))

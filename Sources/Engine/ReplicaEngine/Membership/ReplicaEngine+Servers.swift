@@ -123,15 +123,15 @@ extension ReplicaEngine {
     /// Sends a change to the leader without a session. The change may be lost, so the caller may resend it. It takes
     /// effect at most once, because it carries the version of the list that it was based on.
     package func submit(_ plan: ServerChangePlan) {
-        guard refusal(ofByteCount: plan.command.text.count) == .accepted else { return }
-        let (body, batch) = (ByteBuilder(), proposals.makeBatch())
+        guard intake.refusal(ofByteCount: plan.command.text.count) == .accepted else { return }
+        let (body, batch) = (ByteBuilder(), intake.proposals.makeBatch())
         plan.command.append(to: body)
         batch.append(
             CommandHeader(.setServers, session: .none, attachment: .none), identities: RawSpan(), body: body.bytes)
         if consensus.isLeading {
-            proposals.waiting.append(batch)
+            intake.proposals.waiting.append(batch)
         } else if consensus.followedLeader != .none {
-            forwarder.send(batch, self)
+            forwarder.send(batch)
         }
     }
 }

@@ -6,7 +6,16 @@ internal import ZnodeTree
 /// The source of proposal timestamps, which never decrease, and of proposal trailers. It exchanges wall-clock readings with the peers; see
 /// `PeerClocks`.
 final class ClusterClock {
-    let wallClock: @Sendable () -> WallClockTime
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let shared: SharedTree
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let versions: CommandVersions
+
+    private let wallClock: @Sendable () -> WallClockTime
     @safe @exclusivity(unchecked) private var lastStamp: WallClockTime
     @safe @exclusivity(unchecked) private var peers = PeerClocks()
     /// The term in which this replica last led.
@@ -20,47 +29,53 @@ final class ClusterClock {
     /// session. A lower value in a `touches` message is a wall-clock time.
     static let sessionNumberMin: UInt64 = 1 << 56
 
-    init(lastStamp: WallClockTime, wallClock: @escaping @Sendable () -> WallClockTime, now: Tick) {
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ shared: SharedTree, _ links: PeerLinks,
+        _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, _ versions: CommandVersions,
+        lastStamp: WallClockTime, wallClock: @escaping @Sendable () -> WallClockTime
+    ) {
+        (self.time, self.diagnostics, self.shared, self.links) = (time, diagnostics, shared, links)
+        (self.consensus, self.slots, self.cluster, self.versions) = (consensus, slots, cluster, versions)
         (self.lastStamp, self.wallClock) = (lastStamp, wallClock)
-        watch = ClockWatch(wall: wallClock(), now: now)
+        watch = ClockWatch(diagnostics, wall: wallClock(), now: time.monotonic())
     }
 
     /// The wall clock that the replicas roughly agree on.
-    private func agreedWallClock(at now: Tick, _ engine: ReplicaEngine) -> WallClockTime {
+    private func agreedWallClock(at now: Tick) -> WallClockTime {
         // A new leader may not have received its peers' clocks yet, and its own could be far ahead. So it briefly uses
         // no time later than the last proposal's timestamp. At worst, timestamps stand still during that wait.
         let isWaiting =
             peers.isAlone
-            && engine.time.now < engine.consensus.leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds)
-            && lastStamp > .zero && engine.cluster.newestMembership.quorumCount > 1
+            && time.now < consensus.leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds)
+            && lastStamp > .zero && cluster.newestMembership.quorumCount > 1
         return isWaiting ? lastStamp : peers.time(own: wallClock(), now: now)
     }
 
     /// The time by which TTLs would be judged in the next proposal.
-    func ttlTime(_ engine: ReplicaEngine) -> Int64 {
-        guard engine.versions.next() >= CommandVersion.sixth else {
-            return max(lastStamp, agreedWallClock(at: engine.time.now, engine)).rawValue
+    func ttlTime() -> Int64 {
+        guard versions.next() >= CommandVersion.sixth else {
+            return max(lastStamp, agreedWallClock(at: time.now)).rawValue
         }
-        return engine.shared.withLock { $0.ttlClock?.time(in: term, at: engine.time.now) ?? $0.lastTime.rawValue }
+        return shared.withLock { $0.ttlClock?.time(in: term, at: time.now) ?? $0.lastTime.rawValue }
     }
 
     /// Returns the timestamp of the next proposal, and the trailer that it has from command version 6 on.
-    func stamp(_ engine: ReplicaEngine) -> (time: WallClockTime, trailer: ProposalTrailer) {
-        let now = engine.time.read()
-        let wall = agreedWallClock(at: now, engine)
+    func stamp() -> (time: WallClockTime, trailer: ProposalTrailer) {
+        let now = time.read()
+        let wall = agreedWallClock(at: now)
         (lastStamp, stampTick) = (max(lastStamp, wall), now)
         // Without the trailer, a recovery to a point in time could not tell that this timestamp is wrong.
         if lastStamp.rawValue - wall.rawValue > ClockWatch.toleranceMilliseconds {
-            engine.versions.want(CommandVersion.sixth)
+            versions.want(CommandVersion.sixth)
         }
         return (lastStamp, ProposalTrailer(term: term, tick: now, wallClock: wall))
     }
 
     /// Called when this replica begins to serve as the leader.
-    func beginTerm(_ ballot: Ballot, _ engine: ReplicaEngine) {
-        let (lastTime, last) = engine.shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
+    func beginTerm(_ ballot: Ballot) {
+        let (lastTime, last) = shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
         advance(to: lastTime)
-        term = Term(firstSlot: max(engine.slots.applied, last?.firstSlot ?? .none).next, ballot: ballot)
+        term = Term(firstSlot: max(slots.applied, last?.firstSlot ?? .none).next, ballot: ballot)
         stampTick = nil
     }
 
@@ -72,30 +87,32 @@ final class ClusterClock {
     }
 
     /// Checks the wall clock and sends it to all members, once a second.
-    func tick(_ engine: ReplicaEngine) {
-        guard engine.time.now >= reportTick else { return }
-        reportTick = engine.time.now.adding(milliseconds: PeerClocks.periodMilliseconds)
-        let (lastTime, lastTerm) = engine.shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
+    ///
+    /// - Parameter restartTerm: begins a new term with the same ballot, for all components of the leader.
+    func tick(restartTerm: (Ballot) -> Void) {
+        guard time.now >= reportTick else { return }
+        reportTick = time.now.adding(milliseconds: PeerClocks.periodMilliseconds)
+        let (lastTime, lastTerm) = shared.withLock { ($0.lastTime, $0.ttlClock?.term) }
         // A leader that recovers slots after a reconfiguration can apply a later term than its own. Its decisions would
         // then be void.
-        if engine.consensus.isProposing, let lastTerm, lastTerm > term { engine.beginTerm(term.ballot) }
-        let (now, wall) = (engine.time.read(), wallClock())
+        if consensus.isProposing, let lastTerm, lastTerm > term { restartTerm(term.ballot) }
+        let (now, wall) = (time.read(), wallClock())
         peers.compare(own: wall, now: now)
         // A pause between the two readings would look like a step.
-        if engine.time.read() < now.adding(milliseconds: 100) {
-            watch.check(
-                wall: wall, now: now, lastStamp: lastTime, farthest: peers.farthest(from: wall, now: now), engine)
+        if time.read() < now.adding(milliseconds: 100) {
+            let farthest = peers.farthest(from: wall, now: now).map { (cluster.serverID(of: $0.peer), $0.milliseconds) }
+            watch.check(wall: wall, now: now, lastStamp: lastTime, farthest: farthest)
         }
-        for peer in engine.cluster.otherMembers { report(to: peer, engine) }
+        for peer in cluster.otherMembers { report(to: peer) }
     }
 
     /// Sends this replica's wall clock to a peer. For compatibility, the time takes the place of a session ID in a
     /// `touches` message, which normally reports active sessions. Version 0.1 finds no session with that ID, and
     /// ignores it.
-    func report(to replica: ReplicaID, _ engine: ReplicaEngine) {
-        let payload = engine.links.scratch
+    func report(to replica: ReplicaID) {
+        let payload = links.scratch
         payload.removeAll()
         payload.append(littleEndian: UInt64(max(wallClock().rawValue, 0)))
-        engine.links.send(.touches(count: 1), payload: payload.bytes, to: replica)
+        links.send(.touches(count: 1), payload: payload.bytes, to: replica)
     }
 }

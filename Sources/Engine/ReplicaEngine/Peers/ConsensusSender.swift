@@ -6,6 +6,16 @@ internal import PeerWire
 /// Sends the messages of the consensus protocol. It attaches the proposal bytes, holds a message until the log records
 /// that it depends on are durable, and decides which messages may be delayed for batching.
 final class ConsensusSender {
+    private let options: EngineOptions
+    private let time: DriverClock
+    private let faults: Faults
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let records: RecordLog
+    private let hosts: SessionHosts
+
     /// Messages that wait for log records to become durable, in the order in which those records were appended.
     @safe @exclusivity(unchecked) private var deferred: Deque<DeferredEnvelope> = []
     /// Leader only: tracks which voters acknowledge proposals first.
@@ -15,6 +25,7 @@ final class ConsensusSender {
     @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
     /// For each replica, the last fetch that was answered with a large value, and until when it may be in transit.
     private var largeResponses: [ReplicaID: (slot: Slot, until: Tick)] = [:]
+    private let noBytes = ByteBuilder()
 
     /// A response of this size is not repeated before a link of `bytesPerMillisecond` could have carried it. The peer
     /// repeats its fetch while this replica is still reading the value, and each copy would delay the next request.
@@ -26,24 +37,33 @@ final class ConsensusSender {
     /// replicas may fetch in one event-loop iteration.
     private static let serveNanosecondsMax: UInt64 = 5_000_000
 
+    init(
+        _ options: EngineOptions, _ time: DriverClock, _ faults: Faults, _ links: PeerLinks,
+        _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, _ records: RecordLog,
+        _ hosts: SessionHosts
+    ) {
+        (self.options, self.time, self.faults, self.links, self.consensus) = (options, time, faults, links, consensus)
+        (self.slots, self.cluster, self.records, self.hosts) = (slots, cluster, records, hosts)
+    }
+
     var hasDeferred: Bool { !deferred.isEmpty }
 
-    /// Sends or defers the messages in the engine's effects.
-    func sendEffects(_ engine: ReplicaEngine) {
-        for envelope in engine.consensus.effects.send { send(envelope, engine) }
-        for envelope in engine.consensus.effects.sendAfterPersist {
+    /// Sends or defers the messages of the last consensus input.
+    func sendEffects() {
+        for envelope in consensus.effects.send { send(envelope) }
+        for envelope in consensus.effects.sendAfterPersist {
             invariant(deferred.last.map { $0.after <= envelope.after } ?? true, "deferred messages out of order")
             deferred.append(envelope)
         }
-        releaseDeferred(engine)
-        for request in engine.consensus.effects.serve { serve(request, engine) }
+        releaseDeferred()
+        for request in consensus.effects.serve { serve(request) }
     }
 
     /// Sends the messages whose records are durable now. No message may mention a record that is not on disk.
-    func releaseDeferred(_ engine: ReplicaEngine) {
-        while let first = deferred.first, first.after <= engine.consensus.state.durable {
+    func releaseDeferred() {
+        while let first = deferred.first, first.after <= consensus.state.durable {
             deferred.removeFirst()
-            send(first.envelope, engine)
+            send(first.envelope)
         }
     }
 
@@ -59,40 +79,40 @@ final class ConsensusSender {
         quickest.acknowledged(last, by: sender.replica, neededCount: membership.quorumCount - 1)
     }
 
-    private func send(_ envelope: Envelope, _ engine: ReplicaEngine) {
+    private func send(_ envelope: Envelope) {
         let receiver = envelope.receiver
         var message = envelope.message
         // A removed server's requests are dropped. It must become stale and disconnect its clients, even if the cluster
         // is idle and it misses no slot.
-        if case .heartbeat(var heartbeat) = message, engine.cluster.isCutOff(receiver) {
+        if case .heartbeat(var heartbeat) = message, cluster.isCutOff(receiver) {
             heartbeat.confirmedTick = Tick(rawValue: 0)
             message = .heartbeat(heartbeat)
         }
         // Do not fetch values while the local disk lags, because they would be dropped on arrival. Consensus repeats
         // the fetch later.
-        if case .fetch = message, engine.records.isDiskBehind { return }
-        var bytes = engine.noBytes
+        if case .fetch = message, records.isDiskBehind { return }
+        var bytes = noBytes
         if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
-            if engine.cluster.withholds(slot, from: receiver) { return }
-            guard let batch = engine.slots.bytes(of: value, in: slot) else {
-                return stopIfAwaited(message, slot, engine)
+            if cluster.withholds(slot, from: receiver) { return }
+            guard let batch = slots.bytes(of: value, in: slot) else {
+                return stopIfAwaited(message, slot)
             }
             bytes = batch.bytes
         }
-        let urgency = urgency(of: envelope, engine)
-        engine.links.send(.consensus(message), payload: bytes.bytes, to: receiver, urgency)
+        let urgency = urgency(of: envelope)
+        links.send(.consensus(message), payload: bytes.bytes, to: receiver, urgency)
     }
 
-    private func urgency(of envelope: Envelope, _ engine: ReplicaEngine) -> PeerLinks.Urgency {
+    private func urgency(of envelope: Envelope) -> PeerLinks.Urgency {
         let receiver = envelope.receiver
         switch envelope.message {
-        case .accept: return isSpared(receiver, engine) ? .later : .now
+        case .accept: return isSpared(receiver) ? .later : .now
         case .chosen(ballot: _, let slot):
             let awaitedSlot = awaited[Int(receiver.rawValue)]
             if awaitedSlot <= slot { awaited[Int(receiver.rawValue)] = .none }
             if awaitedSlot != .none { return .now }
-            if isSpared(receiver, engine) { return .later }
-            return engine.sessions.mayHaveClients(receiver, engine) ? .now : .unhurried
+            if isSpared(receiver) { return .later }
+            return hosts.mayHaveClients(receiver) ? .now : .unhurried
         default: return .now
         }
     }
@@ -100,19 +120,19 @@ final class ConsensusSender {
     /// Whether the messages to `replica` about the current proposal may be delayed. They may if at most one command is
     /// in flight, faster peers form a quorum without this peer, and it has no client that could notice the delay
     /// (article *0008*).
-    private func isSpared(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
-        engine.consensus.isProposing && engine.slots.pending.slotCount <= 1 && engine.slots.pending.commandCount <= 1
+    private func isSpared(_ replica: ReplicaID) -> Bool {
+        consensus.isProposing && slots.pending.slotCount <= 1 && slots.pending.commandCount <= 1
             && awaited[Int(replica.rawValue)] == .none && quickest.areQuicker(than: replica)
-            && !engine.sessions.mayHaveClients(replica, engine)
+            && !hosts.mayHaveClients(replica)
     }
 
     /// Handles a message whose value cannot be read from the log. Stops the replica if a new leader depends on that
     /// value because this replica reported it as intact. Only a restart corrects that report, and the cluster would be
     /// blocked until then. Other messages are dropped, because the receiver can fetch the value from another replica.
-    private func stopIfAwaited(_ message: Message, _ slot: Slot, _ engine: ReplicaEngine) {
+    private func stopIfAwaited(_ message: Message, _ slot: Slot) {
         switch message {
         case .held, .accept:
-            engine.faults.stop(
+            faults.stop(
                 """
                 the value accepted in slot \(slot.rawValue) cannot be read from the log; restart this server to \
                 fetch it from a peer
@@ -123,30 +143,30 @@ final class ConsensusSender {
     }
 
     /// Answers a fetch with chosen values, in order. A peer that gets a value from no replica installs a snapshot instead.
-    private func serve(_ request: ServeRequest, _ engine: ReplicaEngine) {
+    private func serve(_ request: ServeRequest) {
         let receiver = request.receiver
         var slot = request.slots.first
-        guard !engine.cluster.withholds(slot, from: receiver) else { return }
-        if let last = largeResponses[receiver], last.slot == slot, engine.time.now < last.until { return }
+        guard !cluster.withholds(slot, from: receiver) else { return }
+        if let last = largeResponses[receiver], last.slot == slot, time.now < last.until { return }
         var byteCount = 0
-        let deadline = engine.options.applyClock() + Self.serveNanosecondsMax
-        var next = engine.slots.chosenValue(in: slot)
-        if next == nil, slot <= engine.slots.applied {
-            engine.links.send(.consensus(.unavailable(firstSlot: slot.next)), to: receiver)
+        let deadline = options.applyClock() + Self.serveNanosecondsMax
+        var next = slots.chosenValue(in: slot)
+        if next == nil, slot <= slots.applied {
+            links.send(.consensus(.unavailable(firstSlot: slot.next)), to: receiver)
         }
         while let (value, ballot, batch) = next {
             byteCount += Int(value.byteCount) + 64
             let isAtEnd =
                 slot == request.slots.last || byteCount >= Self.serveByteCountMax
-                || engine.options.applyClock() > deadline || engine.cluster.withholds(slot.next, from: receiver)
-            next = isAtEnd ? nil : engine.slots.chosenValue(in: slot.next)
+                || options.applyClock() > deadline || cluster.withholds(slot.next, from: receiver)
+            next = isAtEnd ? nil : slots.chosenValue(in: slot.next)
             let learn = ChosenValue(slot: slot, ballot: ballot, value: value, isLast: next == nil)
-            let bytes = batch?.bytes ?? engine.noBytes
-            engine.links.send(.consensus(.learn(learn)), payload: bytes.bytes, to: receiver)
+            let bytes = batch?.bytes ?? noBytes
+            links.send(.consensus(.learn(learn)), payload: bytes.bytes, to: receiver)
             slot = slot.next
         }
         guard byteCount >= Self.largeByteCountMin else { return }
-        let until = engine.time.read().adding(
+        let until = time.read().adding(
             milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
         largeResponses[receiver] = (request.slots.first, until)
     }

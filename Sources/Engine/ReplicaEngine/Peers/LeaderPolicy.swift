@@ -221,7 +221,7 @@ final class LeaderPolicy {
             if engine.consensus.state.chosenThrough < engine.consensus.state.announcedThrough { return .catchingUp }
         } else if engine.records.isDiskBehind {
             return .slowDisk
-        } else if let batch = engine.proposals.waiting.first, !engine.hasRoom(for: batch) {
+        } else if let batch = engine.intake.proposals.waiting.first, !engine.capacity.hasRoom(for: batch) {
             let byteCount = batch.bytes.count
             return engine.log.hasRoom(forByteCount: byteCount, longest: byteCount) ? .checkpointBehind : .logFull
         }
@@ -253,7 +253,7 @@ final class LeaderPolicy {
         let policy = engine.cluster.policy
         guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, engine.consensus.isProposing,
             engine.consensus.state.memberships.count == 1, returnCount < Self.returnCountMax,
-            !engine.handover.isExpected(engine)
+            !engine.handover.isExpected()
         else { return nil }
         let eligible = engine.cluster.voters.filter { replica in
             guard engine.health(of: replica) == .current, let since = engine.reports[replica]?.currentSince else {

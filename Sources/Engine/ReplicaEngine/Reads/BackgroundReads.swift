@@ -51,7 +51,7 @@ package final class BackgroundReads {
     }
 
     /// Leaves the lookahead of the write that was just submitted to `loadPending`.
-    package func noteUnexamined(_ engine: ReplicaEngine) { engine.proposals.current.needsLookahead = true }
+    package func noteUnexamined(_ engine: ReplicaEngine) { engine.intake.proposals.current.needsLookahead = true }
 
     /// Reads the pages of `lookups` on another thread, and then calls `completion` on the driver.
     package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {

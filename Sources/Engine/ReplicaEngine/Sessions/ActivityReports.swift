@@ -4,6 +4,11 @@ internal import PeerWire
 /// Reports the contacts with this replica's clients to the leader, and repeats them until the leader confirms them. A
 /// leader reports to itself.
 final class ActivityReports {
+    private let time: DriverClock
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let cluster: ClusterView
+
     /// The leases with an unconfirmed contact, oldest first.
     private var leases: [SessionLease] = []
     /// The numbers of this process run's reports. The run number in their high bits tells them from an earlier run's.
@@ -14,45 +19,51 @@ final class ActivityReports {
 
     private static let periodMilliseconds: UInt64 = 100
 
-    init(runNumber: UInt64) { numbers = (runNumber << 40)...(runNumber << 40) }
+    init(
+        _ time: DriverClock, _ links: PeerLinks, _ consensus: ConsensusDriver, _ cluster: ClusterView, runNumber: UInt64
+    ) {
+        (self.time, self.links, self.consensus, self.cluster) = (time, links, consensus, cluster)
+        numbers = (runNumber << 40)...(runNumber << 40)
+    }
 
     func list(_ lease: SessionLease) {
         lease.isListed = true
         leases.append(lease)
     }
 
-    func tick(_ engine: ReplicaEngine) {
-        guard engine.time.now >= lastTick.adding(milliseconds: Self.periodMilliseconds) else { return }
-        lastTick = engine.time.now
-        let leader = engine.consensus.followedLeader
+    /// - Parameter expiry: receives the report if this replica is the leader.
+    func tick(expiry: SessionExpiry) {
+        guard time.now >= lastTick.adding(milliseconds: Self.periodMilliseconds) else { return }
+        lastTick = time.now
+        let leader = consensus.followedLeader
         guard !leases.isEmpty, leader != .none else { return }
         let (number, payload) = (numbers.upperBound + 1, payload)
         numbers = numbers.lowerBound...number
-        let isLegacy = engine.links.predatesConfirmations(leader)
+        let isLegacy = links.predatesConfirmations(leader)
         let reported = leases.prefix(Limits.sessionCountMax)
         payload.removeAll()
         for lease in reported {
             if lease.reported == nil { lease.reported = (number, lease.contact) }
             payload.append(littleEndian: lease.session.rawValue)
-            if !isLegacy { payload.append(littleEndian: engine.time.now.idleMilliseconds(since: lease.contact)) }
+            if !isLegacy { payload.append(littleEndian: time.now.idleMilliseconds(since: lease.contact)) }
         }
         let count = UInt32(reported.count)
-        if leader == engine.cluster.own {
-            engine.expiry.receive(report: number, payload.bytes, from: leader, engine)
+        if leader == cluster.own {
+            expiry.receive(report: number, payload.bytes, from: leader)
         } else if isLegacy {
             // Such a leader confirms nothing. But the connection keeps its order, so the leader has the report once it
             // has a later heartbeat reply.
-            engine.links.send(.touches(count: count), payload: payload.bytes, to: leader)
-            engine.expiry.confirmAfterQuorum(number, refused: [], to: engine.cluster.own, engine)
+            links.send(.touches(count: count), payload: payload.bytes, to: leader)
+            expiry.confirmAfterQuorum(number, refused: [], to: cluster.own)
         } else {
-            engine.links.send(.sessions(.activity(number: number, count: count)), payload: payload.bytes, to: leader)
+            links.send(.sessions(.activity(number: number, count: count)), payload: payload.bytes, to: leader)
         }
     }
 
     /// Renews the leases that a report held, and stops reporting those without a newer contact.
-    func confirm(_ number: UInt64, refused: Set<SessionID>, _ engine: ReplicaEngine) {
+    func confirm(_ number: UInt64, refused: Set<SessionID>) {
         guard numbers.contains(number) else { return }
-        let now = engine.time.read()
+        let now = time.read()
         leases.removeAll { lease in
             guard let reported = lease.reported, reported.number <= number else { return false }
             if !refused.contains(lease.session) { lease.confirm(reported.contact, at: now) }

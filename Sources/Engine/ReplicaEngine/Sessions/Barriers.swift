@@ -22,6 +22,13 @@ final class Barriers {
         var mayUseLease = false
     }
 
+    private let time: DriverClock
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let gateways: Gateways
+    private let intake: CommandIntake
+    private let delivery: Delivery
+
     @safe @exclusivity(unchecked) private var waiting: Deque<Barrier> = []
     /// The last token used for a read-index or lease request. Tokens include the run number, so they are unique across
     /// restarts. That is needed because the leader may still answer a request from before the restart.
@@ -35,7 +42,14 @@ final class Barriers {
     /// Some barriers got their slots from a lease of the current leader.
     private var hasUsedLease = false
 
-    init(runNumber: UInt64) { lastToken = runNumber &<< 32 }
+    init(
+        _ time: DriverClock, _ consensus: ConsensusDriver, _ slots: Slots, _ gateways: Gateways,
+        _ intake: CommandIntake, _ delivery: Delivery, runNumber: UInt64
+    ) {
+        (self.time, self.consensus, self.slots, self.gateways, self.intake) = (time, consensus, slots, gateways, intake)
+        self.delivery = delivery
+        lastToken = runNumber &<< 32
+    }
 
     /// Adds a barrier that has no slot yet. The slot will come from the leader or, if `mayUseLease` is set, from a
     /// lease.
@@ -56,20 +70,12 @@ final class Barriers {
 
     // MARK: Read index
 
-    /// Obtains slots for the new barriers at the end of an event-loop iteration: from the lease where allowed, and
-    /// otherwise with a read-index request to the leader. A new request waits while an earlier one is in flight.
-    ///
-    /// - Returns: whether a request was made.
-    func endIteration(_ engine: ReplicaEngine) -> Bool {
-        if wantsLease { useLease(engine) }
-        guard hasNew, request == nil else { return false }
-        requestReadIndex(engine)
-        return true
-    }
+    /// Whether new barriers should ask the leader for their slots. They wait while an earlier request is in flight.
+    var needsReadIndex: Bool { hasNew && request == nil }
 
-    /// Sends the leader one read-index request for all barriers that have neither a slot nor a request in flight. A
-    /// request that fails is repeated with a new token at the next tick.
-    func requestReadIndex(_ engine: ReplicaEngine) {
+    /// Returns the token of one read-index request for all barriers that have neither a slot nor a request in flight;
+    /// nil if there are none. The caller must make the request. One that fails is repeated at the next tick.
+    func beginReadIndex() -> ReadToken? {
         hasNew = false
         let token = ReadToken(rawValue: lastToken + 1)
         var isNeeded = false
@@ -77,9 +83,9 @@ final class Barriers {
             waiting[index].request = token
             isNeeded = true
         }
-        guard isNeeded else { return }
+        guard isNeeded else { return nil }
         (lastToken, request) = (token.rawValue, token)
-        engine.step { $0.readIndex(token, into: &$1) }
+        return token
     }
 
     func receive(_ answer: ReadAnswer) {
@@ -97,31 +103,33 @@ final class Barriers {
     // MARK: Leases
 
     /// See `ReplicaEngine.isFreshByLease`.
-    func isFreshByLease(_ engine: ReplicaEngine) -> Bool {
-        guard engine.consensus.state.leaseMilliseconds > 0 else { return false }
+    func isFreshByLease() -> Bool {
+        guard consensus.state.leaseMilliseconds > 0 else { return false }
         wantsLease = true
-        return engine.consensus.state.leasedSlot(at: engine.time.monotonic()).map { $0 <= engine.slots.applied }
+        return consensus.state.leasedSlot(at: time.monotonic()).map { $0 <= slots.applied }
             ?? false
     }
 
-    /// Renews the lease if that is due, and lets waiting reads use the lease's slot instead of asking the leader. It
-    /// stops at the first `sync` that still needs a slot or waits for a later one, so that no read overtakes that
-    /// `sync`.
-    private func useLease(_ engine: ReplicaEngine) {
-        wantsLease = false
-        guard engine.consensus.state.leaseMilliseconds > 0 else { return }
-        if engine.consensus.state.isLeaseDue {
-            lastToken += 1
-            let token = ReadToken(rawValue: lastToken)
-            engine.step { $0.renewLease(token, into: &$1) }
-        }
-        guard hasNew, let slot = engine.consensus.state.leasedSlot(at: engine.time.monotonic()) else { return }
+    /// Whether the cluster has leases, and a read since the last call could have used one.
+    func takeLeaseDemand() -> Bool { exchange(&wantsLease, with: false) && consensus.state.leaseMilliseconds > 0 }
+
+    /// Returns the token with which the caller must renew the lease; nil if no renewal is due.
+    func beginLeaseRenewal() -> ReadToken? {
+        guard consensus.state.isLeaseDue else { return nil }
+        lastToken += 1
+        return ReadToken(rawValue: lastToken)
+    }
+
+    /// Lets waiting reads use the lease's slot instead of asking the leader. It stops at the first `sync` that still
+    /// needs a slot or waits for a later one, so that no read overtakes that `sync`.
+    func useLease() {
+        guard hasNew, let slot = consensus.state.leasedSlot(at: time.monotonic()) else { return }
         hasUsedLease = true
         for index in waiting.indices where waiting[index].slot.map({ $0 > slot }) ?? true {
             guard waiting[index].mayUseLease else { break }
             waiting[index].slot = slot
         }
-        release(engine)
+        release()
     }
 
     /// Clears the slots of all waiting barriers if any came from a lease, so that they are requested from the new
@@ -136,12 +144,12 @@ final class Barriers {
     // MARK: Releasing
 
     /// Releases the barriers whose slot and preceding local commands have been applied, and notifies their gateways.
-    func release(_ engine: ReplicaEngine) {
-        guard !waiting.isEmpty, !engine.isDeliveryPaused, !engine.isReadAwaitingQuota else { return }
+    func release() {
+        guard !waiting.isEmpty, !delivery.isPaused, !delivery.isReadAwaitingQuota else { return }
         // With no batch outstanding, use the number that the current batch will get. It holds this iteration's
         // commands, which are not applied yet either.
-        let firstOutstanding = engine.forwarder.outstanding.firstAwaitedNumber ?? engine.proposals.batchNumber + 1
-        let applied = engine.slots.applied
+        let firstOutstanding = intake.outstanding.firstAwaitedNumber ?? intake.proposals.batchNumber + 1
+        let applied = slots.applied
         // Remove the reached barriers before notifying any gateway. A gateway may close the connection in its callback,
         // which modifies `waiting`.
         var reached: [Barrier] = []
@@ -150,7 +158,7 @@ final class Barriers {
             reached.append(barrier)
             return true
         }
-        for barrier in reached { notify(barrier, engine) }
+        for barrier in reached { notify(barrier) }
     }
 
     /// Called before `batch` is applied. Releases each barrier whose connection has a later command in that batch, so
@@ -158,8 +166,8 @@ final class Barriers {
     ///
     /// This is safe: every write acknowledged before the barrier was chosen before the later command was submitted. So
     /// the write has an earlier slot than the batch, and is already applied.
-    func release(before batch: ProposalBatch, _ engine: ReplicaEngine) {
-        guard !waiting.isEmpty, !engine.forwarder.outstanding.isEmpty else { return }
+    func release(before batch: ProposalBatch) {
+        guard !waiting.isEmpty, !intake.outstanding.isEmpty else { return }
         let bytes = batch.bytes
         guard var reader = try? CommandReader(bytes.bytes) else { return }
         let attachments = Set(waiting.lazy.map(\.attachment))
@@ -167,14 +175,14 @@ final class Barriers {
             guard attachments.contains(command.attachment) else { continue }
             while let index = waiting.firstIndex(where: {
                 $0.attachment == command.attachment
-                    && engine.forwarder.outstanding.isNext(command.attachment, command.sequence, behind: $0.batchNumber)
+                    && intake.outstanding.isNext(command.attachment, command.sequence, behind: $0.batchNumber)
             }) {
-                notify(waiting.remove(at: index), engine)
+                notify(waiting.remove(at: index))
             }
         }
     }
 
-    private func notify(_ barrier: Barrier, _ engine: ReplicaEngine) {
-        engine.gateways[barrier.attachment]?.barrierReached(barrier.attachment, token: barrier.token)
+    private func notify(_ barrier: Barrier) {
+        gateways[barrier.attachment]?.barrierReached(barrier.attachment, token: barrier.token)
     }
 }

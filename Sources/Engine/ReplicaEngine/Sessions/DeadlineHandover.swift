@@ -17,6 +17,13 @@ final class DeadlineHandover {
         var entries: [UInt8]
     }
 
+    private let time: DriverClock
+    private let shared: SharedTree
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let cluster: ClusterView
+    private let expiry: SessionExpiry
+
     /// The highest ballot that this replica has promised.
     private var promised: Ballot
     /// The ballot before that one, until the leader was told. Nil if it was promised in an earlier process run.
@@ -37,56 +44,63 @@ final class DeadlineHandover {
     /// After a longer time without a leader, the clients need their full timeout to reconnect.
     private static let gapMillisecondsMax: UInt64 = 1_000
 
-    init(promised: Ballot) { self.promised = promised }
+    init(
+        _ time: DriverClock, _ shared: SharedTree, _ links: PeerLinks, _ consensus: ConsensusDriver,
+        _ cluster: ClusterView, _ expiry: SessionExpiry
+    ) {
+        (self.time, self.shared, self.links, self.consensus, self.cluster) = (time, shared, links, consensus, cluster)
+        self.expiry = expiry
+        promised = consensus.state.promised
+    }
 
     var isSending: Bool { outgoing != nil }
 
     /// Called after every change of the role or of the promised ballot.
     ///
     /// - Parameter ended: the deadlines of this replica's leadership, if that has just ended.
-    func roleChanged(ended: (ballot: Ballot, tracker: SessionTracker)?, _ engine: ReplicaEngine) {
+    func roleChanged(ended: (ballot: Ballot, tracker: SessionTracker)?) {
         if let ended, ended.tracker.count > 0 {
             outgoing = (ended.ballot, ended.tracker, 0)
-            lastServed = engine.consensus.state.confirmedTick ?? engine.consensus.leadingSince
+            lastServed = consensus.state.confirmedTick ?? consensus.leadingSince
         }
-        guard engine.consensus.state.promised != promised else { return }
-        untoldPrevious = exchange(&promised, with: engine.consensus.state.promised)
+        guard consensus.state.promised != promised else { return }
+        untoldPrevious = exchange(&promised, with: consensus.state.promised)
         (previousBallots, pieces) = ([:], [])
         outgoing?.place = 0
     }
 
-    func tick(_ engine: ReplicaEngine) {
-        if outgoing?.place == 0, engine.time.now > lastServed.adding(milliseconds: Self.gapMillisecondsMax) {
+    func tick() {
+        if outgoing?.place == 0, time.now > lastServed.adding(milliseconds: Self.gapMillisecondsMax) {
             outgoing = nil
         }
-        let leader = engine.consensus.followedLeader
+        let leader = consensus.followedLeader
         guard leader != .none else { return }
-        if leader == engine.cluster.own { return takeOver(engine) }
-        if engine.links.predatesConfirmations(leader) { (untoldPrevious, outgoing) = (nil, nil) }
+        if leader == cluster.own { return takeOver() }
+        if links.predatesConfirmations(leader) { (untoldPrevious, outgoing) = (nil, nil) }
         if let previous = untoldPrevious.take() {
-            engine.links.send(.sessions(.succession(ballot: promised, previous: previous)), to: leader)
+            links.send(.sessions(.succession(ballot: promised, previous: previous)), to: leader)
         }
-        sendPiece(to: leader, engine)
+        sendPiece(to: leader)
     }
 
     // MARK: The former leader
 
-    private func sendPiece(to leader: ReplicaID, _ engine: ReplicaEngine) {
+    private func sendPiece(to leader: ReplicaID) {
         guard let (former, tracker, place) = outgoing else { return }
-        let (sessions, next) = engine.shared.withLock { $0.openSessions(from: place, placeCount: Self.pieceCount) }
+        let (sessions, next) = shared.withLock { $0.openSessions(from: place, placeCount: Self.pieceCount) }
         outgoing = next.map { (former, tracker, $0) }
-        let payload = engine.links.scratch
+        let payload = links.scratch
         payload.removeAll()
         var count: UInt32 = 0
         for session in sessions {
             guard let heard = tracker.lastContact(with: session.id, session.attachment) else { continue }
             payload.append(littleEndian: session.id.rawValue)
             payload.append(littleEndian: session.attachment.rawValue)
-            payload.append(littleEndian: engine.time.now.idleMilliseconds(since: heard))
+            payload.append(littleEndian: time.now.idleMilliseconds(since: heard))
             count += 1
         }
         let message = SessionMessage.deadlines(ballot: promised, former: former, count: count)
-        if count > 0 { engine.links.send(.sessions(message), payload: payload.bytes, to: leader) }
+        if count > 0 { links.send(.sessions(message), payload: payload.bytes, to: leader) }
     }
 
     // MARK: The new leader
@@ -95,42 +109,42 @@ final class DeadlineHandover {
         if ballot == promised { previousBallots[replica] = previous }
     }
 
-    func receive(_ entries: RawSpan, of former: Ballot, for ballot: Ballot, _ engine: ReplicaEngine) {
-        guard ballot == promised, engine.consensus.isLeading, pieces.count <= Limits.sessionCountMax / Self.pieceCount
+    func receive(_ entries: RawSpan, of former: Ballot, for ballot: Ballot) {
+        guard ballot == promised, consensus.isLeading, pieces.count <= Limits.sessionCountMax / Self.pieceCount
         else {
             return
         }
-        pieces.append(Piece(former: former, arrival: engine.time.read(), entries: [UInt8](copying: entries)))
+        pieces.append(Piece(former: former, arrival: time.read(), entries: [UInt8](copying: entries)))
     }
 
     /// Whether deadlines may still arrive or wait. A transfer of the leadership at this time would lose them.
-    func isExpected(_ engine: ReplicaEngine) -> Bool {
-        engine.time.now < engine.consensus.leadingSince.adding(milliseconds: Self.arrivalMilliseconds)
-            || pieces.contains { isPredecessor($0.former, engine) }
+    func isExpected() -> Bool {
+        time.now < consensus.leadingSince.adding(milliseconds: Self.arrivalMilliseconds)
+            || pieces.contains { isPredecessor($0.former) }
     }
 
-    private func takeOver(_ engine: ReplicaEngine) {
+    private func takeOver() {
         outgoing = nil
         if let previous = untoldPrevious.take() {
-            previousBallots[engine.consensus.state.configuration.identity] = previous
+            previousBallots[consensus.state.configuration.identity] = previous
         }
-        guard engine.consensus.isProposing, let index = pieces.firstIndex(where: { isPredecessor($0.former, engine) })
+        guard consensus.isProposing, let index = pieces.firstIndex(where: { isPredecessor($0.former) })
         else {
             return
         }
         let piece = pieces.remove(at: index)
         let entries = unsafe piece.entries.span.bytes
         for offset in stride(from: 0, to: entries.byteCount, by: 20) {
-            engine.expiry.inherit(
+            expiry.inherit(
                 piece.arrival.contact(idleMilliseconds: entries.integer(at: offset + 16)),
                 with: SessionID(rawValue: entries.integer(at: offset)),
-                AttachmentID(rawValue: entries.integer(at: offset + 8)), engine)
+                AttachmentID(rawValue: entries.integer(at: offset + 8)))
         }
     }
 
     /// Whether no quorum can have promised a ballot between `former` and this leader's.
-    private func isPredecessor(_ former: Ballot, _ engine: ReplicaEngine) -> Bool {
-        engine.consensus.state.memberships.map(\.membership).allSatisfy { membership in
+    private func isPredecessor(_ former: Ballot) -> Bool {
+        consensus.state.memberships.map(\.membership).allSatisfy { membership in
             previousBallots.count { $0.value <= former && membership.voterIndex(of: $0.key) != nil }
                 >= membership.quorumCount
         }

@@ -3,6 +3,15 @@ internal import ZnodeTree
 
 /// Searches for empty containers and expired TTL znodes at the leader, a bounded part in each tick, and proposes their deletion.
 final class Reaper {
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let shared: SharedTree
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let versions: CommandVersions
+    private let intake: CommandIntake
+    private let clock: ClusterClock
+
     /// When the last search began; nil before the first of a term.
     private var startTick: Tick?
     /// Where the search continues in the tree's table; nil between searches.
@@ -28,28 +37,36 @@ final class Reaper {
     /// The bounds of the time between two proposals while TTL znodes exist.
     private static let clockMilliseconds: ClosedRange<Int64> = 500...60_000
 
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ shared: SharedTree, _ slots: Slots, _ cluster: ClusterView,
+        _ versions: CommandVersions, _ intake: CommandIntake, _ clock: ClusterClock
+    ) {
+        (self.time, self.diagnostics, self.shared, self.slots) = (time, diagnostics, shared, slots)
+        (self.cluster, self.versions, self.intake, self.clock) = (cluster, versions, intake, clock)
+    }
+
     func beginTerm() { (startTick, place, proposed) = (nil, nil, [:]) }
 
-    func reap(stepCount: Int, _ engine: ReplicaEngine) {
-        search(stepCount: stepCount, engine)
-        advanceClock(engine)
+    func reap(stepCount: Int) {
+        search(stepCount: stepCount)
+        advanceClock()
     }
 
     /// Proposes a no-op if the log has been quiet for an eighth of the shortest TTL. The `TTLClock` advances only with
     /// proposals, so it loses the time since the last one when the term ends.
-    private func advanceClock(_ engine: ReplicaEngine) {
-        guard let ttl = shortestTTL.last ?? shortestTTL.current, engine.slots.pending.isEmpty, engine.proposals.isEmpty,
-            engine.decisions.isEmpty, engine.versions.next() >= CommandVersion.sixth, !engine.refusesWrites
+    private func advanceClock() {
+        guard let ttl = shortestTTL.last ?? shortestTTL.current, slots.pending.isEmpty, intake.isEmpty,
+            versions.next() >= CommandVersion.sixth, !intake.refusesWrites
         else { return }
         let period = min(max(ttl / 8, Self.clockMilliseconds.lowerBound), Self.clockMilliseconds.upperBound)
-        guard engine.clock.stampTick.map({ engine.time.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else {
+        guard clock.stampTick.map({ time.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else {
             return
         }
-        _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
+        intake.submitNoOp()
     }
 
-    private func search(stepCount: Int, _ engine: ReplicaEngine) {
-        let now = engine.time.now
+    private func search(stepCount: Int) {
+        let now = time.now
         if place == nil {
             let period = max(Self.periodMilliseconds, UInt64(checkedCount / Self.checkCountPerMillisecond))
             guard startTick.map({ now >= $0.adding(milliseconds: period) }) ?? true else { return }
@@ -57,13 +74,13 @@ final class Reaper {
             (startTick, leftCount, checkedCount) = (now, Self.deletionCountMax, 0)
         }
         let first = place ?? 0
-        let time = engine.clock.ttlTime(engine)
-        let (found, ttl, next) = engine.shared.withLock {
-            $0.reapCandidates(now: time, from: first, placeCount: stepCount)
+        let ttlTime = clock.ttlTime()
+        let (found, ttl, next) = shared.withLock {
+            $0.reapCandidates(now: ttlTime, from: first, placeCount: stepCount)
         }
-        if let ttl, !engine.cluster.isClustered, engine.versions.wanted < CommandVersion.sixth {
+        if let ttl, !cluster.isClustered, versions.wanted < CommandVersion.sixth {
             // The tree has TTL znodes from an earlier release. Search again by the clock that will judge them.
-            engine.versions.want(CommandVersion.sixth)
+            versions.want(CommandVersion.sixth)
             shortestTTL.last = ttl
             return beginTerm()
         }
@@ -72,13 +89,13 @@ final class Reaper {
         place = next
         checkedCount += next.map { $0 - first } ?? 0
         for candidate in found where proposed[candidate.node] == nil {
-            let result = engine.submitInternal(.reap, session: .none, attachment: .none) { body in
+            let result = intake.submitInternal(.reap, session: .none, attachment: .none) { body in
                 unsafe ReapBody.append(node: candidate.node, path: candidate.path.span.bytes, to: body)
             }
             leftCount -= 1
             guard result == .accepted, leftCount > 0 else { return place = nil }
             proposed[candidate.node] = now
-            engine.diagnostics.counters.reapedNodes += 1
+            diagnostics.counters.reapedNodes += 1
         }
     }
 }

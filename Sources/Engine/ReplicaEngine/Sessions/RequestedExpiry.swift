@@ -8,14 +8,14 @@ extension ReplicaEngine {
     /// until the session is gone.
     package func requestExpiry(of session: Session) {
         if consensus.isLeading {
-            _ = submitInternal(.expireSession, session: session.id, attachment: session.attachment) { _ in }
+            _ = intake.submitInternal(.expireSession, session: session.id, attachment: session.attachment) { _ in }
         } else if stopReason == nil, consensus.followedLeader != .none, consensus.followedLeader != options.replica,
             links.outbox != nil
         {
             let batch = ProposalBatch()
             let header = CommandHeader(.expireSession, session: session.id, attachment: session.attachment)
             batch.append(header, identities: RawSpan(), body: RawSpan())
-            forwarder.send(batch, self)
+            forwarder.send(batch)
         }
     }
 }

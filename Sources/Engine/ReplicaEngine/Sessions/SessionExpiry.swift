@@ -15,6 +15,15 @@ final class SessionExpiry {
         var tick: Tick
     }
 
+    private let options: EngineOptions
+    private let time: DriverClock
+    private let shared: SharedTree
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let cluster: ClusterView
+    private let intake: CommandIntake
+    private let activity: ActivityReports
+
     /// The deadlines, while this replica serves as the leader of the ballot.
     private var term: (ballot: Ballot, tracker: SessionTracker)?
     /// A new leader adds the existing sessions to the tracker incrementally. This is the position in the tree's session
@@ -29,13 +38,21 @@ final class SessionExpiry {
     /// Ten reports a second from each of 64 replicas, for longer than a leader stays in office without a quorum.
     private static let confirmationCountMax = 2_048
 
+    init(
+        _ options: EngineOptions, _ time: DriverClock, _ shared: SharedTree, _ links: PeerLinks,
+        _ consensus: ConsensusDriver, _ cluster: ClusterView, _ intake: CommandIntake, _ activity: ActivityReports
+    ) {
+        (self.options, self.time, self.shared, self.links, self.consensus) = (options, time, shared, links, consensus)
+        (self.cluster, self.intake, self.activity) = (cluster, intake, activity)
+    }
+
     var trackedCount: Int { term?.tracker.count ?? 0 }
 
     /// Called when this replica begins to serve as the leader. Each session gets its full timeout, until a former leader
     /// hands over its deadline.
-    func beginLeading(_ ballot: Ballot, _ engine: ReplicaEngine) {
+    func beginLeading(_ ballot: Ballot) {
         term = (
-            ballot, SessionTracker(periodMilliseconds: engine.options.sessionPeriodMilliseconds, now: engine.time.now)
+            ballot, SessionTracker(periodMilliseconds: options.sessionPeriodMilliseconds, now: time.now)
         )
         unseenPlace = 0
     }
@@ -49,12 +66,12 @@ final class SessionExpiry {
     }
 
     /// Updates the tracker after a session command was applied.
-    func follow(_ event: SessionEvent, _ engine: ReplicaEngine) {
+    func follow(_ event: SessionEvent) {
         switch event.kind {
         case .opened, .attached:
             guard !event.isHidden, let tracker = term?.tracker else { return }
             let timeout = event.timeoutMilliseconds
-            tracker.add(event.session, event.attachment, timeoutMilliseconds: timeout, heard: engine.time.read())
+            tracker.add(event.session, event.attachment, timeoutMilliseconds: timeout, heard: time.read())
         case .closed, .expired: term?.tracker.remove(event.session)
         case .refused, .moved: break
         }
@@ -63,62 +80,62 @@ final class SessionExpiry {
     // MARK: Activity
 
     /// Records the entries of a `SessionMessage.activity`. The sender repeats a report that no serving leader receives.
-    func receive(report number: UInt64, _ entries: RawSpan, from sender: ReplicaID, _ engine: ReplicaEngine) {
+    func receive(report number: UInt64, _ entries: RawSpan, from sender: ReplicaID) {
         guard term != nil else { return }
-        let now = engine.time.read()
+        let now = time.read()
         var refused: [SessionID] = []
         for offset in stride(from: 0, to: entries.byteCount, by: 12) {
             let session = SessionID(rawValue: entries.integer(at: offset, UInt64.self))
             let contact = now.contact(idleMilliseconds: entries.integer(at: offset + 8, UInt32.self))
-            if !record(contact, with: session, engine) { refused.append(session) }
+            if !record(contact, with: session) { refused.append(session) }
         }
-        confirmAfterQuorum(number, refused: refused, to: sender, engine)
+        confirmAfterQuorum(number, refused: refused, to: sender)
     }
 
     /// - Returns: whether the session is certain to last for its timeout after the contact.
     @discardableResult
-    func record(_ contact: Tick, with session: SessionID, _ engine: ReplicaEngine) -> Bool {
+    func record(_ contact: Tick, with session: SessionID) -> Bool {
         guard let tracker = term?.tracker else { return false }
         if let isAlive = tracker.touch(session, at: contact) { return isAlive }
-        if track(session, engine) { return tracker.touch(session, at: contact) ?? true }
+        if track(session) { return tracker.touch(session, at: contact) ?? true }
         // The reporter may have applied the session's opening first. The session is then tracked from a later time.
-        return engine.shared.withLock { $0.highestSessions.allows(session) }
+        return shared.withLock { $0.highestSessions.allows(session) }
     }
 
     /// Starts tracking a session that the scan has not reached. Returns whether the session is open.
-    private func track(_ id: SessionID, _ engine: ReplicaEngine) -> Bool {
-        guard let session = engine.shared.withLock({ $0.session(id) }) else { return false }
-        term?.tracker.adopt(session, now: engine.time.read())
+    private func track(_ id: SessionID) -> Bool {
+        guard let session = shared.withLock({ $0.session(id) }) else { return false }
+        term?.tracker.adopt(session, now: time.read())
         return true
     }
 
     /// Takes over a former leader's last contact with a session.
-    func inherit(_ contact: Tick, with session: SessionID, _ attachment: AttachmentID, _ engine: ReplicaEngine) {
-        if track(session, engine) { term?.tracker.inherit(session, attachment, heard: contact) }
+    func inherit(_ contact: Tick, with session: SessionID, _ attachment: AttachmentID) {
+        if track(session) { term?.tracker.inherit(session, attachment, heard: contact) }
     }
 
-    func confirmAfterQuorum(_ number: UInt64, refused: [SessionID], to receiver: ReplicaID, _ engine: ReplicaEngine) {
+    func confirmAfterQuorum(_ number: UInt64, refused: [SessionID], to receiver: ReplicaID) {
         if confirmations.count == Self.confirmationCountMax { confirmations.removeFirst() }
         confirmations.append(
-            Confirmation(number: number, refused: refused, receiver: receiver, tick: engine.time.read()))
+            Confirmation(number: number, refused: refused, receiver: receiver, tick: time.read()))
     }
 
     /// Sends the confirmations of the reports after which a quorum has confirmed the leader. Every later leader begins
     /// after that, and so after the reported contacts.
-    func confirm(_ engine: ReplicaEngine) {
-        while let next = confirmations.first, let confirmed = engine.consensus.state.confirmedTick,
+    func confirm() {
+        while let next = confirmations.first, let confirmed = consensus.state.confirmedTick,
             next.tick < confirmed
         {
             confirmations.removeFirst()
-            guard next.receiver != engine.cluster.own else {
-                engine.activity.confirm(next.number, refused: Set(next.refused), engine)
+            guard next.receiver != cluster.own else {
+                activity.confirm(next.number, refused: Set(next.refused))
                 continue
             }
-            let payload = engine.links.scratch
+            let payload = links.scratch
             payload.removeAll()
             for session in next.refused { payload.append(littleEndian: session.rawValue) }
             let message = SessionMessage.confirmation(number: next.number, count: UInt32(next.refused.count))
-            engine.links.send(.sessions(message), payload: payload.bytes, to: next.receiver)
+            links.send(.sessions(message), payload: payload.bytes, to: next.receiver)
         }
     }
 
@@ -129,26 +146,25 @@ final class SessionExpiry {
     ///
     /// - Parameter stepCount: the work budget of this call. It limits the number of sessions checked, and the number of
     ///   ephemerals that the expiries delete. The last session expired may exceed the budget.
-    func expire(stepCount: Int, _ engine: ReplicaEngine) {
+    func expire(stepCount: Int) {
         guard let tracker = term?.tracker else { return }
-        let shared = engine.shared
         if let place = unseenPlace {
             let (found, next) = shared.withLock { $0.openSessions(from: place, placeCount: stepCount) }
-            let now = engine.time.read()
+            let now = time.read()
             for session in found { tracker.adopt(session, now: now) }
             unseenPlace = next
         }
-        guard let confirmed = engine.consensus.state.confirmedTick else { return }
+        guard let confirmed = consensus.state.confirmedTick else { return }
         var leftCount = stepCount
-        let horizon = min(confirmed, engine.activity.lastTick)
+        let horizon = min(confirmed, activity.lastTick)
         let expired = tracker.takeExpired(now: horizon, lookCount: stepCount * Self.lookCountPerStep) { session in
             leftCount -= 1 + shared.withLock { $0.ephemeralCount(of: session) }
             return leftCount <= 0
         }
         for (session, attachment) in expired {
             // The command has no effect if the client reconnects before it is applied.
-            let result = engine.submitInternal(.expireSession, session: session, attachment: attachment) { _ in }
-            if result != .accepted { tracker.retry(session, at: engine.time.now.adding(milliseconds: 1_000)) }
+            let result = intake.submitInternal(.expireSession, session: session, attachment: attachment) { _ in }
+            if result != .accepted { tracker.retry(session, at: time.now.adding(milliseconds: 1_000)) }
         }
     }
 }
@@ -156,13 +172,13 @@ final class SessionExpiry {
 extension ReplicaEngine {
     func receive(_ message: SessionMessage, _ entries: RawSpan, from sender: ReplicaIdentity) {
         switch message {
-        case .activity(let number, count: _): expiry.receive(report: number, entries, from: sender.replica, self)
+        case .activity(let number, count: _): expiry.receive(report: number, entries, from: sender.replica)
         case .confirmation(let number, let count):
             var refused: Set<SessionID> = []
             for index in 0..<Int(count) { refused.insert(SessionID(rawValue: entries.integer(at: 8 * index))) }
-            activity.confirm(number, refused: refused, self)
+            activity.confirm(number, refused: refused)
         case .succession(let ballot, let previous): handover.note(sender, promised: ballot, after: previous)
-        case .deadlines(let ballot, let former, count: _): handover.receive(entries, of: former, for: ballot, self)
+        case .deadlines(let ballot, let former, count: _): handover.receive(entries, of: former, for: ballot)
         }
     }
 }

@@ -20,24 +20,32 @@ final class Sessions {
         }
     }
 
+    private let diagnostics: Diagnostics
+    private let shared: SharedTree
+    private let cluster: ClusterView
+    private let gateways: Gateways
+    private let intake: CommandIntake
+    private let hosts: SessionHosts
+    private let expiry: SessionExpiry
+
     private var nextNumber: UInt64
     private var requests: [AttachmentID: Request] = [:]
-    /// Caches the replicas that hold sessions.
-    private var hosts: Set<ReplicaID>?
 
-    /// With more sessions than this, the session table is not scanned for the replicas that hold them, and every
-    /// replica is assumed to have clients.
-    private static let hostSessionCountMax = 64
-
-    init(nextNumber: UInt64) { self.nextNumber = nextNumber }
+    init(
+        _ diagnostics: Diagnostics, _ shared: SharedTree, _ cluster: ClusterView, _ gateways: Gateways,
+        _ intake: CommandIntake, _ hosts: SessionHosts, _ expiry: SessionExpiry, nextNumber: UInt64
+    ) {
+        (self.diagnostics, self.shared, self.cluster, self.gateways) = (diagnostics, shared, cluster, gateways)
+        (self.intake, self.hosts, self.expiry) = (intake, hosts, expiry)
+        self.nextNumber = nextNumber
+    }
 
     /// Called after a snapshot has replaced the tree. All clients were disconnected before.
     func reset(highest: SessionID) {
         nextNumber = max(nextNumber, highest.rawValue + 1)
-        (requests, hosts) = ([:], nil)
+        requests = [:]
+        hosts.invalidate()
     }
-
-    // MARK: Opening and attaching
 
     func takeID() -> SessionID {
         defer { nextNumber += 1 }
@@ -45,13 +53,12 @@ final class Sessions {
     }
 
     func open(
-        _ attachment: AttachmentID, timeoutMilliseconds timeout: UInt32, password: SessionPassword, isHidden: Bool,
-        _ engine: ReplicaEngine
+        _ attachment: AttachmentID, timeoutMilliseconds timeout: UInt32, password: SessionPassword, isHidden: Bool
     ) -> SubmitResult {
         let session = takeID()
         let body = OpenSessionBody(
-            replica: engine.cluster.own, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
-        let result = engine.submitInternal(.openSession, session: session, attachment: attachment) {
+            replica: cluster.own, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
+        let result = intake.submitInternal(.openSession, session: session, attachment: attachment) {
             body.append(to: $0)
         }
         requests[attachment] =
@@ -66,11 +73,11 @@ final class Sessions {
     /// carries an impossible attachment ID. It is then refused, and retried if the session exists by then.
     func attach(
         _ attachment: AttachmentID, to session: SessionID, password: SessionPassword,
-        timeoutMilliseconds timeout: UInt32, _ engine: ReplicaEngine
+        timeoutMilliseconds timeout: UInt32
     ) -> SubmitResult {
-        let seen = engine.shared.withLock { $0.session(session) }?.attachment.rawValue ?? 1
-        let body = AttachSessionBody(replica: engine.cluster.own, timeoutMilliseconds: timeout, password: password)
-        let result = engine.submitInternal(.attachSession, session: session, attachment: attachment, sequence: seen) {
+        let seen = shared.withLock { $0.session(session) }?.attachment.rawValue ?? 1
+        let body = AttachSessionBody(replica: cluster.own, timeoutMilliseconds: timeout, password: password)
+        let result = intake.submitInternal(.attachSession, session: session, attachment: attachment, sequence: seen) {
             body.append(to: $0)
         }
         requests[attachment] =
@@ -81,14 +88,14 @@ final class Sessions {
     func detach(_ attachment: AttachmentID) { requests[attachment] = nil }
 
     /// Notifies the gateway after a session command was applied.
-    func follow(_ event: SessionEvent, _ engine: ReplicaEngine) {
-        hosts = nil
-        engine.expiry.follow(event, engine)
+    func follow(_ event: SessionEvent) {
+        hosts.invalidate()
+        expiry.follow(event)
         if event.kind == .expired {
-            engine.diagnostics.counters.expiredSessions += 1
-            for gateway in engine.gateways.all { gateway.sessionExpired(event) }
+            diagnostics.counters.expiredSessions += 1
+            for gateway in gateways.all { gateway.sessionExpired(event) }
         }
-        guard let gateway = engine.gateways[event.attachment] else { return }
+        guard let gateway = gateways[event.attachment] else { return }
         var event = event
         if event.kind == .opened || event.kind == .attached || event.kind == .refused {
             // Ignore the event if no request is pending, or if it refuses a resent copy of an earlier attempt and not
@@ -96,8 +103,8 @@ final class Sessions {
             guard let request = requests[event.attachment], event.kind != .refused || request.isRefused(by: event)
             else { return }
             requests[event.attachment] = nil
-            _ = engine.forwarder.outstanding.complete(event.attachment, 0)
-            if event.kind == .refused, let result = retry(request, event.attachment, engine) {
+            _ = intake.outstanding.complete(event.attachment, 0)
+            if event.kind == .refused, let result = retry(request, event.attachment) {
                 if result == .accepted { return }
                 // The retry could not be submitted. Report the session as moved, because `refused` would tell the
                 // client that its session has expired.
@@ -112,37 +119,16 @@ final class Sessions {
     /// opened first.
     ///
     /// - Returns: nil if the refusal is final.
-    private func retry(_ request: Request, _ attachment: AttachmentID, _ engine: ReplicaEngine) -> SubmitResult? {
+    private func retry(_ request: Request, _ attachment: AttachmentID) -> SubmitResult? {
         switch request {
         case .attach(let session, let password, let timeout, seen: _):
-            guard engine.shared.withLock({ $0.session(session) })?.password == password else { return nil }
-            return attach(attachment, to: session, password: password, timeoutMilliseconds: timeout, engine)
+            guard shared.withLock({ $0.session(session) })?.password == password else { return nil }
+            return attach(attachment, to: session, password: password, timeoutMilliseconds: timeout)
         case .open(let session, let timeout, let password, let isHidden):
-            let highest = engine.shared.withLock { $0.highestSessions[engine.cluster.own.rawValue] }
+            let highest = shared.withLock { $0.highestSessions[cluster.own.rawValue] }
             guard session <= highest else { return nil }
             nextNumber = max(nextNumber, highest.rawValue + 1)
-            return open(attachment, timeoutMilliseconds: timeout, password: password, isHidden: isHidden, engine)
+            return open(attachment, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
         }
     }
-
-    // MARK: Hosts
-
-    /// Whether a replica holds a session, according to the applied state.
-    func mayHaveClients(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
-        knownHosts(engine)?.contains(replica) ?? true
-    }
-
-    func mayOthersHaveClients(_ engine: ReplicaEngine) -> Bool {
-        knownHosts(engine)?.contains { $0 != engine.cluster.own } ?? true
-    }
-
-    /// The replicas that hold at least one session; nil if there are too many sessions to scan.
-    private func knownHosts(_ engine: ReplicaEngine) -> Set<ReplicaID>? {
-        if let hosts { return hosts }
-        hosts = engine.shared.withLock { tree in
-            tree.sessionCount <= Self.hostSessionCountMax ? Set(tree.openSessions.map(\.attachment.replica)) : nil
-        }
-        return hosts
-    }
-
 }

@@ -60,7 +60,7 @@ extension ReplicaEngine {
                 watchCount: gateways.watches.count, storeByteCount: store.byteCount, storeHasRuns: store.hasRuns,
                 storeMetrics: store.metrics,
                 receiving: receiver.status, sending: snapshotSender.status(now: time.now),
-                pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
+                pendingByteCount: intake.proposals.byteCount, isCongested: intake.proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
                 isVoting: isVoting, holdsLease: consensus.state.leasedSlot(at: time.now) != nil,
                 stopReason: stopReason, acls: acls, journal: journal)

@@ -1,0 +1,127 @@
+internal import CoreTypes
+internal import ZnodeTree
+
+/// Collects commands into batches, and holds the batches until they are proposed or, in a cluster, applied.
+final class CommandIntake {
+    private let consensus: ConsensusDriver
+    private let cluster: ClusterView
+    private let gateways: Gateways
+    private let records: RecordLog
+    private let capacity: WriteCapacity
+
+    /// Commands that have no slot yet.
+    @safe @exclusivity(unchecked) var proposals = ProposalQueue()
+    /// Leader only: the commands that the leader issued on its own initiative in this event-loop iteration, such as
+    /// session expiries, znode deletions and membership changes. They are never forwarded to another leader.
+    @safe @exclusivity(unchecked) private var decisions = ProposalBatch()
+    /// Cluster only: the closed batches of this replica's clients, which the `Forwarder` gets to the leader.
+    @safe @exclusivity(unchecked) var outstanding = OutstandingBatches()
+    private let scratch = ByteBuilder(capacity: 256)
+
+    init(
+        _ consensus: ConsensusDriver, _ cluster: ClusterView, _ gateways: Gateways, _ records: RecordLog,
+        _ capacity: WriteCapacity
+    ) {
+        (self.consensus, self.cluster, self.gateways, self.records) = (consensus, cluster, gateways, records)
+        self.capacity = capacity
+    }
+
+    var hasDecisions: Bool { !decisions.isEmpty }
+    /// Whether every command has a slot.
+    var isEmpty: Bool { proposals.isEmpty && decisions.isEmpty }
+    var refusesWrites: Bool { capacity.refusesWrites(behind: proposals.byteCount) }
+
+    /// See `WriteCapacity.refusal`.
+    func refusal(ofByteCount byteCount: Int, leaving leftByteCount: Int = 0) -> SubmitResult {
+        capacity.refusal(ofByteCount: byteCount, behind: proposals.byteCount, leaving: leftByteCount)
+    }
+
+    /// Whether the leader queues a forwarded batch.
+    func hasRoom(forForwardedByteCount byteCount: Int) -> Bool {
+        proposals.waiting.hasRoomForForwarded
+            && capacity.hasRoom(forForwardedByteCount: byteCount, behind: proposals.waiting.byteCount)
+    }
+
+    /// Leader only: causes a proposal, for the sake of its header and trailer.
+    func submitNoOp() { _ = submitInternal(.noOp, session: .none, attachment: .none) { _ in } }
+
+    func submitInternal(
+        _ kind: InternalCommand, session: SessionID, attachment: AttachmentID, sequence: UInt64 = 0,
+        _ fill: (ByteBuilder) -> Void
+    ) -> SubmitResult {
+        let refusal = refusal(ofByteCount: 0)
+        guard refusal == .accepted else { return refusal }
+        let scratch = scratch
+        scratch.removeAll()
+        fill(scratch)
+        var header = CommandHeader(kind, session: session, attachment: attachment)
+        header.sequence = sequence
+        take(header, identities: RawSpan(), body: scratch.bytes)
+        return .accepted
+    }
+
+    /// Adds a command that `refusal` has accepted.
+    func take(_ header: CommandHeader, identities: RawSpan, body: RawSpan) {
+        if cluster.isClustered, header.isDecision {
+            let byteCount = CommandHeader.encodedByteCount + body.byteCount
+            if !decisions.hasRoom(commandByteCount: byteCount) { closeDecisions() }
+            decisions.append(header, identities: identities, body: body)
+            return
+        }
+        let byteCount = CommandHeader.encodedByteCount + identities.byteCount + body.byteCount
+        while !proposals.hasTaken(header, identities: identities, body: body, byteCount: byteCount) { closeCurrent() }
+        if cluster.isClustered { expect(header) }
+        noteCongestion()
+    }
+
+    /// Records that a gateway is waiting for the command's result, so the command survives a change of leader.
+    private func expect(_ header: CommandHeader) {
+        let isInternal = InternalCommand(rawValue: header.kind) != nil
+        proposals.current.expect(header.attachment, isInternal ? 0 : header.sequence)
+    }
+
+    /// Queues the commands that the leader issued on its own initiative, such as session expiries, for proposal. Drops
+    /// them if this replica no longer leads, because the next leader issues its own.
+    private func closeDecisions() {
+        guard !decisions.isEmpty else { return }
+        if consensus.isProposing {
+            proposals.waiting.append(decisions)
+            decisions = proposals.makeBatch()
+        } else {
+            decisions.removeAll()
+        }
+    }
+
+    func closeCurrent() {
+        closeDecisions()
+        guard let batch = proposals.closeCurrent() else { return }
+        if cluster.isClustered { outstanding.append(batch) } else { proposals.waiting.append(batch) }
+    }
+
+    func noteCongestion() {
+        guard proposals.updateCongestion() else { return }
+        for gateway in gateways.all { gateway.congestionChanged(proposals.isCongested) }
+    }
+
+    /// Keeps a batch for reuse, unless the forwarder or a record that waits for the log still holds it.
+    func recycle(_ batch: ProposalBatch) {
+        if batch.number == 0 || !cluster.isClustered, !records.holds(batch) { proposals.reuse(batch) }
+    }
+
+    /// Drops all commands, after their clients were disconnected.
+    func removeAll() {
+        proposals.removeAll()
+        outstanding = OutstandingBatches()
+    }
+}
+
+extension CommandHeader {
+    /// Whether the leader issues this command on its own initiative. If such a command is lost, the current leader
+    /// issues it again when it is due.
+    fileprivate var isDecision: Bool {
+        switch InternalCommand(rawValue: kind) {
+        case .expireSession, .reap, .noOp, .changeMembership, .setServers: true
+        case .openSession, .attachSession, nil: false
+        }
+    }
+}
