@@ -42,7 +42,7 @@ extension ReplicaEngine {
             case .pieceWritten(let failure): receiver.pieceWritten(failure)
             case .prepared(let prepared): receiver.storeIsPrepared(prepared)
             case .offered(let answer, let request): snapshotSender.finished(answer, request, source: checkpointer)
-            case .peersUnsaved(let error): peerMemory.writeFailed(error, self)
+            case .peersUnsaved(let error): peerMemory.writeFailed(error)
             case .done: break
             }
         }
@@ -138,7 +138,7 @@ extension ReplicaEngine {
         if done.isLast {
             end(slot, batch, sequence, observer)
         } else {
-            membership.followList(changeCount: shared.withLock { $0.serverChangeCount }, self)
+            membership.followList(changeCount: shared.withLock { $0.serverChangeCount })
         }
         delivery.lastCommandIndex = done.commands.upperBound - 1
         deliver(observer)
@@ -198,7 +198,9 @@ extension ReplicaEngine {
             nanoseconds: deferred.slotNanoseconds)
         digests.history.add(batch, in: slot)
         slots.noteApplied(slot, sequence: sequence)
-        membership.applied(slot, firstSlot: firstSlot, listChangeCount: listChangeCount, self)
+        membership.applied(slot, firstSlot: firstSlot, listChangeCount: listChangeCount) { newest in
+            step { $0.membershipChanged(newest, chosenIn: slot, into: &$1) }
+        }
         versions.follow(version, since: slot)
         if let excess = output.exceededQuota, consensus.isProposing { diagnostics.log(excess, now: time.now) }
         diagnostics.counters.commands += UInt64(output.executedCount)
@@ -225,7 +227,7 @@ extension ReplicaEngine {
             slots.appliedZxid = tree.lastZxid
             clock.advance(to: tree.lastTime)
             sessions.reset(highest: tree.highestSessions[options.replica.rawValue])
-            membership.adopt(tree, self)
+            membership.adopt(tree)
             deferred.adopt(&tree, stepSize: options.znodeCountPerStep)
             return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
         }
@@ -233,7 +235,7 @@ extension ReplicaEngine {
         versions.record(version)
         versions.follow(version, since: slot)
         slots.skip(through: slot)
-        membership.readList(self)
+        membership.readList()
         (diagnostics.counters.storeCorruption, diagnostics.counters.lastSnapshotError) = (nil, nil)
         delivery.reset()
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))

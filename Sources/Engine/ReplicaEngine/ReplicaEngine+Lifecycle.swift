@@ -111,7 +111,7 @@ extension ReplicaEngine {
         maintenance.stop()
         processMaintenance()
         receiver.close()
-        peerMemory.close(self)
+        peerMemory.close()
         journal?.stop()
         journal?.flush()
         var failure = stopReason

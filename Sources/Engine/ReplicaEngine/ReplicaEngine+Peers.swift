@@ -45,7 +45,7 @@ extension ReplicaEngine {
 
     package func unconfirmedMilliseconds(at now: Tick) -> UInt64? {
         guard isClustered else { return nil }
-        let since = freshness.tick ?? time.openTick
+        let since = reports.freshTick ?? time.openTick
         return now.rawValue - min(now.rawValue, since.rawValue)
     }
 
@@ -61,9 +61,9 @@ extension ReplicaEngine {
         let (message, payloadOffset) = try PeerWire.decode(body)
         guard stopReason == nil else { return }
         let (payload, peer) = (body.extracting(payloadOffset...), sender.replica)
-        admission.noteContact(with: sender, self)
+        admission.noteContact(with: sender)
         cluster.removed.heard(from: sender)
-        peerMemory.positions.note(message, from: sender)
+        positions.note(message, from: sender)
         switch message {
         case .forward where cluster.isCutOff(peer), .fetchSnapshot where cluster.isCutOff(peer),
             .consensus(.askLease) where cluster.isCutOff(peer):
@@ -72,7 +72,7 @@ extension ReplicaEngine {
         case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer)
         case .touches: receiveTouches(payload, from: peer)
         case .sessions(let message): receive(message, payload, from: sender)
-        case .probes(let message): leaderPolicy.receive(message, from: peer, self)
+        case .probes(let message): leaderPolicy.receive(message, from: peer)
         case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer)
         case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer)
         case .fetchSnapshot(let after, let name, let offset):
@@ -81,12 +81,13 @@ extension ReplicaEngine {
                 source: checkpointer)
         case .snapshotPiece(let name, let offset): receiver.receive(payload, of: name, at: offset, from: peer)
         case .formation: break
-        case .admission: admission.receiveRequest(from: sender, self)
-        case .directory(let directory, let finding): directories.receive(finding, of: directory, self)
-        case .removed(let slot): membership.noteRemoval(asOf: slot, from: peer, self)
+        case .admission: admission.receiveRequest(from: sender)
+        case .directory(let directory, let finding): directories.receive(finding, of: directory)
+        case .removed(let slot): membership.noteRemoval(asOf: slot, from: peer)
         case .standing(let durable, let isCurrent):
-            reports.receive(durableThrough: durable, isCurrent: isCurrent, from: sender, self)
-        case .synced(let position): SyncedPositions.check(position, from: peer, self)
+            reports.receive(durableThrough: durable, isCurrent: isCurrent, from: sender)
+            step { $0.peerReportedChosen(through: durable, from: peer, into: &$1) }
+        case .synced(let position): positions.check(position, from: peer)
         }
     }
 
@@ -107,8 +108,8 @@ extension ReplicaEngine {
         let id = serverID ?? ServerID(replica)
         links.lastKnownIDs[replica] = id
         links.versions[replica] = PeerLinks.Versions(serverID: id, commands: commandVersion, messages: messageVersion)
-        peerMemory.positions.remind(replica, self)
-        directories.share(with: replica, self)
+        positions.remind(replica)
+        directories.share(with: replica)
         reports.connectionChanged(replica, now: time.now)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)

@@ -51,7 +51,7 @@ extension ReplicaEngine {
     }
 
     private func prepareElections(elapsed: UInt64) {
-        leaderPolicy.restrictElections(self)
+        leaderPolicy.restrictElections()
         consensus.state.electionTimeoutMilliseconds = consensus.electionTimeout.milliseconds(now: time.now)
         // This process could not receive messages while it was paused, so do not count that time as silence of its
         // peers.
@@ -66,18 +66,19 @@ extension ReplicaEngine {
         if sender.hasDeferred { takeDurable() }
         // While this replica's tree digest disagrees with a peer's, the tree may be wrong. Its freshness is then not
         // renewed, so the replica soon counts as stale and stops serving clients.
-        if !digests.isDisputed {
-            freshness.note(
-                applied: appliedSlot, announced: consensus.state.announcedThrough,
-                confirmed: consensus.state.confirmedTick)
-        }
+        if !digests.isDisputed { reports.renewFreshness() }
         cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
         handover.tick()
-        reports.tick(self)
+        reports.tick()
         digests.tick()
-        peerMemory.tick(self)
-        admission.tick(self)
-        leaderPolicy.stepDownIfUnfit(self)
+        peerMemory.tick()
+        admission.tick()
+        switch leaderPolicy.review() {
+        case .resign: step { $0.resign(into: &$1) }
+        case .offerLeadership: step { $0.offerLeadership(into: &$1) }
+        case .transferLeadership(let successor): transferLeadership(to: successor)
+        case nil: break
+        }
         forwarder.releaseCompleted()
         forwarder.tick()
         receiver.tick()

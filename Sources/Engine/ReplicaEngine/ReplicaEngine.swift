@@ -61,14 +61,6 @@ package final class ReplicaEngine {
     let gateways: Gateways
 
     // Each component owns the state of one job, and is passed the engine when it needs the rest.
-    let membership: MembershipRecord
-    let admission = Admission()
-    let directories = KnownDirectories()
-    let reports = ProgressReports()
-    let leaderPolicy: LeaderPolicy
-    let peerMemory = PeerMemory()
-    var freshness = Freshness()
-    var nominees = Nominees()
     let versions: CommandVersions
     let acls: ACLChecks
     let records: RecordLog
@@ -91,6 +83,14 @@ package final class ReplicaEngine {
     let reaper: Reaper
     let delivery: Delivery
     let barriers: Barriers
+    let reports: ProgressReports
+    let directories: KnownDirectories
+    let positions: SyncedPositions
+    let peerMemory: PeerMemory
+    let admission: Admission
+    let membership: MembershipTracker
+    let leaderPolicy: LeaderPolicy
+    let planner: ReconfigurationPlanner
 
     /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
     /// need. It also reports itself differently, and activates formats later; see the article *ReplicaEngine*.
@@ -113,8 +113,6 @@ package final class ReplicaEngine {
         slots = Slots(log, applied: parts.appliedSlot, chosen: parts.chosenSlot, appliedZxid: parts.appliedZxid)
         cluster = ClusterView(parts.identity, options, consensus, links, slots)
         gateways = Gateways(options.replica, runNumber: parts.runNumber)
-        leaderPolicy = LeaderPolicy(links)
-        membership = MembershipRecord()
         progress = parts.progress
         replay = parts.replay
         versions = CommandVersions(
@@ -151,6 +149,20 @@ package final class ReplicaEngine {
         reaper = Reaper(time, diagnostics, shared, slots, cluster, versions, intake, clock)
         delivery = Delivery(diagnostics, output, cluster, gateways, acls, deferred, forwarder, sessions)
         barriers = Barriers(time, consensus, slots, gateways, intake, delivery, runNumber: parts.runNumber)
+        reports = ProgressReports(time, log, links, consensus, slots, cluster, records, receiver)
+        directories = KnownDirectories(diagnostics, links, consensus, cluster)
+        positions = SyncedPositions(replay, diagnostics, faults, directory, log, links, consensus, cluster)
+        peerMemory = PeerMemory(
+            options, time, diagnostics, directory, maintenance, cluster, versions, directories, positions)
+        admission = Admission(
+            time, diagnostics, links, consensus, slots, cluster, versions, records, intake, reports, directories)
+        membership = MembershipTracker(
+            time, diagnostics, faults, directory, shared, consensus, slots, cluster, records, directories, positions,
+            admission)
+        leaderPolicy = LeaderPolicy(
+            time, diagnostics, log, links, consensus, slots, cluster, records, receiver, capacity, intake, handover,
+            reports, admission)
+        planner = ReconfigurationPlanner(time, links, cluster, versions, reports)
         faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
     }

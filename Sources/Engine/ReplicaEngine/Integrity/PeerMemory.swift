@@ -8,63 +8,83 @@ internal import ZnodeTree
 
 /// Keeps `SyncedPositions`, `RemovedServers` and `KnownDirectories` across restarts, in a `PeersFile`.
 final class PeerMemory {
-    let positions = SyncedPositions()
+    private let options: EngineOptions
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let directory: DataDirectory
+    private let maintenance: Maintenance
+    private let cluster: ClusterView
+    private let versions: CommandVersions
+    private let directories: KnownDirectories
+    private let positions: SyncedPositions
+
     /// The contents that were last read from the file or handed to its writer.
     private var saved = PeersFile()
     private var saveTick = Tick(rawValue: 0)
+    /// `KnownDirectories.changeCount` at the last tick.
+    private var findingCount = 0
 
-    func load(_ engine: ReplicaEngine) {
-        guard let file = PeersFile.read(in: engine.directory) else {
-            let path = engine.directory.path.appending(PeersFile.name)
-            return engine.diagnostics.log("ignoring an unreadable file; it will be written again", ["path": path])
+    init(
+        _ options: EngineOptions, _ time: DriverClock, _ diagnostics: Diagnostics, _ directory: DataDirectory,
+        _ maintenance: Maintenance, _ cluster: ClusterView, _ versions: CommandVersions,
+        _ directories: KnownDirectories, _ positions: SyncedPositions
+    ) {
+        (self.options, self.time, self.diagnostics, self.directory) = (options, time, diagnostics, directory)
+        (self.maintenance, self.cluster, self.versions) = (maintenance, cluster, versions)
+        (self.directories, self.positions) = (directories, positions)
+    }
+
+    func load() {
+        guard let file = PeersFile.read(in: directory) else {
+            let path = directory.path.appending(PeersFile.name)
+            return diagnostics.log("ignoring an unreadable file; it will be written again", ["path": path])
         }
         saved = file
         for (replica, position) in file.positions { positions.restore(position, of: replica) }
         positions.earlier = file.earlier
-        for directory in file.formerVoters { engine.directories.record(.formerVoter, of: directory, engine) }
-        for directory in file.duplicates { engine.directories.record(.duplicate, of: directory, engine) }
+        for voter in file.formerVoters { directories.record(.formerVoter, of: voter) }
+        for duplicate in file.duplicates { directories.record(.duplicate, of: duplicate) }
         // A server may have been added again since the file was written.
-        for (replica, cutOff) in file.removed where !engine.cluster.isMember(replica) {
-            engine.cluster.removed.restore(cutOff, of: replica)
+        for (replica, cutOff) in file.removed where !cluster.isMember(replica) {
+            cluster.removed.restore(cutOff, of: replica)
         }
     }
 
-    /// Lets the next tick save changes without the usual delay.
-    func saveSoon() { saveTick = Tick(rawValue: 0) }
-
-    /// Saves changes in the background, at most once per `peersFileMilliseconds`.
-    func tick(_ engine: ReplicaEngine) {
-        guard engine.time.now >= saveTick, let period = engine.cluster.options?.peersFileMilliseconds else { return }
-        saveTick = engine.time.now.adding(milliseconds: period)
-        guard let file = unsaved(engine) else { return }
+    /// Saves changes in the background, at most once per `peersFileMilliseconds`. A new finding about a directory is
+    /// saved at once.
+    func tick() {
+        if exchange(&findingCount, with: directories.changeCount) != directories.changeCount { saveTick = time.now }
+        guard time.now >= saveTick, let period = cluster.options?.peersFileMilliseconds else { return }
+        saveTick = time.now.adding(milliseconds: period)
+        guard let file = unsaved() else { return }
         saved = file
-        let job: @Sendable () -> MaintenanceOutcome = { [directory = engine.directory] in
+        let job: @Sendable () -> MaintenanceOutcome = { [directory] in
             do throws(FileError) { try file.write(in: directory) } catch { return .peersUnsaved(error) }
             return .done
         }
-        engine.maintenance.transfers.perform(job) { .peersUnsaved(nil) }
+        maintenance.transfers.perform(job) { .peersUnsaved(nil) }
     }
 
     /// The background write has failed or was cancelled, and must be repeated.
-    func writeFailed(_ error: FileError?, _ engine: ReplicaEngine) {
+    func writeFailed(_ error: FileError?) {
         saved = PeersFile()
-        if let error { engine.diagnostics.log("cannot save how far the peers have synced", ["error": error]) }
+        if let error { diagnostics.log("cannot save how far the peers have synced", ["error": error]) }
     }
 
     /// Saves changes at shutdown, after the maintenance threads have stopped.
-    func close(_ engine: ReplicaEngine) { try? unsaved(engine)?.write(in: engine.directory) }
+    func close() { try? unsaved()?.write(in: directory) }
 
     /// Returns nil if nothing has changed. With fsync disabled no position is saved, because a power failure of the whole
     /// cluster could leave every log behind the file.
-    private func unsaved(_ engine: ReplicaEngine) -> PeersFile? {
+    private func unsaved() -> PeersFile? {
         var file = PeersFile()
-        let isSynced = engine.options.log.syncMode != .unsafeNoSync
+        let isSynced = options.log.syncMode != .unsafeNoSync
         if isSynced { file.positions = positions.all }
-        file.removed = engine.cluster.removed.cutOffs
+        file.removed = cluster.removed.cutOffs
         // The other lines need version 2 of the file, which release 0.3 would ignore after a rollback.
-        if engine.versions.active >= CommandVersion.sixth {
+        if versions.active >= CommandVersion.sixth {
             if isSynced { file.earlier = positions.earlier }
-            (file.formerVoters, file.duplicates) = (engine.directories.formerVoters, engine.directories.duplicates)
+            (file.formerVoters, file.duplicates) = (directories.formerVoters, directories.duplicates)
         }
         return file == saved ? nil : file
     }

@@ -11,6 +11,15 @@ internal import SystemPackage
 /// remembers how far its peers had synced, and says so in the first message on every new connection. A replica whose log ends
 /// before that position stops before it handles any other message of that peer.
 final class SyncedPositions {
+    private let replay: ReplayReport
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let directory: DataDirectory
+    private let log: DurableLog
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let cluster: ClusterView
+
     /// By replica.
     @safe @exclusivity(unchecked) private var positions = [SyncedPosition?](repeating: nil, count: 256)
 
@@ -22,6 +31,14 @@ final class SyncedPositions {
 
     /// Oldest first. These directories may return, and may get a vote again.
     var earlier: [Earlier] = []
+
+    init(
+        _ replay: ReplayReport, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
+        _ log: DurableLog, _ links: PeerLinks, _ consensus: ConsensusDriver, _ cluster: ClusterView
+    ) {
+        (self.replay, self.diagnostics, self.faults, self.directory) = (replay, diagnostics, faults, directory)
+        (self.log, self.links, self.consensus, self.cluster) = (log, links, consensus, cluster)
+    }
 
     var all: [ReplicaID: SyncedPosition] {
         var all: [ReplicaID: SyncedPosition] = [:]
@@ -61,33 +78,33 @@ final class SyncedPositions {
     /// Tells a voter that has just connected the highest slot and ballot that it is known to have synced, so that it
     /// can detect a start from an old disk image. Non-voters are skipped, because their lost state cannot affect a
     /// quorum.
-    func remind(_ peer: ReplicaID, _ engine: ReplicaEngine) {
-        guard engine.cluster.voters.contains(peer), engine.links.checksHistory(peer) else { return }
-        if let position = positions[Int(peer.rawValue)] { engine.links.send(.synced(position), to: peer) }
-        for entry in earlier where entry.replica == peer { engine.links.send(.synced(entry.position), to: peer) }
+    func remind(_ peer: ReplicaID) {
+        guard cluster.voters.contains(peer), links.checksHistory(peer) else { return }
+        if let position = positions[Int(peer.rawValue)] { links.send(.synced(position), to: peer) }
+        for entry in earlier where entry.replica == peer { links.send(.synced(entry.position), to: peer) }
     }
 
     /// Stops this replica, and marks its directory, if it has lost what a peer knows it to have synced.
-    static func check(_ position: SyncedPosition, from peer: ReplicaID, _ engine: ReplicaEngine) {
-        let promised = engine.consensus.state.promised
+    func check(_ position: SyncedPosition, from peer: ReplicaID) {
+        let promised = consensus.state.promised
         // Slots covered by an installed snapshot are not in the log, but count as synced, even if the store that held
         // them was lost since.
-        let slot = max(engine.consensus.state.lastAcceptedSlot, engine.log.firstRetainedSlot.previous)
-        guard position.incarnation == engine.cluster.identity.incarnation,
+        let slot = max(consensus.state.lastAcceptedSlot, log.firstRetainedSlot.previous)
+        guard position.incarnation == cluster.identity.incarnation,
             position.promised > promised || position.slot > slot,
             // If the log was written with fsync disabled, the operator has accepted that a crash loses recent writes.
-            !engine.replay.log.wasUnsafeNoSync
+            !replay.log.wasUnsafeNoSync
         else { return }
         let reason =
-            "the data directory is an old copy: server \(engine.cluster.serverID(of: peer)) saw it sync slot \(position.slot.rawValue) and "
+            "the data directory is an old copy: server \(cluster.serverID(of: peer)) saw it sync slot \(position.slot.rawValue) and "
             + "ballot round \(position.promised.round), but it ends at slot \(slot.rawValue) and round \(promised.round)"
-        let (directory, bytes) = (engine.directory, Array("\(reason)\n".utf8))
+        let bytes = Array("\(reason)\n".utf8)
         do throws(FileError) {
-            try unsafe directory.fileSystem.replaceFile(markerPath(in: directory), with: bytes.span.bytes)
+            try unsafe directory.fileSystem.replaceFile(Self.markerPath(in: directory), with: bytes.span.bytes)
         } catch {
-            engine.diagnostics.log("cannot mark the data directory as an old copy", ["error": error])
+            diagnostics.log("cannot mark the data directory as an old copy", ["error": error])
         }
-        engine.faults.stop("\(reason); \(remedy(directory))")
+        faults.stop("\(reason); \(Self.remedy(directory))")
     }
 
     /// Throws if a marker file says that the data directory is an outdated copy. The marker is needed because the peers

@@ -7,6 +7,18 @@ internal import ZnodeTree
 /// that has caught up. On the leader, it also proposes the membership changes that bring the membership in line with
 /// the server list. The article *Replication* has the safety argument.
 final class Admission {
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let versions: CommandVersions
+    private let records: RecordLog
+    private let intake: CommandIntake
+    private let reports: ProgressReports
+    private let directories: KnownDirectories
+
     /// Whether this replica was able to vote at the last tick; nil before the first tick.
     private(set) var isVoting: Bool?
     /// Leader only: whether this replica must transfer leadership, because the next membership change removes its vote
@@ -28,132 +40,142 @@ final class Admission {
     /// A learner that lags by no more than this many slots counts as caught up, and can get a vote.
     private static let lagSlotCountMax: UInt64 = 256
 
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ links: PeerLinks, _ consensus: ConsensusDriver,
+        _ slots: Slots, _ cluster: ClusterView, _ versions: CommandVersions, _ records: RecordLog,
+        _ intake: CommandIntake, _ reports: ProgressReports, _ directories: KnownDirectories
+    ) {
+        (self.time, self.diagnostics, self.links, self.consensus) = (time, diagnostics, links, consensus)
+        (self.slots, self.cluster, self.versions, self.records) = (slots, cluster, versions, records)
+        (self.intake, self.reports, self.directories) = (intake, reports, directories)
+    }
+
     /// Lets the next tick request a vote or propose a membership change without the usual delay. Called when the
     /// leader, the membership or the server list has changed.
     func reconsider(now: Tick) { (requestTick, stepTick) = (now, now) }
 
     func peerDisconnected(_ replica: ReplicaID) { caughtUp[replica] = nil }
 
-    func tick(_ engine: ReplicaEngine) {
-        noteVote(engine)
+    func tick() {
+        noteVote()
         needsSuccessor = false
-        if engine.consensus.isProposing { proposeNextStep(engine) }
-        let leader = engine.consensus.followedLeader
-        guard engine.time.now >= requestTick, !engine.consensus.isLeading, leader != .none, needsVote(engine) else {
+        if consensus.isProposing { proposeNextStep() }
+        let leader = consensus.followedLeader
+        guard time.now >= requestTick, !consensus.isLeading, leader != .none, needsVote() else {
             return
         }
-        requestTick = engine.time.now.adding(milliseconds: Self.requestPeriodMilliseconds)
-        engine.links.send(.admission, to: leader)
+        requestTick = time.now.adding(milliseconds: Self.requestPeriodMilliseconds)
+        links.send(.admission, to: leader)
     }
 
     /// Whether this replica has a vote, or is about to get one.
-    func isMeantToVote(_ engine: ReplicaEngine) -> Bool {
-        wantedMembers(engine).voters.contains(engine.cluster.own)
+    func isMeantToVote() -> Bool {
+        wantedMembers().voters.contains(cluster.own)
     }
 
     // MARK: Requesting a vote
 
-    private func noteVote(_ engine: ReplicaEngine) {
+    private func noteVote() {
         let wasVoting = isVoting
-        isVoting = engine.consensus.state.mayVote && (wasVoting == true || engine.records.isAppliedDurable)
+        isVoting = consensus.state.mayVote && (wasVoting == true || records.isAppliedDurable)
         guard wasVoting != nil, wasVoting != isVoting else { return }
-        engine.diagnostics.log(
+        diagnostics.log(
             isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
     }
 
     /// Whether this replica should ask the leader for a vote. It should if another data directory holds the vote of
     /// its server ID. A learner should ask only once it has caught up. If it got its vote earlier, quorums that need it
     /// would stall until it had caught up.
-    private func needsVote(_ engine: ReplicaEngine) -> Bool {
-        let own = engine.consensus.state.configuration.identity
-        if engine.cluster.voters.contains(own.replica) { return replacesVoter(own, engine) }
-        return isMeantToVote(engine)
-            && engine.slots.applied.rawValue + Self.lagSlotCountMax >= engine.consensus.state.announcedThrough.rawValue
+    private func needsVote() -> Bool {
+        let own = consensus.state.configuration.identity
+        if cluster.voters.contains(own.replica) { return replacesVoter(own) }
+        return isMeantToVote()
+            && slots.applied.rawValue + Self.lagSlotCountMax >= consensus.state.announcedThrough.rawValue
     }
 
     /// Whether the newest membership has a voter with the candidate's ID and another incarnation.
-    private func replacesVoter(_ candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> Bool {
-        engine.cluster.members.contains {
+    private func replacesVoter(_ candidate: ReplicaIdentity) -> Bool {
+        cluster.members.contains {
             $0.isVoter && $0.identity.replica == candidate.replica && $0.identity != candidate
         }
     }
 
     // MARK: Granting a vote
 
-    func noteContact(with sender: ReplicaIdentity, _ engine: ReplicaEngine) {
-        if engine.consensus.isLeading, !replacesVoter(sender, engine) { lastContacts[sender.replica] = engine.time.now }
+    func noteContact(with sender: ReplicaIdentity) {
+        if consensus.isLeading, !replacesVoter(sender) { lastContacts[sender.replica] = time.now }
     }
 
     /// Handles a peer's request to become a voter. The request takes effect only if this replica is the leader and no
     /// membership change is in flight. The peer repeats it periodically.
-    func receiveRequest(from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
-        guard sender.replica != engine.cluster.own, !engine.isDuplicate(sender) else { return }
-        if let id = engine.links.versions[sender.replica]?.serverID, engine.cluster.isTaken(for: id) { return }
-        guard replacesVoter(sender, engine) else {
-            caughtUp[sender.replica] = (sender.incarnation, engine.time.now)
-            return proposeNextStep(engine)
+    func receiveRequest(from sender: ReplicaIdentity) {
+        guard sender.replica != cluster.own, !directories.isDuplicate(sender) else { return }
+        if let id = links.versions[sender.replica]?.serverID, cluster.isTaken(for: id) { return }
+        guard replacesVoter(sender) else {
+            caughtUp[sender.replica] = (sender.incarnation, time.now)
+            return proposeNextStep()
         }
-        guard mayChange(engine), let changed = engine.cluster.newestMembership.readmitting(sender) else { return }
-        let contact = max(lastContacts[sender.replica] ?? engine.consensus.leadingSince, engine.consensus.leadingSince)
-        guard engine.time.now < contact.adding(milliseconds: engine.consensus.state.electionTimeoutMilliseconds) else {
-            return propose(changed, engine)
+        guard mayChange(), let changed = cluster.newestMembership.readmitting(sender) else { return }
+        let contact = max(lastContacts[sender.replica] ?? consensus.leadingSince, consensus.leadingSince)
+        guard time.now < contact.adding(milliseconds: consensus.state.electionTimeoutMilliseconds) else {
+            return propose(changed)
         }
-        engine.diagnostics.counters.refusedAdmissions += 1
+        diagnostics.counters.refusedAdmissions += 1
         let count = refused.map { $0.candidate == sender ? $0.count + 1 : 1 } ?? 1
         refused = (sender, count)
         // Log only the second refusal in a row. The first is normal, because the replaced server counts as alive for
         // one election timeout after its last message.
         if count == 2 {
-            engine.diagnostics.log(
+            diagnostics.log(
                 "a server cannot rejoin as a voter: the data directory that it would replace is still in use",
-                ["server": engine.cluster.serverID(of: sender.replica)])
+                ["server": cluster.serverID(of: sender.replica)])
         }
     }
 
     // MARK: Changing the membership
 
-    private func mayChange(_ engine: ReplicaEngine) -> Bool {
-        engine.consensus.isProposing && engine.slots.applied.next >= engine.cluster.newestFirstSlot
-            && !engine.intake.hasDecisions
+    private func mayChange() -> Bool {
+        consensus.isProposing && slots.applied.next >= cluster.newestFirstSlot
+            && !intake.hasDecisions
     }
 
     /// Proposes `changed` as the next membership. The command carries the first slot of the current membership and the
     /// version of the server list. So it takes effect at most once, and only if the server list has not changed
     /// meanwhile.
-    private func propose(_ changed: Membership, _ engine: ReplicaEngine) {
-        invariant(mayChange(engine), "a membership change while another one is in flight")
+    private func propose(_ changed: Membership) {
+        invariant(mayChange(), "a membership change while another one is in flight")
         let body = ChangeMembershipBody(
-            expectedFirstSlot: engine.cluster.newestFirstSlot,
-            delaySlotCount: UInt32(engine.consensus.state.configuration.membershipDelaySlotCount),
-            present: MembershipCodec.encode(engine.cluster.newestMembership), changed: MembershipCodec.encode(changed))
-        _ = engine.intake.submitInternal(
-            .changeMembership, session: .none, attachment: .none, sequence: engine.cluster.listedVersion
+            expectedFirstSlot: cluster.newestFirstSlot,
+            delaySlotCount: UInt32(consensus.state.configuration.membershipDelaySlotCount),
+            present: MembershipCodec.encode(cluster.newestMembership), changed: MembershipCodec.encode(changed))
+        _ = intake.submitInternal(
+            .changeMembership, session: .none, attachment: .none, sequence: cluster.listedVersion
         ) {
             body.append(to: $0)
         }
     }
 
     /// Proposes the next step towards the wanted membership. A leader keeps its own vote until it has transferred leadership.
-    private func proposeNextStep(_ engine: ReplicaEngine) {
-        guard engine.time.now >= stepTick, mayChange(engine) else { return }
-        let nextStepTick = engine.time.now.adding(milliseconds: Self.stepPeriodMilliseconds)
+    private func proposeNextStep() {
+        guard time.now >= stepTick, mayChange() else { return }
+        let nextStepTick = time.now.adding(milliseconds: Self.stepPeriodMilliseconds)
         // A new command version takes effect only with a proposal, so propose a no-op in case no client writes. Until
         // the new version is active, a member that has failed permanently cannot be removed.
-        if engine.cluster.options?.servers != nil, engine.versions.next() > engine.versions.active {
+        if cluster.options?.servers != nil, versions.next() > versions.active {
             stepTick = nextStepTick
-            engine.intake.submitNoOp()
+            intake.submitNoOp()
             return
         }
-        let (present, wanted) = (engine.cluster.newestMembership, wantedMembers(engine))
-        let keepsVote = wanted.voters.contains(engine.cluster.own)
-        let lease = engine.versions.active >= CommandVersion.third ? engine.cluster.policy.leaseMilliseconds : 0
+        let (present, wanted) = (cluster.newestMembership, wantedMembers())
+        let keepsVote = wanted.voters.contains(cluster.own)
+        let lease = versions.active >= CommandVersion.third ? cluster.policy.leaseMilliseconds : 0
         guard !keepsVote || wanted != ConfiguredMembers(present) || lease != present.leaseMilliseconds,
-            var next = engine.consensus.state.mayVote ? step(from: present, to: wanted, engine) : present
+            var next = consensus.state.mayVote ? step(from: present, to: wanted) : present
         else { return }
         next.leaseMilliseconds = lease
-        guard next != present else { return needsSuccessor = !keepsVote || !engine.consensus.state.mayVote }
+        guard next != present else { return needsSuccessor = !keepsVote || !consensus.state.mayVote }
         stepTick = nextStepTick
-        propose(next, engine)
+        propose(next)
     }
 
     /// Returns the next membership on the way to `wanted`. Its voters are this leader, and the wanted voters that
@@ -164,8 +186,8 @@ final class Admission {
     /// quorum if either fails.
     ///
     /// - Returns: nil if the step must wait.
-    private func step(from present: Membership, to wanted: ConfiguredMembers, _ engine: ReplicaEngine) -> Membership? {
-        let own = engine.cluster.own
+    private func step(from present: Membership, to wanted: ConfiguredMembers) -> Membership? {
+        let own = cluster.own
         var members: [Member] = []
         for replica in wanted.voters + wanted.observers + (wanted.contains(own) ? [] : [own]) {
             let unknown = ReplicaIdentity(replica: replica, incarnation: ClusterBootstrap.unknownIncarnation)
@@ -173,9 +195,9 @@ final class Admission {
                 present.index(of: replica).map { present.members[$0] } ?? Member(identity: unknown, isVoter: false)
             if !wanted.voters.contains(replica) {
                 member.isVoter = replica == own
-            } else if !member.isVoter, engine.health(of: replica) != .away {
+            } else if !member.isVoter, reports.health(of: replica) != .away {
                 guard let ready = caughtUp[replica],
-                    engine.time.now <= ready.at.adding(milliseconds: 3 * Self.requestPeriodMilliseconds)
+                    time.now <= ready.at.adding(milliseconds: 3 * Self.requestPeriodMilliseconds)
                 else { return nil }
                 member = Member(
                     identity: ReplicaIdentity(replica: replica, incarnation: ready.incarnation), isVoter: true)
@@ -185,8 +207,8 @@ final class Admission {
         // A voter counts as healthy only if the server that reports is the incarnation in the membership. A new data
         // directory with the same ID cannot vote in place of the lost one.
         let healthy = members.filter(\.isVoter).map(\.identity).filter { voter in
-            engine.health(of: voter.replica) == .current
-                && engine.reports[voter.replica]?.incarnation ?? voter.incarnation == voter.incarnation
+            reports.health(of: voter.replica) == .current
+                && reports[voter.replica]?.incarnation ?? voter.incarnation == voter.incarnation
         }
         guard healthy.count(where: { wanted.voters.contains($0.replica) }) > wanted.voters.count / 2 else { return nil }
         // If the server list has the maximum size and omits this leader, keeping the leader exceeds the member limit by
@@ -203,13 +225,13 @@ final class Admission {
     /// Returns the voters and observers that the cluster should have: those of the server list, if there is one.
     /// Otherwise they are the current members, where the configuration can promote a member to a voter but cannot
     /// demote one.
-    private func wantedMembers(_ engine: ReplicaEngine) -> ConfiguredMembers {
-        if let listed = engine.cluster.listedServers?.members { return listed }
-        let configured = engine.cluster.options?.voters ?? []
-        let members = engine.cluster.members.map { member in
+    private func wantedMembers() -> ConfiguredMembers {
+        if let listed = cluster.listedServers?.members { return listed }
+        let configured = cluster.options?.voters ?? []
+        let members = cluster.members.map { member in
             Member(identity: member.identity, isVoter: member.isVoter || configured.contains(member.identity.replica))
         }
-        return ConfiguredMembers(Membership(members) ?? engine.cluster.newestMembership)
+        return ConfiguredMembers(Membership(members) ?? cluster.newestMembership)
     }
 }
 

@@ -15,6 +15,16 @@ final class ProgressReports {
         var received: Tick
     }
 
+    private let time: DriverClock
+    private let log: DurableLog
+    private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let records: RecordLog
+    private let receiver: SnapshotReceiver
+
+    private var freshness = Freshness()
     /// The last report of each connected peer.
     private var others: [ReplicaID: Report] = [:]
     /// The last slot that is applied and durable here.
@@ -26,67 +36,84 @@ final class ProgressReports {
 
     private static let periodMilliseconds: UInt64 = 1_000
 
+    init(
+        _ time: DriverClock, _ log: DurableLog, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots,
+        _ cluster: ClusterView, _ records: RecordLog, _ receiver: SnapshotReceiver
+    ) {
+        (self.time, self.log, self.links, self.consensus, self.slots) = (time, log, links, consensus, slots)
+        (self.cluster, self.records, self.receiver) = (cluster, records, receiver)
+    }
+
     subscript(replica: ReplicaID) -> Report? { others[replica] }
 
     func connectionChanged(_ replica: ReplicaID, now: Tick) { (others[replica], dueTick) = (nil, now) }
 
-    func health(of replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaHealth {
-        if replica == engine.cluster.own {
-            let isFresh = engine.freshness.tick.map {
-                engine.time.now < $0.adding(milliseconds: Self.periodMilliseconds)
+    /// See `Freshness.tick`.
+    var freshTick: Tick? { freshness.tick }
+
+    func renewFreshness() {
+        freshness.note(
+            applied: slots.applied, announced: consensus.state.announcedThrough,
+            confirmed: consensus.state.confirmedTick)
+    }
+
+    func health(of replica: ReplicaID) -> ReplicaHealth {
+        guard cluster.isClustered else { return .current }
+        if replica == cluster.own {
+            let isFresh = freshness.tick.map {
+                time.now < $0.adding(milliseconds: Self.periodMilliseconds)
             }
-            return isFresh == true && !engine.receiver.isInstalling ? .current : .behind
+            return isFresh == true && !receiver.isInstalling ? .current : .behind
         }
         // Peers that run version 0.1 send no progress reports, so assume that they are up to date.
-        if let versions = engine.links.versions[replica], versions.commands < CommandVersion.third { return .current }
+        if let versions = links.versions[replica], versions.commands < CommandVersion.third { return .current }
         guard let report = others[replica],
-            engine.time.now < report.received.adding(milliseconds: 2 * Self.periodMilliseconds)
+            time.now < report.received.adding(milliseconds: 2 * Self.periodMilliseconds)
         else { return .away }
         return report.currentSince == nil ? .behind : .current
     }
 
     /// Whether a quorum of the newest membership's voters has synced all slots before the one at which that membership
     /// takes effect.
-    func hasQuorumSyncedEarlierSlots(_ engine: ReplicaEngine) -> Bool {
-        let count = engine.cluster.members.filter(\.isVoter).map(\.identity).count { voter in
+    func hasQuorumSyncedEarlierSlots() -> Bool {
+        let count = cluster.members.filter(\.isVoter).map(\.identity).count { voter in
             let report = others[voter.replica].flatMap { $0.incarnation == voter.incarnation ? $0 : nil }
             let durable =
-                voter == engine.consensus.state.configuration.identity ? durableThrough : report?.durableThrough
-            return durable.map { $0.next >= engine.cluster.newestFirstSlot } ?? false
+                voter == consensus.state.configuration.identity ? durableThrough : report?.durableThrough
+            return durable.map { $0.next >= cluster.newestFirstSlot } ?? false
         }
-        return count >= engine.cluster.newestMembership.quorumCount
+        return count >= cluster.newestMembership.quorumCount
     }
 
     /// Sends a progress report to the peers once a second. A report also goes out at once if this replica has caught
     /// up, has fallen behind, or has just synced all slots before the newest membership, because a reconfiguration may
     /// be waiting for that.
-    func tick(_ engine: ReplicaEngine) {
-        if let mark, mark.sequence <= engine.log.durableSequence {
+    func tick() {
+        if let mark, mark.sequence <= log.durableSequence {
             durableThrough = max(durableThrough, mark.slot)
             self.mark = nil
         }
-        if mark == nil, !engine.records.lacksValue(through: engine.slots.applied) {
-            mark = (min(engine.slots.applied, engine.records.recordedChosenSlot), engine.slots.appliedSequence)
+        if mark == nil, !records.lacksValue(through: slots.applied) {
+            mark = (min(slots.applied, records.recordedChosenSlot), slots.appliedSequence)
         }
-        let isCurrent = health(of: engine.cluster.own, engine) == .current
-        let firstSlot = engine.cluster.newestFirstSlot
+        let isCurrent = health(of: cluster.own) == .current
+        let firstSlot = cluster.newestFirstSlot
         let reachesMembership = sent.durableThrough.next < firstSlot && firstSlot <= durableThrough.next
-        guard engine.time.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
+        guard time.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
         sent = (durableThrough, isCurrent)
-        dueTick = engine.time.now.adding(milliseconds: Self.periodMilliseconds)
-        for replica in engine.links.connected where engine.links.commandVersion(of: replica) >= CommandVersion.third {
-            engine.links.send(.standing(durableThrough: durableThrough, isCurrent: isCurrent), to: replica)
+        dueTick = time.now.adding(milliseconds: Self.periodMilliseconds)
+        for replica in links.connected where links.commandVersion(of: replica) >= CommandVersion.third {
+            links.send(.standing(durableThrough: durableThrough, isCurrent: isCurrent), to: replica)
         }
     }
 
-    func receive(durableThrough slot: Slot, isCurrent: Bool, from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
-        let since = others[sender.replica]?.currentSince ?? engine.time.now
+    func receive(durableThrough slot: Slot, isCurrent: Bool, from sender: ReplicaIdentity) {
+        let since = others[sender.replica]?.currentSince ?? time.now
         others[sender.replica] = Report(
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
-            received: engine.time.now)
-        if engine.cluster.isCutOff(sender.replica) {
-            engine.links.report(.removed(asOf: engine.slots.applied), to: sender.replica)
+            received: time.now)
+        if cluster.isCutOff(sender.replica) {
+            links.report(.removed(asOf: slots.applied), to: sender.replica)
         }
-        engine.step { $0.peerReportedChosen(through: slot, from: sender.replica, into: &$1) }
     }
 }

@@ -1,5 +1,6 @@
 package import Consensus
 package import CoreTypes
+internal import ZnodeTree
 
 /// The servers of the cluster, for other modules. `ClusterView` documents these members.
 extension ReplicaEngine {
@@ -28,5 +29,29 @@ extension ReplicaEngine {
     package var reportedLeaderID: Int {
         if leader != .none { return serverID(of: leader).rawValue }
         return members.contains { serverID(of: $0.identity.replica).rawValue == 0 } ? -1 : 0
+    }
+
+    // MARK: Reconfiguration; see `ReconfigurationPlanner`
+
+    package func isWellFormed(_ change: ServerChange) -> Bool { planner.isWellFormed(change) }
+    package func plan(_ change: ServerChange) throws(ServerChangeRefusal) -> ServerChangePlan {
+        try planner.plan(change)
+    }
+    package func nominate(_ change: ServerChange) { planner.nominate(change) }
+    package func nominatedHost(of replica: ReplicaID) -> String? { planner.nominatedHost(of: replica) }
+
+    /// Sends a change to the leader without a session. The change may be lost, so the caller may resend it. It takes
+    /// effect at most once, because it carries the version of the list that it was based on.
+    package func submit(_ plan: ServerChangePlan) {
+        guard intake.refusal(ofByteCount: plan.command.text.count) == .accepted else { return }
+        let (body, batch) = (ByteBuilder(), intake.proposals.makeBatch())
+        plan.command.append(to: body)
+        batch.append(
+            CommandHeader(.setServers, session: .none, attachment: .none), identities: RawSpan(), body: body.bytes)
+        if consensus.isLeading {
+            intake.proposals.waiting.append(batch)
+        } else if consensus.followedLeader != .none {
+            forwarder.send(batch)
+        }
     }
 }

@@ -1,7 +1,6 @@
 package import Consensus
 internal import CoreTypes
 package import ZnodeTree
-internal import ZooKeeperWire
 
 /// Prevents two server IDs from using the same replica number.
 extension ReplicaEngine {
@@ -19,28 +18,6 @@ extension ReplicaEngine {
         guard let reason = cluster.assignedID(of: peer.replica).flatMap(id.collision(with:)) else { return nil }
         let isMember = activeMemberships.contains { $0.members.contains { $0.identity == peer } }
         return isMember || health(of: options.replica) == .current ? reason : nil
-    }
-
-    /// Rejects a new server list that assigns a replica number to another server ID while the previous holder is still
-    /// listed, a member or connected. Otherwise the new server would seem to have the previous one's vote, and the
-    /// reconfiguration would count as complete too early.
-    func checkServerIDs(from present: ServerList, to next: ServerList) throws(ServerChangeRefusal) {
-        for id in next.ids {
-            let isInUse = isMember(id.replica) || links.versions[id.replica] != nil || id.replica == options.replica
-            let holder = present[id.replica]?.member.id ?? (isInUse ? serverID(of: id.replica) : id)
-            if let reason = id.collision(with: holder) {
-                throw ServerChangeRefusal(.badArguments, "\(reason), or first remove and stop server \(holder)")
-            }
-        }
-        // Release 0.2 stops if the server list contains an extended ID (0, or above 254), so all servers must be
-        // upgraded first.
-        guard commandVersion < ServerID.commandVersion,
-            let id = (next.ids + next.policy.serverIDs).first(where: \.isExtended)
-        else { return }
-        throw ServerChangeRefusal(
-            .unimplemented,
-            "server ID \(id) needs a release after 0.2 on every server: upgrade and start all members, or choose an ID "
-                + "from 1 to \(Limits.replicaNumberMax)")
     }
 }
 

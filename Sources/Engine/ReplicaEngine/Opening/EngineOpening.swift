@@ -413,7 +413,7 @@ struct EngineOpening {
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds
         let engine = ReplicaEngine(parts)
         engine.observer = observer
-        engine.shared.withLock { engine.membership.adopt($0, recovered: recovered, engine) }
+        engine.shared.withLock { engine.membership.adopt($0, recovered: recovered) }
         engine.checkpointer.replaceMissingSnapshot(logBase: recovered.baseSlot)
         let archiver = SnapshotArchiver(
             identity: directory.identityCopyPath, snapshots: directory.snapshots,
@@ -460,8 +460,8 @@ struct EngineOpening {
 extension ReplicaEngine {
     /// Starts as a cluster member, which waits for a leader or for its election timeout.
     fileprivate func follow() {
-        membership.readList(self)
-        peerMemory.load(self)
+        membership.readList()
+        peerMemory.load()
         step { $0.start(at: time.now, into: &$1) }
         if DigestMismatch.outvoted.isRecorded(in: directory) {
             storeFailed(

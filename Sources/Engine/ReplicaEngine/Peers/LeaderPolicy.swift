@@ -6,6 +6,14 @@ internal import PeerWire
 /// Decides whether this replica should lead. There is one rule: a leader that has had a reason to step down for long enough
 /// transfers leadership, and tries again for as long as the reason lasts.
 final class LeaderPolicy {
+    /// How the leader steps down.
+    enum Action {
+        case resign
+        case offerLeadership
+        /// `none` selects the most advanced voter.
+        case transferLeadership(to: ReplicaID)
+    }
+
     private enum Reason: Equatable {
         case storeFailed
         case slowDisk
@@ -52,7 +60,21 @@ final class LeaderPolicy {
         }
     }
 
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let log: DurableLog
     private let links: PeerLinks
+    private let consensus: ConsensusDriver
+    private let slots: Slots
+    private let cluster: ClusterView
+    private let records: RecordLog
+    private let receiver: SnapshotReceiver
+    private let capacity: WriteCapacity
+    private let intake: CommandIntake
+    private let handover: DeadlineHandover
+    private let reports: ProgressReports
+    private let admission: Admission
+
     private let comparison: LinkComparison
     /// Since when this leader has had a reason to step down.
     private var unfitSince: Tick?
@@ -91,7 +113,18 @@ final class LeaderPolicy {
     /// The operator may prefer a leader that is far from the other voters.
     private static let preferredProbeMilliseconds: UInt64 = 1_000
 
-    init(_ links: PeerLinks) { (self.links, comparison) = (links, LinkComparison(links)) }
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ log: DurableLog, _ links: PeerLinks,
+        _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, _ records: RecordLog,
+        _ receiver: SnapshotReceiver, _ capacity: WriteCapacity, _ intake: CommandIntake, _ handover: DeadlineHandover,
+        _ reports: ProgressReports, _ admission: Admission
+    ) {
+        (self.time, self.diagnostics, self.log, self.links, self.consensus) = (time, diagnostics, log, links, consensus)
+        (self.slots, self.cluster, self.records, self.receiver) = (slots, cluster, records, receiver)
+        (self.capacity, self.intake, self.handover, self.reports) = (capacity, intake, handover, reports)
+        self.admission = admission
+        comparison = LinkComparison(links)
+    }
 
     /// Whether this leader proposes nothing more, so that its slow links deliver the proposals in flight to a successor.
     var isDraining: Bool { comparison.successor != nil }
@@ -105,92 +138,92 @@ final class LeaderPolicy {
     /// `leaderlessMillisecondsMax`. The other replicas may be unable to lead, because they lack values that only this
     /// one has, or because they follow a different policy. It transfers leadership as soon as one of them has caught
     /// up.
-    func restrictElections(_ engine: ReplicaEngine) {
-        let (policy, own, now) = (engine.cluster.policy, engine.cluster.own, engine.time.now)
-        engine.consensus.state.hasRoom = engine.records.hasRoomForValues && !engine.receiver.isRepairing
-        let barredLeaders = policy.barredLeaders.filter { engine.cluster.serverID(of: $0.replica) == $0 }.map(\.replica)
-        engine.consensus.state.barredLeaders = barredLeaders
+    func restrictElections() {
+        let (policy, own, now) = (cluster.policy, cluster.own, time.now)
+        consensus.state.hasRoom = records.hasRoomForValues && !receiver.isRepairing
+        let barredLeaders = policy.barredLeaders.filter { cluster.serverID(of: $0.replica) == $0 }.map(\.replica)
+        consensus.state.barredLeaders = barredLeaders
         guard barredLeaders.contains(own) else { return lastLed = nil }
-        let voters = engine.cluster.voters
-        let hasQuorum = voters.count { engine.health(of: $0) != .away } > voters.count / 2
-        let led = engine.health(of: own) == .current || !hasQuorum ? now : lastLed ?? now
+        let voters = cluster.voters
+        let hasQuorum = voters.count { reports.health(of: $0) != .away } > voters.count / 2
+        let led = reports.health(of: own) == .current || !hasQuorum ? now : lastLed ?? now
         lastLed = led
         if now >= led.adding(milliseconds: Self.leaderlessMillisecondsMax) {
-            engine.consensus.state.barredLeaders.removeAll { $0 == own }
+            consensus.state.barredLeaders.removeAll { $0 == own }
         }
     }
 
-    func stepDownIfUnfit(_ engine: ReplicaEngine) {
-        noteReturn(engine)
-        notePause(now: engine.time.now)
-        compareLinks(engine)
-        guard engine.consensus.isLeading, engine.cluster.voters != [engine.cluster.own], let reason = reason(engine)
+    /// Returns nil unless the leader must try to step down now.
+    func review() -> Action? {
+        noteReturn()
+        notePause(now: time.now)
+        compareLinks()
+        guard consensus.isLeading, cluster.hasOtherVoters, let reason = reason()
         else {
             (unfitSince, loggedReason) = (nil, nil)
-            return
+            return nil
         }
-        let (now, terms) = (engine.time.now, reason.terms)
+        let (now, terms) = (time.now, reason.terms)
         let since = unfitSince ?? now
         // Reset the timer for a reason that needs no waiting time (`patience`), so that its duration does not shorten
         // the wait for a later reason.
         unfitSince = terms.patience == 0 ? nil : since
         guard now >= since.adding(milliseconds: terms.patience),
             lastAttempt.map({ now >= $0.adding(milliseconds: terms.retry) }) ?? true
-        else { return }
+        else { return nil }
         lastAttempt = now
-        if loggedReason != reason { engine.diagnostics.log("transferring leadership", ["reason": terms.text]) }
+        if loggedReason != reason { diagnostics.log("transferring leadership", ["reason": terms.text]) }
         loggedReason = reason
         switch reason {
         // Resign instead of transferring leadership. A transfer requires bringing the successor up to date, and this
         // leader lacks values itself.
-        case .cannotCatchUp: engine.step { $0.resign(into: &$1) }
+        case .cannotCatchUp: return .resign
         // A transfer would wait for the proposals in flight, which these links delay.
         case .badLinks:
             lastLinkOffer = now
-            engine.step { $0.offerLeadership(into: &$1) }
+            return .offerLeadership
         case .slowLinks(let successor):
-            guard engine.slots.pending.isEmpty else { return }
+            guard slots.pending.isEmpty else { return nil }
             comparison.reset()
-            engine.transferLeadership(to: successor)
+            return .transferLeadership(to: successor)
         case .preferred(let id):
             preferredAt = now
-            engine.transferLeadership(to: id.replica)
-        default: engine.transferLeadership()
+            return .transferLeadership(to: id.replica)
+        default: return .transferLeadership(to: .none)
         }
     }
 
-    func receive(_ message: ProbeMessage, from peer: ReplicaID, _ engine: ReplicaEngine) {
+    func receive(_ message: ProbeMessage, from peer: ReplicaID) {
         switch message {
         case .probe(let number, _): links.report(.probes(.reply(number: number)), to: peer)
-        case .reply(let number): comparison.receiveReply(number, from: peer, now: engine.time.now)
+        case .reply(let number): comparison.receiveReply(number, from: peer, now: time.now)
         case .request(let number, let byteCount):
-            let (own, consensus) = (engine.cluster.own, engine.consensus.state)
-            guard peer == engine.consensus.leader, consensus.mayVote, consensus.hasRoom,
-                !consensus.barredLeaders.contains(own),
-                !consensus.isFar(consensus.chosenThrough, behind: consensus.announcedThrough)
+            let (own, state) = (cluster.own, consensus.state)
+            guard peer == consensus.leader, state.mayVote, state.hasRoom, !state.barredLeaders.contains(own),
+                !state.isFar(state.chosenThrough, behind: state.announcedThrough)
             else { return }
             comparison.test(
-                engine.cluster.voters.filter { $0 != own && $0 != peer },
-                neededCount: engine.cluster.newestMembership.quorumCount - 1,
-                byteCount: byteCount, for: (peer, number), now: engine.time.now)
+                cluster.voters.filter { $0 != own && $0 != peer },
+                neededCount: cluster.newestMembership.quorumCount - 1,
+                byteCount: byteCount, for: (peer, number), now: time.now)
         }
     }
 
-    private func compareLinks(_ engine: ReplicaEngine) {
-        guard engine.consensus.isProposing, isDraining || engine.time.now >= pauseEffectsEnd else {
+    private func compareLinks() {
+        guard consensus.isProposing, isDraining || time.now >= pauseEffectsEnd else {
             return comparison.reset()
         }
         let pipeline = LinkComparison.Pipeline(
-            applied: engine.slots.applied, lastProposed: engine.slots.pending.lastSlot,
-            appliedByteCount: engine.slots.pending.appliedByteCount,
-            firstByteCount: Int(engine.slots.pending[engine.slots.applied.next]?.value.byteCount ?? 0))
+            applied: slots.applied, lastProposed: slots.pending.lastSlot,
+            appliedByteCount: slots.pending.appliedByteCount,
+            firstByteCount: Int(slots.pending[slots.applied.next]?.value.byteCount ?? 0))
         let isPreferred =
-            engine.cluster.policy.rank(of: engine.cluster.identity.serverID) < engine.cluster.policy.leaders.count
+            cluster.policy.rank(of: cluster.identity.serverID) < cluster.policy.leaders.count
         comparison.watch(
-            pipeline, voters: engine.cluster.voters.filter { $0 != engine.cluster.own },
-            neededCount: engine.cluster.newestMembership.quorumCount - 1,
+            pipeline, voters: cluster.voters.filter { $0 != cluster.own },
+            neededCount: cluster.newestMembership.quorumCount - 1,
             milliseconds: isPreferred ? Self.preferredProbeMilliseconds : LinkComparison.probeMilliseconds,
-            now: engine.time.now)
+            now: time.now)
     }
 
     private func notePause(now: Tick) {
@@ -199,70 +232,70 @@ final class LeaderPolicy {
         pauseEffectsEnd = now.adding(milliseconds: Self.pauseEffectsMilliseconds)
     }
 
-    private func noteReturn(_ engine: ReplicaEngine) {
+    private func noteReturn() {
         // All servers have the same preference once the cluster stores a server list.
-        guard engine.cluster.listedServers == nil else { return resumePreference() }
-        guard let offered = preferredAt, engine.consensus.leadingSince > offered else { return }
+        guard cluster.listedServers == nil else { return resumePreference() }
+        guard let offered = preferredAt, consensus.leadingSince > offered else { return }
         preferredAt = nil
-        let isSoon = engine.consensus.leadingSince < offered.adding(milliseconds: Self.returnMillisecondsMax)
+        let isSoon = consensus.leadingSince < offered.adding(milliseconds: Self.returnMillisecondsMax)
         returnCount = isSoon ? returnCount + 1 : 0
         guard returnCount == Self.returnCountMax else { return }
-        engine.diagnostics.log(
+        diagnostics.log(
             """
             leader preference suspended: the leadership keeps returning to this server; give all servers the same \
             aviary.leaders and aviary.neverLead, or use aviaryctl cluster set
             """)
     }
 
-    private func reason(_ engine: ReplicaEngine) -> Reason? {
-        if engine.receiver.isRepairing { return .storeFailed }
-        if !engine.consensus.isProposing {
-            if !engine.records.hasRoomForValues { return .cannotCatchUp }
-            if engine.consensus.state.chosenThrough < engine.consensus.state.announcedThrough { return .catchingUp }
-        } else if engine.records.isDiskBehind {
+    private func reason() -> Reason? {
+        if receiver.isRepairing { return .storeFailed }
+        if !consensus.isProposing {
+            if !records.hasRoomForValues { return .cannotCatchUp }
+            if consensus.state.chosenThrough < consensus.state.announcedThrough { return .catchingUp }
+        } else if records.isDiskBehind {
             return .slowDisk
-        } else if let batch = engine.intake.proposals.waiting.first, !engine.capacity.hasRoom(for: batch) {
+        } else if let batch = intake.proposals.waiting.first, !capacity.hasRoom(for: batch) {
             let byteCount = batch.bytes.count
-            return engine.log.hasRoom(forByteCount: byteCount, longest: byteCount) ? .checkpointBehind : .logFull
+            return log.hasRoom(forByteCount: byteCount, longest: byteCount) ? .checkpointBehind : .logFull
         }
-        if engine.consensus.state.isDamaged(engine.slots.applied.next) { return .corruptValue }
-        if engine.admission.needsSuccessor { return .losesVote }
-        if !engine.consensus.state.mayVote { return .hasNoVote }
+        if consensus.state.isDamaged(slots.applied.next) { return .corruptValue }
+        if admission.needsSuccessor { return .losesVote }
+        if !consensus.state.mayVote { return .hasNoVote }
         if let successor = comparison.successor { return .slowLinks(successor) }
-        if hasBadLinks(engine) { return .badLinks }
-        return preferredLeader(engine).map(Reason.preferred)
+        if hasBadLinks() { return .badLinks }
+        return preferredLeader().map(Reason.preferred)
     }
 
     /// Needs evidence of an outage, because links that are only slow may be as slow for every other leader.
-    private func hasBadLinks(_ engine: ReplicaEngine) -> Bool {
-        guard engine.consensus.isProposing, engine.time.now >= pauseEffectsEnd,
-            engine.consensus.electionTimeout.hasLongGaps
+    private func hasBadLinks() -> Bool {
+        guard consensus.isProposing, time.now >= pauseEffectsEnd,
+            consensus.electionTimeout.hasLongGaps
         else {
             return false
         }
-        if let offer = lastLinkOffer, offer < engine.consensus.leadingSince,
-            engine.time.now < offer.adding(milliseconds: Self.linkOfferMilliseconds)
+        if let offer = lastLinkOffer, offer < consensus.leadingSince,
+            time.now < offer.adding(milliseconds: Self.linkOfferMilliseconds)
         {
             return false
         }
-        let staleCount = engine.cluster.voters.count { $0 != engine.cluster.own && engine.health(of: $0) == .behind }
-        return staleCount >= engine.cluster.newestMembership.quorumCount
+        let staleCount = cluster.voters.count { $0 != cluster.own && reports.health(of: $0) == .behind }
+        return staleCount >= cluster.newestMembership.quorumCount
     }
 
-    private func preferredLeader(_ engine: ReplicaEngine) -> ServerID? {
-        let policy = engine.cluster.policy
-        guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, engine.consensus.isProposing,
-            engine.consensus.state.memberships.count == 1, returnCount < Self.returnCountMax,
-            !engine.handover.isExpected()
+    private func preferredLeader() -> ServerID? {
+        let policy = cluster.policy
+        guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, consensus.isProposing,
+            consensus.state.memberships.count == 1, returnCount < Self.returnCountMax,
+            !handover.isExpected()
         else { return nil }
-        let eligible = engine.cluster.voters.filter { replica in
-            guard engine.health(of: replica) == .current, let since = engine.reports[replica]?.currentSince else {
+        let eligible = cluster.voters.filter { replica in
+            guard reports.health(of: replica) == .current, let since = reports[replica]?.currentSince else {
                 return false
             }
-            return engine.time.now >= since.adding(milliseconds: Self.probationMilliseconds)
-                && engine.cluster.listedServers?.voters.contains(replica) != false
+            return time.now >= since.adding(milliseconds: Self.probationMilliseconds)
+                && cluster.listedServers?.voters.contains(replica) != false
         }
-        let best = eligible.map(engine.cluster.serverID(of:)).min { policy.rank(of: $0) < policy.rank(of: $1) }
-        return best.flatMap { policy.rank(of: $0) < policy.rank(of: engine.cluster.identity.serverID) ? $0 : nil }
+        let best = eligible.map(cluster.serverID(of:)).min { policy.rank(of: $0) < policy.rank(of: $1) }
+        return best.flatMap { policy.rank(of: $0) < policy.rank(of: cluster.identity.serverID) ? $0 : nil }
     }
 }

@@ -37,11 +37,11 @@ extension ReplicaEngine {
                 .notMember, cause: "this server is not a member of the cluster",
                 remedy: "add it with aviaryctl cluster add on a member, or stop it")
         }
-        let isCurrent = freshness.tick != nil && unconfirmedMilliseconds ?? 0 <= ageMax
+        let isCurrent = reports.freshTick != nil && unconfirmedMilliseconds ?? 0 <= ageMax
         guard isCurrent, mode != .electing else {
             return undecidedSlot ?? disputedTree ?? missingQuorum ?? missingProgress
         }
-        guard !isVoting, admission.isMeantToVote(self) else { return nil }
+        guard !isVoting, admission.isMeantToVote() else { return nil }
         return Outage(
             .awaitingVote, cause: "this server does not vote yet",
             remedy:

@@ -30,9 +30,7 @@ package struct ServerState: Sendable {
 }
 
 extension ReplicaEngine {
-    package func health(of replica: ReplicaID) -> ReplicaHealth {
-        isClustered ? reports.health(of: replica, self) : .current
-    }
+    package func health(of replica: ReplicaID) -> ReplicaHealth { reports.health(of: replica) }
 
     /// The connected peers, members or not, in ascending order.
     package var connectedReplicas: [ReplicaID] { links.connected }
@@ -44,7 +42,7 @@ extension ReplicaEngine {
     package var hasReleasedLeavers: Bool {
         guard let listed = listedServers else { return true }
         return consensus.state.memberships.count == 1 && voters.allSatisfy(listed.voters.contains)
-            && reports.hasQuorumSyncedEarlierSlots(self)
+            && reports.hasQuorumSyncedEarlierSlots()
     }
 
     /// The servers that are listed as voters but do not vote yet.
