@@ -119,7 +119,7 @@ extension ReplicaEngine {
     }
 
     /// A follower begins no slot while its delta is at the limit. A leader keeps applying, but stops proposing
-    /// (`hasRoom`). No replica applies to a store that is about to be replaced.
+    /// (`WriteCapacity`). No replica applies to a store that is about to be replaced.
     private var mayApply: Bool {
         if receiver.blocksApply { return false }
         if consensus.isLeading || deferred.isWithinSlot { return true }
@@ -213,7 +213,7 @@ extension ReplicaEngine {
         guard delivery.run(after: observer) else { return deferred.yield() }
         guard !deferred.isWithinSlot else { return }
         if isClustered {
-            forwarder.releaseCompleted()
+            intake.releaseCompleted()
             digests.applied(appliedSlot)
         }
         barriers.release()

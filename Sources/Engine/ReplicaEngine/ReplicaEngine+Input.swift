@@ -25,7 +25,7 @@ extension ReplicaEngine {
 
     /// The number of the batch that is currently collecting commands. Commands submitted while it has the same value
     /// share a slot.
-    package var batchNumber: UInt64 { inPlace(&intake.proposals) { $0.batchNumber } }
+    package var batchNumber: UInt64 { intake.batchNumber }
 
     package var isCongested: Bool { intake.proposals.isCongested }
 
@@ -46,8 +46,7 @@ extension ReplicaEngine {
     package func openSession(
         _ attachment: AttachmentID, timeoutMilliseconds: UInt32, password: SessionPassword, isHidden: Bool = false
     ) -> SubmitResult {
-        sessions.open(
-            attachment, timeoutMilliseconds: timeoutMilliseconds, password: password, isHidden: isHidden)
+        sessions.open(attachment, timeoutMilliseconds: timeoutMilliseconds, password: password, isHidden: isHidden)
     }
 
     /// Requests to attach to an existing session. The request is validated at apply time, and the gateway receives the
@@ -105,11 +104,8 @@ extension ReplicaEngine {
         gateways.watches.removeAll(of: attachment)
         barriers.remove(of: attachment)
         sessions.detach(attachment)
-        // Stop waiting for the result of the attachment's open-session or attach-session command, because no session
-        // event will be delivered to a detached attachment. The command may already be in a closed batch, or still in
-        // the current one.
-        intake.outstanding.forgetAttaching(attachment)
-        _ = intake.proposals.current.complete(attachment, 0)
+        // No session event will be delivered to a detached attachment.
+        intake.forgetAttaching(attachment)
     }
 
     /// Calls `barrierReached` on the attachment's gateway once this replica has applied every command that it accepted

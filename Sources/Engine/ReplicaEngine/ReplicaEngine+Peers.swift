@@ -106,8 +106,7 @@ extension ReplicaEngine {
         guard stopReason == nil else { return nil }
         if let refusal = refusal(of: replica, commandVersion: commandVersion) { return refusal }
         let id = serverID ?? ServerID(replica)
-        links.lastKnownIDs[replica] = id
-        links.versions[replica] = PeerLinks.Versions(serverID: id, commands: commandVersion, messages: messageVersion)
+        links.peerConnected(replica, .init(serverID: id, commands: commandVersion, messages: messageVersion))
         positions.remind(replica)
         directories.share(with: replica)
         reports.connectionChanged(replica, now: time.now)
@@ -120,8 +119,8 @@ extension ReplicaEngine {
 
     package func peerDisconnected(_ replica: ReplicaID) {
         guard stopReason == nil else { return }
-        links.versions[replica] = nil
-        sender.quickest.forget()
+        links.peerDisconnected(replica)
+        sender.forgetQuickest()
         reports.connectionChanged(replica, now: time.now)
         admission.peerDisconnected(replica)
         consensus.electionTimeout.disconnected(replica)
@@ -158,7 +157,7 @@ extension ReplicaEngine {
                 (try? ProposalHeader(payload))?.commandCount == value.commandCount
             else { return }
             if let refusal = options.refusal(of: payload, in: slot) { return stop(refusal) }
-            let batch = intake.proposals.makeBatch()
+            let batch = intake.makeBatch()
             batch.replace(with: payload, commandCount: Int(value.commandCount))
             records.arrived = (slot, batch)
         }
@@ -216,7 +215,7 @@ extension ReplicaEngine {
         }
         admission.reconsider(now: time.now)
         barriers.leaderChanged()
-        sender.quickest.forget()
-        intake.proposals.waiting.removeAll()
+        sender.forgetQuickest()
+        intake.dropWaiting()
     }
 }

@@ -8,8 +8,7 @@ extension ReplicaEngine {
     /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
         while consensus.isProposing, let batch = intake.proposals.waiting.first, capacity.hasRoom(for: batch),
-            !consensus.state.isBacklogged,
-            !leaderPolicy.isDraining
+            !consensus.state.isBacklogged, !leaderPolicy.isDraining
         {
             guard propose(batch) else { break }
         }
@@ -32,8 +31,7 @@ extension ReplicaEngine {
             return false
         }
         batch.seal()
-        intake.proposals.waiting.removeFirst()
-        if !isClustered { intake.proposals.byteCount -= batch.commandByteCount }
+        intake.dequeue(batch)
         slots.pending.hold(PendingValue(ballot: consensus.state.promised, value: value, batch: batch), in: slot)
         diagnostics.counters.proposals += 1
         interpretEffects()

@@ -79,7 +79,7 @@ extension ReplicaEngine {
         case .transferLeadership(let successor): transferLeadership(to: successor)
         case nil: break
         }
-        forwarder.releaseCompleted()
+        intake.releaseCompleted()
         forwarder.tick()
         receiver.tick()
         snapshotSender.tick()

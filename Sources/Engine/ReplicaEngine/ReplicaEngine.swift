@@ -22,9 +22,12 @@ package import ZnodeTree
 /// own. The log's writer and the maintenance threads wake the driver, which calls `processCompletions`.
 package final class ReplicaEngine {
     // Properties on the hot path, here and in the components, skip runtime exclusivity checks, which would be a quarter
-    // of the instructions of an unbatched write. Their methods never call out, so accesses cannot overlap.
+    // of the instructions of an unbatched write. No method of their values calls out, so accesses cannot overlap.
 
     package let options: EngineOptions
+    /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
+    /// need. It also reports itself differently, and activates formats later; see the article *ReplicaEngine*.
+    package let isClustered: Bool
     /// The report of recovery and replay at startup.
     package let replay: ReplayReport
     /// The tree, for readers on other threads.
@@ -45,6 +48,7 @@ package final class ReplicaEngine {
     let output = ApplyOutput()
     /// The bytes of a no-op.
     let noBytes = ByteBuilder()
+
     /// Is notified of every applied slot. Used by the audit log and the simulator.
     package weak var observer: (any ApplyObserver)?
     /// Whether the observer needs tree events even when no watches are set.
@@ -60,7 +64,8 @@ package final class ReplicaEngine {
     let cluster: ClusterView
     let gateways: Gateways
 
-    // Each component owns the state of one job, and is passed the engine when it needs the rest.
+    // Each component owns the state of one job. It holds only components that are listed before it, and never the
+    // engine.
     let versions: CommandVersions
     let acls: ACLChecks
     let records: RecordLog
@@ -92,29 +97,18 @@ package final class ReplicaEngine {
     let leaderPolicy: LeaderPolicy
     let planner: ReconfigurationPlanner
 
-    /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
-    /// need. It also reports itself differently, and activates formats later; see the article *ReplicaEngine*.
-    package let isClustered: Bool
-
     init(_ parts: EngineParts) {
-        options = parts.options
-        directory = parts.directory
-        shared = parts.shared
-        store = parts.store
-        log = parts.log
-        journal = parts.journal
+        (options, isClustered, replay) = (parts.options, parts.options.cluster != nil, parts.replay)
+        (directory, shared, store, log) = (parts.directory, parts.shared, parts.store, parts.log)
+        (journal, maintenance, reads, progress) = (parts.journal, parts.maintenance, parts.reads, parts.progress)
         output.changes = parts.journal?.makeRecorder()
-        maintenance = parts.maintenance
-        reads = parts.reads
         prefetcher = Prefetcher(parts.shared)
-        isClustered = parts.options.cluster != nil
         time = DriverClock(now: parts.now, monotonic: options.clock)
         consensus = ConsensusDriver(parts.consensus)
         slots = Slots(log, applied: parts.appliedSlot, chosen: parts.chosenSlot, appliedZxid: parts.appliedZxid)
         cluster = ClusterView(parts.identity, options, consensus, links, slots)
         gateways = Gateways(options.replica, runNumber: parts.runNumber)
-        progress = parts.progress
-        replay = parts.replay
+
         versions = CommandVersions(
             options, diagnostics, faults, directory, links, consensus, slots, cluster, tree: shared)
         acls = ACLChecks(shared, versions, setting: options.aclSetting)
@@ -125,7 +119,9 @@ package final class ReplicaEngine {
             gateways, scrubber, commandVersionMax: options.commandVersionMax)
         snapshotSender = SnapshotSender(time, diagnostics, maintenance, links, slots, cluster, directory: directory)
         deferred = DeferredWork(diagnostics, shared, wake: parts.wake)
-        let jobs = StoreJobs(store, journal, maintenance, cluster, parts: parts)
+        let jobs = StoreJobs(
+            store, journal, maintenance, cluster, snapshots: directory.snapshots,
+            snapshotCountKept: options.snapshotCountKept, wallClock: parts.wallClock)
         let upkeep = StoreUpkeep(time, diagnostics, faults, store, shared, maintenance)
         checkpointer = Checkpointer(
             options, time, diagnostics, faults, log, store, shared, slots, versions, records, scrubber, receiver,

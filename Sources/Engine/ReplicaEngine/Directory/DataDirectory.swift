@@ -341,7 +341,7 @@ package final class DataDirectory: Sendable {
     /// Whether a replica that was bootstrapped as the sole voter still is. With `findsLastVoter`, also whether any
     /// other member has become the sole voter.
     ///
-    /// See `MembershipRecord.append` for when the log records a membership.
+    /// See `RecordLog.appendMembership` for when the log records a membership.
     private func isStillOnlyVoter(_ identity: DirectoryIdentity, findsLastVoter: Bool) -> Bool {
         guard let initialMembers = identity.initialMembers,
             identity.isOnlyVoter(of: initialMembers) || findsLastVoter && identity.mayHaveServers

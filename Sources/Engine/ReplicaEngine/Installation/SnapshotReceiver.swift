@@ -100,9 +100,7 @@ final class SnapshotReceiver {
     /// `ReplicaEngine.storeFailed`.
     func repair(_ reason: String) {
         let leader = consensus.followedLeader
-        guard cluster.hasOtherVoters, let other = nextPeer(after: leader) else {
-            return faults.stop(reason)
-        }
+        guard cluster.hasOtherVoters, let other = nextPeer(after: leader) else { return faults.stop(reason) }
         guard !isRepairing else { return }
         diagnostics.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
         diagnostics.counters.storeRepairs += 1
@@ -159,8 +157,7 @@ final class SnapshotReceiver {
         if let reason = installation.repairReason,
             time.now >= installation.lastProgress.adding(milliseconds: Installation.repairMillisecondsMax)
         {
-            return faults.stop(
-                "\(reason); no other server has supplied a snapshot for a minute; restart this server")
+            return faults.stop("\(reason); no other server has supplied a snapshot for a minute; restart this server")
         }
         installation.repetitionCount += 1
         if installation.repetitionCount > Installation.repetitionCountMax { restart(installation, after: 0) }
@@ -169,8 +166,7 @@ final class SnapshotReceiver {
 
     private func request(_ installation: Installation) {
         let after = lastUselessSlot(installation)
-        links.send(
-            .fetchSnapshot(after: after, installation.name, offset: installation.offset), to: installation.donor)
+        links.send(.fetchSnapshot(after: after, installation.name, offset: installation.offset), to: installation.donor)
         installation.deadline = time.now.adding(milliseconds: Installation.pieceMilliseconds)
     }
 
@@ -180,9 +176,7 @@ final class SnapshotReceiver {
         installation.isRepair && slots.applied > .none ? slots.applied.previous : slots.applied
     }
 
-    func receive(
-        _ bytes: RawSpan, of name: SnapshotName, at offset: UInt64, from donor: ReplicaID
-    ) {
+    func receive(_ bytes: RawSpan, of name: SnapshotName, at offset: UInt64, from donor: ReplicaID) {
         guard let installation, installation.phase == .receiving, installation.donor == donor else { return }
         guard name != .none else {
             return installation.deadline = time.now.adding(milliseconds: Installation.refusalMilliseconds)
@@ -278,8 +272,7 @@ final class SnapshotReceiver {
             }
             try DigestMismatch.forget(in: directory)
         } catch {
-            return faults.stop(
-                "cannot switch to the store built from a peer's snapshot: \(error); restart this server")
+            return faults.stop("cannot switch to the store built from a peer's snapshot: \(error); restart this server")
         }
         resume(prepared.slot)
         let milliseconds = time.now.rawValue - installation.beginTick.rawValue

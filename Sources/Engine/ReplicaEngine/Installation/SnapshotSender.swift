@@ -110,14 +110,12 @@ final class SnapshotSender {
     private func sendProgress(_ status: TransferStatus) {
         note(status)
         let slot = max(slots.applied, Slot.none.next)
-        links.send(
-            .atWork(slot, doneByteCount: status.doneByteCount, byteCount: status.byteCount), to: status.peer)
+        links.send(.atWork(slot, doneByteCount: status.doneByteCount, byteCount: status.byteCount), to: status.peer)
     }
 
     private func note(_ status: TransferStatus) {
         guard requests.note(status, now: time.now) else { return }
-        diagnostics.log(
-            status.notice("sending a snapshot to a peer", peer: cluster.serverID(of: status.peer)))
+        diagnostics.log(status.notice("sending a snapshot to a peer", peer: cluster.serverID(of: status.peer)))
     }
 }
 

@@ -77,9 +77,7 @@ final class DigestExchange {
 
     private func report() {
         let (slot, own) = (slots.applied, cluster.own)
-        guard slot > .none, !receiver.isInstalling, !deferred.isPending, faults.stopReason == nil else {
-            return
-        }
+        guard slot > .none, !receiver.isInstalling, !deferred.isPending, faults.stopReason == nil else { return }
         let digest = shared.withLock { $0.digest() }
         let number = digest.znodes ^ (digest.sessions << 1 | digest.sessions >> 63)
         for peer in cluster.otherMembers { links.send(.digest(slot: slot, digest: number), to: peer) }

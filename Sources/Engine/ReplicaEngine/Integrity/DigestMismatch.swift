@@ -25,8 +25,7 @@ enum DigestMismatch: String, CaseIterable {
         do throws(FileError) {
             try unsafe directory.fileSystem.replaceFile(path(in: directory), with: bytes.span.bytes)
         } catch {
-            diagnostics.log(
-                "cannot record the digest mismatch, so a restart would serve this tree", ["error": error])
+            diagnostics.log("cannot record the digest mismatch, so a restart would serve this tree", ["error": error])
         }
     }
 

@@ -37,8 +37,7 @@ final class HistoryExchange {
     /// - Parameter batch: nil for a no-op.
     func add(_ batch: ProposalBatch?, in slot: Slot) {
         guard let first = firstSlot(inPeriodOf: slot), let previous = slot == first ? 0 : hash else { return }
-        let value =
-            slots.pending[slot].flatMap { $0.batch === batch ? $0.value : nil } ?? batch?.descriptor ?? .noOp
+        let value = slots.pending[slot].flatMap { $0.batch === batch ? $0.value : nil } ?? batch?.descriptor ?? .noOp
         hash = mixedBits((previous &+ slot.rawValue) ^ (UInt64(value.byteCount) << 32 | value.checksum))
     }
 
@@ -63,9 +62,8 @@ final class HistoryExchange {
         guard verdict == .differs || comparison.isDisputed(at: slot), let first = firstSlot(inPeriodOf: slot)
         else { return }
         if verdict == .differs {
-            let reason =
-                "history mismatch: a value in slots \(first.rawValue) to \(slot.rawValue) differs from that of the other "
-                + "replicas"
+            let range = "slots \(first.rawValue) to \(slot.rawValue)"
+            let reason = "history mismatch: a value in \(range) differs from that of the other replicas"
             DigestMismatch.outvoted.record(reason, in: directory, diagnostics)
             return faults.storeFailed(reason)
         }

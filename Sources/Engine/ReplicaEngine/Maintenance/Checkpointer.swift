@@ -118,8 +118,7 @@ final class Checkpointer {
     /// itself, possibly from that same peer.
     func isSnapshotComing() -> Bool {
         if schedule.isSnapshotRunning { return true }
-        return !receiver.isInstalling && requests.contains(where: \.isOwn)
-            && schedule.mayTakeSnapshot(now: time.now)
+        return !receiver.isInstalling && requests.contains(where: \.isOwn) && schedule.mayTakeSnapshot(now: time.now)
     }
 
     func failRequests(_ reason: String) {
@@ -278,9 +277,7 @@ final class Checkpointer {
         releaseLog()
     }
 
-    func snapshotEnded(
-        _ result: Result<SnapshotReport, MaintenanceFailure>, isOwn: Bool, _ done: Completion
-    ) {
+    func snapshotEnded(_ result: Result<SnapshotReport, MaintenanceFailure>, isOwn: Bool, _ done: Completion) {
         switch result {
         case .success(let report):
             diagnostics.counters.snapshots += 1
@@ -296,8 +293,7 @@ final class Checkpointer {
         case .failure(let failure):
             diagnostics.counters.failedSnapshots += 1
             if isOwn { diagnostics.counters.lastSnapshotError = failure.message }
-            schedule.snapshotEnded(
-                retry: isOwn ? time.now.adding(milliseconds: Self.snapshotRetryMilliseconds) : nil)
+            schedule.snapshotEnded(retry: isOwn ? time.now.adding(milliseconds: Self.snapshotRetryMilliseconds) : nil)
             done(result)
             if failure.isPermanent { faults.corruptionFound("a snapshot failed: \(failure.message)") }
         }

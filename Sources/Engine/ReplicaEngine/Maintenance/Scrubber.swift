@@ -27,10 +27,10 @@ final class Scrubber {
         options = parts.options.scrub
         let wasClean = parts.replay.notices.isEmpty && (parts.replay.log.wasCleanStop || parts.replay.log.isNew)
         let members = parts.consensus.memberships.last?.membership
-        let scrubDelay = parts.options.scrub?.firstDelay(
+        let scrubDelay = options?.firstDelay(
             wasClean: wasClean, member: members?.index(of: parts.options.replica) ?? 0, of: members?.members.count ?? 1,
-            byteCount: parts.store.byteCount)
-        schedule = ScrubSchedule(tick: parts.now.adding(milliseconds: scrubDelay ?? 0))
+            byteCount: store.byteCount)
+        schedule = ScrubSchedule(tick: time.now.adding(milliseconds: scrubDelay ?? 0))
     }
 
     var isRunning: Bool { schedule.running != nil }
@@ -38,9 +38,7 @@ final class Scrubber {
     func cancel() { schedule.running?.cancel() }
 
     func startIfDue() {
-        guard time.now >= schedule.tick, schedule.running == nil, let options else {
-            return
-        }
+        guard time.now >= schedule.tick, schedule.running == nil, let options else { return }
         schedule.tick = time.now.adding(milliseconds: options.intervalMilliseconds)
         let scrub = Scrub(bytesPerSecond: options.bytesPerSecond)
         schedule.running = scrub

@@ -17,11 +17,10 @@ final class StoreJobs {
 
     init(
         _ store: any EngineStore, _ journal: Journal?, _ maintenance: Maintenance, _ cluster: ClusterView,
-        parts: EngineParts
+        snapshots: SnapshotDirectory, snapshotCountKept: Int, wallClock: @escaping @Sendable () -> WallClockTime
     ) {
         (self.store, self.journal, self.maintenance, self.cluster) = (store, journal, maintenance, cluster)
-        (snapshots, snapshotCountKept) = (parts.directory.snapshots, parts.options.snapshotCountKept)
-        wallClock = parts.wallClock
+        (self.snapshots, self.snapshotCountKept, self.wallClock) = (snapshots, snapshotCountKept, wallClock)
     }
 
     func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) {
@@ -46,9 +45,7 @@ final class StoreJobs {
     ///   - isAwaited: whether a caller is waiting, so that the job must not queue behind a scheduled snapshot.
     func writeSnapshot(to path: FilePath?, isAwaited: Bool, done: @escaping Checkpointer.Completion) {
         let (store, snapshots, isOwn) = (store, snapshots, path == nil)
-        let (identity, countKept, time) = (
-            cluster.identity, snapshotCountKept, wallClock()
-        )
+        let (identity, countKept, time) = (cluster.identity, snapshotCountKept, wallClock())
         let job: @Sendable () -> MaintenanceOutcome = {
             do throws(MaintenanceFailure) {
                 let report = try store.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)

@@ -61,9 +61,7 @@ final class Admission {
         needsSuccessor = false
         if consensus.isProposing { proposeNextStep() }
         let leader = consensus.followedLeader
-        guard time.now >= requestTick, !consensus.isLeading, leader != .none, needsVote() else {
-            return
-        }
+        guard time.now >= requestTick, !consensus.isLeading, leader != .none, needsVote() else { return }
         requestTick = time.now.adding(milliseconds: Self.requestPeriodMilliseconds)
         links.send(.admission, to: leader)
     }
@@ -79,8 +77,7 @@ final class Admission {
         let wasVoting = isVoting
         isVoting = consensus.state.mayVote && (wasVoting == true || records.isAppliedDurable)
         guard wasVoting != nil, wasVoting != isVoting else { return }
-        diagnostics.log(
-            isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
+        diagnostics.log(isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
     }
 
     /// Whether this replica should ask the leader for a vote. It should if another data directory holds the vote of
@@ -135,8 +132,7 @@ final class Admission {
     // MARK: Changing the membership
 
     private func mayChange() -> Bool {
-        consensus.isProposing && slots.applied.next >= cluster.newestFirstSlot
-            && !intake.hasDecisions
+        consensus.isProposing && slots.applied.next >= cluster.newestFirstSlot && !intake.hasDecisions
     }
 
     /// Proposes `changed` as the next membership. The command carries the first slot of the current membership and the

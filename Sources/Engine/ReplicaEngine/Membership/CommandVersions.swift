@@ -51,9 +51,7 @@ final class CommandVersions {
             for member in scheduled.membership.members where member.identity.replica != cluster.own {
                 let replica = member.identity.replica
                 // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.
-                if consensus.isProposing, startsWithoutACLChecks, links.versions[replica] == nil {
-                    continue
-                }
+                if consensus.isProposing, startsWithoutACLChecks, links.versions[replica] == nil { continue }
                 common = min(common, links.commandVersion(of: replica))
             }
         }
@@ -95,8 +93,7 @@ final class CommandVersions {
 
     /// Whether the log may take a batch. If not, the batch waits like any record that the log refuses.
     func mayLog(_ batch: ProposalBatch) -> Bool {
-        cluster.identity.commandVersion >= options.commandVersionMax
-            || record(batch.commandVersion)
+        cluster.identity.commandVersion >= options.commandVersionMax || record(batch.commandVersion)
     }
 
     /// Whether the tree is new and this replica is configured to skip ACL checks, so that as the leader it would start

@@ -46,8 +46,7 @@ final class KnownDirectories {
         case .duplicate where !duplicates.contains(directory) && !hasVoted(directory):
             duplicates = duplicates.suffix(Self.countMax - 1) + [directory]
         case .formerVoter
-        where !formerVoters.contains(directory)
-            && cluster.identity.firstMembership.voterIndex(of: directory) == nil:
+        where !formerVoters.contains(directory) && cluster.identity.firstMembership.voterIndex(of: directory) == nil:
             formerVoters = formerVoters.suffix(Self.countMax - 1) + [directory]
         case .duplicate, .formerVoter, .refused: return false
         }

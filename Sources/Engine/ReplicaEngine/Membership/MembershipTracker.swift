@@ -117,12 +117,10 @@ final class MembershipTracker {
                 cluster add
                 """, ["peer": cluster.serverID(of: peer), "slot": slot.rawValue])
         }
-        cluster.reportedRemoval = (slot, time.now)
+        cluster.noteReportedRemoval(asOf: slot, at: time.now)
     }
 
-    private func followRemovals(
-        _ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?
-    ) {
+    private func followRemovals(_ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?) {
         directories.follow(newest, after: previous)
         cluster.removed.follow(
             newest, after: previous, lastSeen: positions.all.mapValues(\.incarnation),

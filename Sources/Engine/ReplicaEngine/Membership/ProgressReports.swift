@@ -78,8 +78,7 @@ final class ProgressReports {
     func hasQuorumSyncedEarlierSlots() -> Bool {
         let count = cluster.members.filter(\.isVoter).map(\.identity).count { voter in
             let report = others[voter.replica].flatMap { $0.incarnation == voter.incarnation ? $0 : nil }
-            let durable =
-                voter == consensus.state.configuration.identity ? durableThrough : report?.durableThrough
+            let durable = voter == consensus.state.configuration.identity ? durableThrough : report?.durableThrough
             return durable.map { $0.next >= cluster.newestFirstSlot } ?? false
         }
         return count >= cluster.newestMembership.quorumCount

@@ -170,13 +170,13 @@ final class ReconfigurationPlanner {
 
     /// Lets a new server connect shortly before it is added to the server list.
     ///
-    /// A TLS certificate without a server ID proves only the peer's host, so such a peer is refused until the server list
-    /// contains that host. But a reconfiguration that needs the new voter for its quorum is refused until that peer has
-    /// connected.
+    /// A TLS certificate without a server ID proves only the peer's host, so such a peer is refused until the server
+    /// list contains that host. But a reconfiguration that needs the new voter for its quorum is refused until that
+    /// peer has connected.
     ///
-    /// To break this cycle, the hosts in the refused reconfiguration are accepted for a while. The peer can then connect,
-    /// and the reconfiguration succeeds when it is repeated. This grants the client no new power, because it could have
-    /// added the same server as an observer.
+    /// To break this cycle, the hosts in the refused reconfiguration are accepted for a while. The peer can then
+    /// connect, and the reconfiguration succeeds when it is repeated. This grants the client no new power, because it
+    /// could have added the same server as an observer.
     ///
     /// The servers that `change` would add replace any earlier nominees. The caller must have checked the client's
     /// permission to reconfigure.

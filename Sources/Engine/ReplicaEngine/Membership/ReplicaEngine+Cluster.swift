@@ -44,12 +44,12 @@ extension ReplicaEngine {
     /// effect at most once, because it carries the version of the list that it was based on.
     package func submit(_ plan: ServerChangePlan) {
         guard intake.refusal(ofByteCount: plan.command.text.count) == .accepted else { return }
-        let (body, batch) = (ByteBuilder(), intake.proposals.makeBatch())
+        let (body, batch) = (ByteBuilder(), intake.makeBatch())
         plan.command.append(to: body)
         batch.append(
             CommandHeader(.setServers, session: .none, attachment: .none), identities: RawSpan(), body: body.bytes)
         if consensus.isLeading {
-            intake.proposals.waiting.append(batch)
+            intake.enqueue(batch)
         } else if consensus.followedLeader != .none {
             forwarder.send(batch)
         }

@@ -45,9 +45,7 @@ struct ClockWatch {
         noteSkew(farthest, at: now)
     }
 
-    private mutating func noteSkew(
-        _ farthest: (peer: ServerID, milliseconds: Int64)?, at now: Tick
-    ) {
+    private mutating func noteSkew(_ farthest: (peer: ServerID, milliseconds: Int64)?, at now: Tick) {
         diagnostics.counters.clockSkewMilliseconds = farthest?.milliseconds.magnitude ?? 0
         guard let farthest, farthest.milliseconds.magnitude > Self.skewMillisecondsMax else {
             (skewSince, isSkewReported) = (nil, false)

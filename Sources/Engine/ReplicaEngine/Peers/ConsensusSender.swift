@@ -19,7 +19,7 @@ final class ConsensusSender {
     /// Messages that wait for log records to become durable, in the order in which those records were appended.
     @safe @exclusivity(unchecked) private var deferred: Deque<DeferredEnvelope> = []
     /// Leader only: tracks which voters acknowledge proposals first.
-    @safe @exclusivity(unchecked) var quickest = QuickestPeers()
+    @safe @exclusivity(unchecked) private(set) var quickest = QuickestPeers()
     /// Indexed by replica number: the approximate slot of the last batch that the replica forwarded, for which its
     /// clients are waiting. Reset once the replica is told that the slot is chosen.
     @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
@@ -72,6 +72,9 @@ final class ConsensusSender {
         awaited[Int(replica.rawValue)] = max(awaited[Int(replica.rawValue)], slot)
     }
 
+    /// Called when a peer disconnects or the leader changes.
+    func forgetQuickest() { quickest.forget() }
+
     /// Records that a peer has synced the slots through `last`, to track which peers are fastest. Observers are
     /// ignored, because they never count towards a quorum.
     func noteAcknowledgement(of last: Slot, by sender: ReplicaIdentity, in membership: Membership) {
@@ -94,9 +97,7 @@ final class ConsensusSender {
         var bytes = noBytes
         if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
             if cluster.withholds(slot, from: receiver) { return }
-            guard let batch = slots.bytes(of: value, in: slot) else {
-                return stopIfAwaited(message, slot)
-            }
+            guard let batch = slots.bytes(of: value, in: slot) else { return stopIfAwaited(message, slot) }
             bytes = batch.bytes
         }
         let urgency = urgency(of: envelope)
@@ -166,8 +167,7 @@ final class ConsensusSender {
             slot = slot.next
         }
         guard byteCount >= Self.largeByteCountMin else { return }
-        let until = time.read().adding(
-            milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
+        let until = time.read().adding(milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
         largeResponses[receiver] = (request.slots.first, until)
     }
 }

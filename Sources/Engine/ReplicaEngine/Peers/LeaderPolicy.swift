@@ -210,15 +210,12 @@ final class LeaderPolicy {
     }
 
     private func compareLinks() {
-        guard consensus.isProposing, isDraining || time.now >= pauseEffectsEnd else {
-            return comparison.reset()
-        }
+        guard consensus.isProposing, isDraining || time.now >= pauseEffectsEnd else { return comparison.reset() }
         let pipeline = LinkComparison.Pipeline(
             applied: slots.applied, lastProposed: slots.pending.lastSlot,
             appliedByteCount: slots.pending.appliedByteCount,
             firstByteCount: Int(slots.pending[slots.applied.next]?.value.byteCount ?? 0))
-        let isPreferred =
-            cluster.policy.rank(of: cluster.identity.serverID) < cluster.policy.leaders.count
+        let isPreferred = cluster.policy.rank(of: cluster.identity.serverID) < cluster.policy.leaders.count
         comparison.watch(
             pipeline, voters: cluster.voters.filter { $0 != cluster.own },
             neededCount: cluster.newestMembership.quorumCount - 1,

@@ -17,16 +17,24 @@ final class PeerLinks {
     /// Nil until the engine is connected. Messages are dropped meanwhile.
     weak var outbox: (any PeerOutbox)?
     /// One entry for each connected peer.
-    var versions: [ReplicaID: Versions] = [:]
+    private(set) var versions: [ReplicaID: Versions] = [:]
     /// The server ID with which each replica number was last connected or listed. It lets log and error messages
     /// identify servers that are no longer in the server list.
-    var lastKnownIDs: [ReplicaID: ServerID] = [:]
+    private(set) var lastKnownIDs: [ReplicaID: ServerID] = [:]
     /// A buffer in which a sender may build a payload.
     let scratch = ByteBuilder(capacity: 256)
     private let encoded = ByteBuilder()
 
     /// In ascending order.
     var connected: [ReplicaID] { versions.keys.sorted() }
+
+    func peerConnected(_ replica: ReplicaID, _ versions: Versions) {
+        (self.versions[replica], lastKnownIDs[replica]) = (versions, versions.serverID)
+    }
+
+    func peerDisconnected(_ replica: ReplicaID) { versions[replica] = nil }
+
+    func noteListed(_ id: ServerID) { lastKnownIDs[id.replica] = id }
 
     /// 0 if the peer is not connected.
     func commandVersion(of replica: ReplicaID) -> UInt16 { versions[replica]?.commands ?? 0 }

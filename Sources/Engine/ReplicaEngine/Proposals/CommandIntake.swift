@@ -10,7 +10,7 @@ final class CommandIntake {
     private let capacity: WriteCapacity
 
     /// Commands that have no slot yet.
-    @safe @exclusivity(unchecked) var proposals = ProposalQueue()
+    @safe @exclusivity(unchecked) private(set) var proposals = ProposalQueue()
     /// Leader only: the commands that the leader issued on its own initiative in this event-loop iteration, such as
     /// session expiries, znode deletions and membership changes. They are never forwarded to another leader.
     @safe @exclusivity(unchecked) private var decisions = ProposalBatch()
@@ -26,6 +26,7 @@ final class CommandIntake {
         self.capacity = capacity
     }
 
+    var batchNumber: UInt64 { inPlace(&proposals) { $0.batchNumber } }
     var hasDecisions: Bool { !decisions.isEmpty }
     /// Whether every command has a slot.
     var isEmpty: Bool { proposals.isEmpty && decisions.isEmpty }
@@ -101,6 +102,42 @@ final class CommandIntake {
     func noteCongestion() {
         guard proposals.updateCongestion() else { return }
         for gateway in gateways.all { gateway.congestionChanged(proposals.isCongested) }
+    }
+
+    /// Stops waiting for the result of an attachment's open-session or attach-session command. The command may already
+    /// be in a closed batch, or still in the current one.
+    func forgetAttaching(_ attachment: AttachmentID) {
+        outstanding.forgetAttaching(attachment)
+        _ = proposals.current.complete(attachment, 0)
+    }
+
+    // MARK: Batches
+
+    /// Returns an empty batch.
+    func makeBatch() -> ProposalBatch { proposals.makeBatch() }
+
+    /// Leader only: lets a closed batch wait for its slot.
+    func enqueue(_ batch: ProposalBatch) { proposals.waiting.append(batch) }
+
+    /// Removes the first waiting batch, which has got its slot.
+    func dequeue(_ batch: ProposalBatch) {
+        proposals.waiting.removeFirst()
+        if !cluster.isClustered { proposals.byteCount -= batch.commandByteCount }
+    }
+
+    /// Drops the waiting batches after a change of leader. Their senders resend them.
+    func dropWaiting() { proposals.waiting.removeAll() }
+
+    /// Releases the batches whose commands have all been applied.
+    func releaseCompleted() {
+        while let batch = outstanding.popDone() {
+            proposals.byteCount -= batch.commandByteCount
+            // Do not reuse a batch that this replica proposed as the leader, because it may still be held as the value
+            // of its slot.
+            if !batch.isTaken { proposals.reuse(batch) }
+        }
+        invariant(proposals.byteCount >= 0, "more bytes were completed than submitted")
+        noteCongestion()
     }
 
     /// Keeps a batch for reuse, unless the forwarder or a record that waits for the log still holds it.

@@ -55,7 +55,7 @@ final class Forwarder {
         guard !intake.outstanding.isEmpty else { return }
         if consensus.isLeading {
             while let batch = intake.outstanding.nextUnsent() {
-                intake.proposals.waiting.append(batch.isTaken ? batch.copy() : batch)
+                intake.enqueue(batch.isTaken ? batch.copy() : batch)
                 batch.isTaken = true
             }
         } else if leader != .none, links.outbox != nil {
@@ -77,11 +77,11 @@ final class Forwarder {
         guard consensus.isLeading, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
             intake.hasRoom(forForwardedByteCount: commands.byteCount)
         else { return }
-        let batch = intake.proposals.makeBatch()
+        let batch = intake.makeBatch()
         batch.append(commands: commands, count: count)
         guard batch.isWellFormed else { return intake.recycle(batch) }
         diagnostics.counters.forwardedBatches += 1
-        intake.proposals.waiting.append(batch)
+        intake.enqueue(batch)
         let slotCount = UInt64(slots.pending.slotCount + intake.proposals.waiting.count)
         sender.note(peer, awaits: Slot(rawValue: slots.applied.rawValue + slotCount))
     }
@@ -95,18 +95,6 @@ final class Forwarder {
         if result.outcome == .gap { intake.outstanding.noteGap() }
         if result.outcome == .gap || result.outcome == .repeated { return false }
         return intake.outstanding.complete(result.attachment, result.sequence)
-    }
-
-    /// Releases the batches whose commands have all been applied.
-    func releaseCompleted() {
-        while let batch = intake.outstanding.popDone() {
-            intake.proposals.byteCount -= batch.commandByteCount
-            // Do not reuse a batch that this replica proposed as the leader, because it may still be held as the value
-            // of its slot.
-            if !batch.isTaken { intake.proposals.reuse(batch) }
-        }
-        invariant(intake.proposals.byteCount >= 0, "more bytes were completed than submitted")
-        intake.noteCongestion()
     }
 
     /// Schedules a resend if the oldest batch has made no progress for long. A stall of the log pauses the timeout. It must

@@ -125,8 +125,7 @@ final class RecordLog {
         // A value far ahead of the applied slot is not held. It is read back from the log when it is applied.
         if accept.slot > slots.applied, accept.slot.rawValue - slots.applied.rawValue <= 2 * Limits.pendingSlotCountMax
         {
-            slots.pending.hold(
-                PendingValue(ballot: accept.ballot, value: accept.value, batch: batch), in: accept.slot)
+            slots.pending.hold(PendingValue(ballot: accept.ballot, value: accept.value, batch: batch), in: accept.slot)
         }
         return RecordQueue.Held(record: record, batch: batch)
     }
@@ -185,8 +184,9 @@ final class RecordLog {
 
     /// Whether the log has the newest membership. No checkpoint begins while this is false.
     ///
-    /// It is also true while `appendMembership` deliberately delays a membership that makes this replica the sole voter. That
-    /// delay lasts until all earlier slots are chosen, which may need a quorum, and checkpoints must not wait for that.
+    /// It is also true while `appendMembership` deliberately delays a membership that makes this replica the sole
+    /// voter. That delay lasts until all earlier slots are chosen, which may need a quorum, and checkpoints must not
+    /// wait for that.
     private var isMembershipRecorded: Bool {
         unrecordedMembership.map { $0.isSoleVoter && slots.chosen.next < cluster.newestFirstSlot } ?? true
     }
@@ -198,8 +198,8 @@ final class RecordLog {
     /// Appends the newest membership to the log. It must be called before appending any value of a slot that the
     /// membership governs.
     ///
-    /// The offline tools treat all values in a sole voter's log as chosen. So a membership that makes this replica the sole
-    /// voter is recorded only once the log holds the chosen values of all earlier slots.
+    /// The offline tools treat all values in a sole voter's log as chosen. So a membership that makes this replica the
+    /// sole voter is recorded only once the log holds the chosen values of all earlier slots.
     private func appendMembership() throws(LogRefusal) {
         guard let (bytes, isSoleVoter) = unrecordedMembership else { return }
         if isSoleVoter,

@@ -39,11 +39,10 @@ final class WriteCapacity {
 
     /// Whether even the smallest write would be rejected with `SubmitResult.diskFull`.
     func refusesWrites(behind queuedByteCount: Int) -> Bool {
-        refusal(ofByteCount: 0, behind: queuedByteCount, leaving: log.sessionsRoomByteCount) == .diskFull
-            || isStuck
+        refusal(ofByteCount: 0, behind: queuedByteCount, leaving: log.sessionsRoomByteCount) == .diskFull || isStuck
     }
 
-    /// Returns whether a command of `byteCount` bytes can be accepted, while `queuedByteCount` bytes have no slot.
+    /// Returns whether a command of `byteCount` bytes can be accepted, after the `queuedByteCount` bytes in flight.
     ///
     /// - Parameter leftByteCount: the free space that must remain in the log after the command.
     func refusal(ofByteCount byteCount: Int, behind queuedByteCount: Int, leaving leftByteCount: Int) -> SubmitResult {
@@ -62,8 +61,8 @@ final class WriteCapacity {
     /// checkpoint.
     func hasRoom(for batch: ProposalBatch) -> Bool {
         guard faults.stopReason == nil, records.isTaken else { return false }
-        // If checkpoints keep failing, a leader stops proposing. A sole voter keeps proposing so that sessions can still
-        // open and close, and instead refuses writes when they are submitted or forwarded.
+        // If checkpoints keep failing, a leader stops proposing. A sole voter keeps proposing so that sessions can
+        // still open and close, and instead refuses writes when they are submitted or forwarded.
         if records.isDiskBehind || mustWait || isStuck && cluster.hasOtherVoters {
             diagnostics.counters.congestions += 1
             return false

@@ -59,9 +59,7 @@ final class Reaper {
             versions.next() >= CommandVersion.sixth, !intake.refusesWrites
         else { return }
         let period = min(max(ttl / 8, Self.clockMilliseconds.lowerBound), Self.clockMilliseconds.upperBound)
-        guard clock.stampTick.map({ time.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else {
-            return
-        }
+        guard clock.stampTick.map({ time.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else { return }
         intake.submitNoOp()
     }
 

@@ -51,9 +51,7 @@ final class SessionExpiry {
     /// Called when this replica begins to serve as the leader. Each session gets its full timeout, until a former leader
     /// hands over its deadline.
     func beginLeading(_ ballot: Ballot) {
-        term = (
-            ballot, SessionTracker(periodMilliseconds: options.sessionPeriodMilliseconds, now: time.now)
-        )
+        term = (ballot, SessionTracker(periodMilliseconds: options.sessionPeriodMilliseconds, now: time.now))
         unseenPlace = 0
     }
 
@@ -116,8 +114,7 @@ final class SessionExpiry {
 
     func confirmAfterQuorum(_ number: UInt64, refused: [SessionID], to receiver: ReplicaID) {
         if confirmations.count == Self.confirmationCountMax { confirmations.removeFirst() }
-        confirmations.append(
-            Confirmation(number: number, refused: refused, receiver: receiver, tick: time.read()))
+        confirmations.append(Confirmation(number: number, refused: refused, receiver: receiver, tick: time.read()))
     }
 
     /// Sends the confirmations of the reports after which a quorum has confirmed the leader. Every later leader begins

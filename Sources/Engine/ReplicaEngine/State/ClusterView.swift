@@ -23,7 +23,7 @@ final class ClusterView {
     private var isUnlisted = false
     @safe @exclusivity(unchecked) var removed = RemovedServers()
     /// The peers' latest report that this replica is not a member after `slot`, and when it arrived.
-    @safe @exclusivity(unchecked) var reportedRemoval: (slot: Slot, received: Tick)?
+    @safe @exclusivity(unchecked) private var reportedRemoval: (slot: Slot, received: Tick)?
 
     init(
         _ identity: DirectoryIdentity, _ options: EngineOptions, _ consensus: ConsensusDriver, _ links: PeerLinks,
@@ -40,7 +40,7 @@ final class ClusterView {
         listedServers = list
         isUnlisted = list.map { $0[own] == nil } ?? !isMember(own)
         if isTaken(for: identity.serverID) { isUnlisted = true }
-        for id in list?.ids ?? [] { links.lastKnownIDs[id.replica] = id }
+        for id in list?.ids ?? [] { links.noteListed(id) }
     }
 
     /// The other members of the newest membership.
@@ -81,8 +81,8 @@ final class ClusterView {
     /// The voters of the newest membership.
     var voters: [ReplicaID] { newestMembership.voters }
 
-    /// False for a standalone server and a sole voter. Neither may depend on a peer: observers can be down, or can need a
-    /// snapshot from this replica.
+    /// False for a standalone server and a sole voter. Neither may depend on a peer: observers can be down, or can need
+    /// a snapshot from this replica.
     var hasOtherVoters: Bool { voters != [own] }
 
     // MARK: Server IDs
@@ -123,6 +123,8 @@ final class ClusterView {
 
     /// Whether this replica was a member and is none any more.
     var isRemoved: Bool { isReportedRemoved || isLeftOut && removed.contains(own) }
+
+    func noteReportedRemoval(asOf slot: Slot, at now: Tick) { reportedRemoval = (slot, now) }
 
     /// Whether a peer has reported this replica's removal, and this replica knows nothing newer. Its own tree is newer
     /// once it has applied the reported slot. So is a leader's later confirmation, which no removed server gets.
