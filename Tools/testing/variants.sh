@@ -117,6 +117,8 @@ sanitizers() {
         Tests/ConformanceTests/test_{kazoo,cluster,tls_cluster,early_clients,sample_programs}.py
     blackbox "the same without client loops" $programs "${workers[@]}" \
         Tests/ConformanceTests/test_{busy_server,kills,dpkg}.py
+    blackbox "background threads under Thread Sanitizer" $programs "${workers[@]}" \
+        Tests/ConformanceTests/test_{background_reads,compaction,change_feed,large_writes,stalled_log}.py
     phase "simulation with exclusivity checks"
     start_in_parallel "$programs/simulate --first-seed $(first_seed) --seeds 10" \
         "$programs/simulate --changing --first-seed $(first_seed) --seeds 5"

@@ -111,6 +111,7 @@ package enum WriteOperation: Sendable {
 }
 
 extension OpCode {
+    @inline(__always)
     package var traits: OperationTraits {
         switch self {
         case .setData: .init(write: .setData, .setData, reach: .row, version: 1, in: .multi)
@@ -156,6 +157,12 @@ extension OpCode {
         default: .init(.unknown)
         }
     }
+
+    // Every request needs these. In this module, each compiles to a few comparisons.
+
+    package var isWrite: Bool { traits.kind == .write }
+    package var mayBeLargeRead: Bool { traits.size > .small }
+    package var mayHaveLargeReply: Bool { traits.size >= .manyNames }
 
     package var isCreate: Bool { traits.write?.effect == .create }
 }

@@ -103,8 +103,8 @@ final class SimulatedSocket: ClientSocket {
         if connection == nil {
             host.gateway.noteTime()
             let address = ClientAddress(ip: "socket", port: number)
-            connection = Connection(host.gateway, socket: self, address: address, isLoginRequired: false)
-            connection?.open()
+            connection = Connection(host.gateway, address: address, isLoginRequired: false)
+            connection?.open(on: self)
             host.sockets.append(self)
         }
         unread.append(inFlight.removeFirst())

@@ -201,7 +201,7 @@ extension ZnodeTree {
         _ operation: OpCode, _ body: RawSpan, context: borrowing CommandContext, output: ApplyOutput
     ) throws(TreeFailure) {
         let traits = operation.traits
-        guard traits.kind == .write, let write = traits.write else { throw .refused(.unimplemented) }
+        guard case .write = traits.kind, let write = traits.write else { throw .refused(.unimplemented) }
         try execute(write, as: operation, body, context: context, output: output)
     }
 

@@ -29,7 +29,9 @@ extension ZnodeTree {
             }
             var body = JuteReader(proposal.extracting(command.body))
             guard let path = try? body.string() else { continue }
-            if operation.traits.reach == .rowAndParent, let parts = PathParts(path) { _ = try? node(at: parts.parent) }
+            if case .rowAndParent = operation.traits.reach, let parts = PathParts(path) {
+                _ = try? node(at: parts.parent)
+            }
             _ = try? node(at: path)
         }
         return (reader.offset, leftCount)
@@ -52,7 +54,9 @@ extension ZnodeTree {
 extension OpCode {
     /// Whether this is a write whose request starts with the path of the znode that it changes.
     fileprivate var beginsWithPath: Bool {
-        let traits = traits
-        return traits.kind == .write && (traits.reach == .row || traits.reach == .rowAndParent)
+        switch traits.reach {
+        case .row, .rowAndParent: isWrite
+        case .nothing, .data, .children: false
+        }
     }
 }

@@ -69,7 +69,7 @@ struct ColdRequests {
             examinedByteCount = start + count
             let operation = OpCode(rawValue: bytes.integer(bigEndianAt: start + 4, Int32.self))
             if skippableCount > 0, operation != .multi, operation != .removeRecursive,
-                operation.traits.kind == .write
+                operation.isWrite
             {
                 (skippableCount, hasSkippedWrites) = (skippableCount - 1, true)
                 continue

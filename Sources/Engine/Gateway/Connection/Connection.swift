@@ -16,7 +16,7 @@ package final class Connection {
     let gateway: WireGateway
     /// Cached from `gateway` to avoid retain/release on every request.
     let engine: ReplicaEngine
-    /// Nil once the socket has closed.
+    /// Nil unless the socket is open.
     private var socket: (any ClientSocket)?
     package let address: ClientAddress
     @safe @exclusivity(unchecked) package var identities: ClientIdentities
@@ -51,8 +51,8 @@ package final class Connection {
     package let acceptedAt: Int64
 
     /// Call `open` next.
-    package init(_ gateway: WireGateway, socket: any ClientSocket, address: ClientAddress, isLoginRequired: Bool) {
-        (self.gateway, engine, self.socket, self.address) = (gateway, gateway.engine, socket, address)
+    package init(_ gateway: WireGateway, address: ClientAddress, isLoginRequired: Bool) {
+        (self.gateway, engine, self.address) = (gateway, gateway.engine, address)
         let identities = ClientIdentities(address: address.bytes)
         (self.identities, self.isLoginRequired) = (identities, isLoginRequired)
         reads = LocalReads(gateway, identities: identities.encoded)
@@ -74,7 +74,10 @@ package final class Connection {
 
     // MARK: The socket's calls
 
-    package func open() { gateway.connectionOpened(self) }
+    package func open(on socket: any ClientSocket) {
+        self.socket = socket
+        gateway.connectionOpened(self)
+    }
 
     /// Takes the requests in the bytes that were just read, and buffers a copy of the rest. Call `WireGateway.noteTime` first.
     package func receive(_ bytes: RawSpan) {
@@ -323,8 +326,7 @@ package final class Connection {
         trace.end(operation, xid: xid, replyByteCount: bodyByteCount, receivedAt: receivedAt, of: self)
         throttle?.charge(byteCount: bodyByteCount, at: now)
         statistics.noteReply(to: operation, xid: xid, zxid: zxid, nanoseconds: now - receivedAt, count: count, at: now)
-        let isWrite = operation != .getData && operation.traits.kind == .write
-        gateway.statistics.noteReply(isWrite: isWrite, nanoseconds: now - receivedAt, count: count)
+        gateway.statistics.noteReply(isWrite: operation.isWrite, nanoseconds: now - receivedAt, count: count)
         gateway.mark(self)
     }
 

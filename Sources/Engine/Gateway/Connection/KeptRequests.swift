@@ -19,7 +19,7 @@ struct KeptRequests {
 
     mutating func append(_ body: RawSpan, of operation: OpCode) {
         count += 1
-        if operation.traits.size == .manyValues { bulkCount += 1 }
+        if case .manyValues = operation.traits.size { bulkCount += 1 }
         if operation == .sync { syncCount += 1 }
         if byteCount == 0 {
             bytes.removeAll(keepingCapacity: true)
@@ -31,7 +31,7 @@ struct KeptRequests {
 
     mutating func popFirst(of operation: OpCode) -> ArraySlice<UInt8> {
         count -= 1
-        if operation.traits.size == .manyValues { bulkCount -= 1 }
+        if case .manyValues = operation.traits.size { bulkCount -= 1 }
         if operation == .sync { syncCount -= 1 }
         let start = offset + 4
         offset = unsafe start + Int(bytes.span.bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt32.self))

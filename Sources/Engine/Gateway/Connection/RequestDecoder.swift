@@ -8,10 +8,10 @@ internal import ZooKeeperWire
 /// can cause is decided here.
 struct RequestDecoder {
     private let connection: Connection
-    private let gateway: WireGateway
+    private var gateway: WireGateway { connection.gateway }
 
     @inline(__always)
-    init(_ connection: Connection) { (self.connection, gateway) = (connection, connection.gateway) }
+    init(_ connection: Connection) { self.connection = connection }
 
     /// - Returns: the number of bytes taken; all of them if the connection is closing.
     func take(_ bytes: RawSpan) -> Int {
@@ -110,7 +110,7 @@ struct RequestDecoder {
         let bodyStart = frame.lowerBound + FrameLength.byteCount + RequestHeader.byteCount
         guard bodyStart <= frame.upperBound else { return nil }
         let operation = OpCode(rawValue: bytes.integer(bigEndianAt: bodyStart - 4, Int32.self))
-        let mayBeLarge = operation != .getData && operation != .setData && operation.traits.size > .small
+        let mayBeLarge = operation.mayBeLargeRead
         let body = bytes.extracting(bodyStart..<frame.upperBound)
         // An earlier write may start a quota count. Once accepted, this request would make all writes wait for it.
         let mayFollowQuota = connection.writes.count > 0 && body.extracting(droppingFirst: 4).isQuotaPath

@@ -66,7 +66,7 @@ final class ConnectionThrottle {
             let until = waiting?.until ?? reserve(byteCount, connection)
             let gateway = connection.gateway
             let awaitsAudit =
-                gateway.settings.isAudited && operation.traits.kind == .write && gateway.host.isAuditBehind
+                gateway.settings.isAudited && operation.isWrite && gateway.host.isAuditBehind
             guard until <= gateway.now, !awaitsAudit else {
                 if waiting == nil { waitingSince = gateway.now }
                 waiting = (until, byteCount)

@@ -26,14 +26,16 @@ final class LocalReads {
     /// Executes a request that no longer has to wait, and appends its reply to the connection's output.
     func execute(_ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64, on connection: Connection) {
         guard !connection.intake.isClosed || operation == .administer else { return }
-        let request = LocalRequest(operation: operation, xid: xid, receivedAt: receivedAt, connection: connection)
+        // Computed, so that no copy keeps the connection retained throughout.
+        var request: LocalRequest {
+            LocalRequest(operation: operation, xid: xid, receivedAt: receivedAt, connection: connection)
+        }
         if operation == .getData { return getData(request, body: body) }
-        let size = operation.traits.size
-        if size > .small, request.startIfLarge(body) { return }
+        if operation.mayBeLargeRead, request.startIfLarge(body) { return }
         let (scratch, byteCountMax) = (gateway.scratch, gateway.settings.unreadReplyByteCountMax)
         scratch.removeAll()
         // A read of many values or long names leaves this thread once its reply grows, which shows only as it runs.
-        let firstMax = size >= .manyNames ? min(byteCountMax, Self.immediateByteCountMax) : byteCountMax
+        let firstMax = operation.mayHaveLargeReply ? min(byteCountMax, Self.immediateByteCountMax) : byteCountMax
         let wasOfKeeperClient = isOfKeeperClient
         var result = answer(operation, body: body, byteCountMax: firstMax, into: scratch, connection)
         if firstMax < byteCountMax, result == .failed(.badArguments) {

@@ -50,7 +50,11 @@ struct ZnodeRead: ~Escapable {
     ///
     /// - Parameter body: also gets the offset of the read's fields.
     static func forEach(in operation: OpCode, _ bytes: RawSpan, _ body: (borrowing ZnodeRead, _ offset: Int) -> Void) {
-        guard operation.traits.kind == .local else { return }
+        guard operation == .multiRead else {
+            var reader = JuteReader(bytes)
+            if let read = try? ZnodeRead(operation, from: &reader) { body(read, 0) }
+            return
+        }
         var operations = RequestOperations(operation, body: bytes)
         while let next = operations.next() {
             var reader = JuteReader(bytes.extracting(next.fields))

@@ -34,7 +34,7 @@ final class TransactionPriority {
     }
 
     func conflicts(with operation: OpCode, _ body: RawSpan, of session: SessionID) -> Bool {
-        guard let holder, holder.session != session, operation.traits.kind == .write else { return false }
+        guard let holder, holder.session != session, operation.isWrite else { return false }
         return claim.conflicts(with: operation, body)
     }
 }

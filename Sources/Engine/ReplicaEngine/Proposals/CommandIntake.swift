@@ -99,6 +99,7 @@ final class CommandIntake {
         if cluster.isClustered { outstanding.append(batch) } else { proposals.waiting.append(batch) }
     }
 
+    @inline(__always)
     func noteCongestion() {
         guard proposals.updateCongestion() else { return }
         for gateway in gateways.all { gateway.congestionChanged(proposals.isCongested) }

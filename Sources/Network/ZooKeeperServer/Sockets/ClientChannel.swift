@@ -32,9 +32,7 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
     private let server: ZooKeeperServer
     private let gateway: WireGateway
     private let sockets: ClientSockets
-    private let address: ClientAddress
-    private(set) lazy var connection = Connection(
-        gateway, socket: self, address: address, isLoginRequired: server.configuration.security.requiresLogin)
+    let connection: Connection
     private(set) lazy var login = ConnectionLogin(connection, server)
     @exclusivity(unchecked) private var stage = Stage.identifying
     private var firstBytes = ByteBuffer()
@@ -65,7 +63,9 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
     private static let patienceWithReader = TimeAmount.seconds(30)
 
     init(server: ZooKeeperServer, address: SocketAddress?) {
-        (self.server, gateway, sockets, self.address) = (server, server.gateway, server.sockets, ClientAddress(address))
+        (self.server, gateway, sockets) = (server, server.gateway, server.sockets)
+        connection = Connection(
+            gateway, address: ClientAddress(address), isLoginRequired: server.configuration.security.requiresLogin)
     }
 
     // MARK: The channel's calls
@@ -78,7 +78,7 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
         }
         relayed = context.channel as? RelayedChannel
         sockets.add(self)
-        connection.open()
+        connection.open(on: self)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -124,7 +124,7 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         server.logger.debug(
-            "connection failed", metadata: ["client": "\(address.endpoint)", "error": "\(socketErrorText(error))"])
+            "connection failed", metadata: ["client": "\(connection.endpoint)", "error": "\(socketErrorText(error))"])
         close()
     }
 
