@@ -12,15 +12,20 @@ struct WorldTests {
         return options
     }
 
-    @Test("a finished run releases its replicas")
+    @Test("a finished run releases its replicas, engines and gateways")
     func memory() {
         weak var replica: SimulatedReplica?
+        var processes: [() -> AnyObject?] = []
         do {
             let world = World(options(9))
             replica = world.replicas.first
+            world.wrapStore = { store in
+                processes.append { [weak store] in store }
+                return store
+            }
             #expect(world.run().failure == nil && replica != nil)
         }
-        #expect(replica == nil)
+        #expect(replica == nil && !processes.isEmpty && processes.allSatisfy { $0() == nil })
     }
 
     @Test("the same seed gives the same trace, and another seed a different one")

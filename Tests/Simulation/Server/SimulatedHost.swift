@@ -10,7 +10,8 @@ final class SimulatedHost: GatewayHost {
     private unowned let replica: SimulatedReplica
     private unowned let world: World
     private let engine: ReplicaEngine
-    private(set) lazy var gateway = WireGateway(engine, settings: settings, host: self, logger: ProcessStart.logger)
+    /// Nil after `abandon`, because the gateway retains its host.
+    private var ownGateway: WireGateway?
     /// The connections that the gateway has accepted, and that are still open.
     var sockets: [SimulatedSocket] = []
     private var timers: [Int: () -> Void] = [:]
@@ -22,9 +23,15 @@ final class SimulatedHost: GatewayHost {
     init(_ replica: SimulatedReplica, _ engine: ReplicaEngine) {
         (self.replica, world, self.engine) = (replica, replica.world, engine)
         tickMicroseconds = replica.face.microseconds
+        ownGateway = WireGateway(engine, settings: settings, host: self, logger: ProcessStart.logger)
         gateway.scheduler.lostWakeUp = world.options.mutant?.lostWakeUp
         gateway.scheduler.ignoresDelivery = world.options.mutant == .readBeforeEvents
         gateway.scheduler.onWait = { [unowned world] in world.counters.waits[$0, default: 0] += 1 }
+    }
+
+    var gateway: WireGateway {
+        guard let ownGateway else { invariantBroken("a process runs after its end", #fileID, #line) }
+        return ownGateway
     }
 
     private var settings: GatewaySettings {
@@ -48,6 +55,7 @@ final class SimulatedHost: GatewayHost {
         gateway.stop()
         timers = [:]
         for socket in exchange(&sockets, with: []) { socket.abandon() }
+        ownGateway = nil
     }
 
     // MARK: The event loop
