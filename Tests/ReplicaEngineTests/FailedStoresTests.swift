@@ -15,6 +15,19 @@ struct FailedStoresTests {
         cluster.wait("all stop") { cluster.replicas.allSatisfy { $0.stopReason?.hasPrefix("the disk failed") == true } }
     }
 
+    @Test("a server gets a snapshot in time, although the last snapshots of all its peers have just failed")
+    func donorsFailed() throws {
+        let cluster = try TestCluster.serving()
+        let failing = try #require(cluster.replicas.first { $0 !== cluster.leader })
+        for donor in cluster.replicas where donor !== failing {
+            donor.engine?.checkpointer.snapshotEnded(.failure(MaintenanceFailure("no space")), isOwn: true) { _ in }
+        }
+        failing.engine?.storeFailed("the disk failed")
+        #expect(failing.engine?.isInstalling == true)
+        cluster.wait("the repair", milliseconds: 20_000) { failing.engine?.isInstalling == false }
+        #expect(failing.stopReason == nil)
+    }
+
     @Test("a sole voter does not wait for its observer")
     func soleVoter() throws {
         let cluster = try TestCluster.serving(count: 1, observers: 1)

@@ -234,6 +234,9 @@ package struct CheckpointSchedule {
     /// Whether a requested snapshot may start now. False for a while after a snapshot or a checkpoint has failed.
     func mayTakeSnapshot(now: Tick) -> Bool { retryTick == nil && snapshotRetryTick.map { now >= $0 } ?? true }
 
+    /// Shortens the wait after a failed snapshot, if there is one.
+    mutating func retrySnapshot(by latest: Tick) { snapshotRetryTick = snapshotRetryTick.map { min($0, latest) } }
+
     /// - Parameter isOwn: the snapshot is written to the data directory. Exported snapshots do not affect the schedule.
     mutating func snapshotBegan(now: Tick, isOwn: Bool) {
         isSnapshotRunning = true

@@ -55,6 +55,8 @@ final class Checkpointer {
 
     private static let checkpointRetryMilliseconds: UInt64 = 2_000
     private static let snapshotRetryMilliseconds: UInt64 = 60_000
+    /// A peer with a failed store stops if it gets no snapshot, so several attempts must fit into its wait.
+    private static let snapshotRetryMillisecondsForPeer = Installation.repairMillisecondsMax / 6
 
     init(
         _ options: EngineOptions, _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ log: DurableLog,
@@ -100,6 +102,7 @@ final class Checkpointer {
     ///
     /// - Returns: false if no snapshot can be written now.
     func requestSnapshotForPeer() -> Bool {
+        schedule.retrySnapshot(by: time.now.adding(milliseconds: Self.snapshotRetryMillisecondsForPeer))
         guard !receiver.isInstalling, faults.stopReason == nil, schedule.mayTakeSnapshot(now: time.now)
         else {
             return false
