@@ -282,7 +282,7 @@ let verification: [Target] = [
     tests("Clustering", "CoreTypes", "Consensus", "PeerWire", "ReplicaEngine", logging),
     tests(
         "Gateway", "CoreTypes", "ZooKeeperWire", "ZnodeTree", "ReplicaEngine", "Simulation", "PosixIO", logging),
-    tests("Simulation", "CoreTypes", "ZooKeeperWire", "Consensus"),
+    tests("Simulation", "CoreTypes", "ZooKeeperWire", "Consensus", "ReplicaEngine"),
     tests(
         "ZooKeeperServer", "Gateway", "CoreTypes", "Cryptography", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree",
         nioCore,

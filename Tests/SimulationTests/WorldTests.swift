@@ -1,4 +1,5 @@
 import CoreTypes
+import ReplicaEngine
 import TestDoubles
 import Testing
 

@@ -32,7 +32,7 @@ extension WireGateway {
         case .session: connection.phase == .connecting || awaitingSlotEnd.contains { $0 === connection }
         case .login: false
         case .replies: connection.outstandingCount > 0
-        case .reader: connection.outbox.isClientBehind || connection.output.count > 0
+        case .reader: connection.outbox.isClientBehind || connection.output.count > 0 || connection.outbox.hasLargeReads
         case .throttle: connection.throttle?.isAlarmSet == true
         case .pages: !engine.reads.isIdle
         case .largeRead: connection.outbox.hasLargeReads

@@ -212,7 +212,9 @@ package final class Journal: Sendable {
     /// Writes the oldest closed blocks. They extend a copy of the last file if that is small, which bounds the number
     /// of files.
     private func writeFile(_ writer: inout Writer) {
-        let (blocks, newest, bytes) = (state.withLock { $0.blocks }, state.withLock { $0.files.last }, writer.bytes)
+        // With a shared array, the driver's next append would copy it, or Thread Sanitizer would report a race.
+        let blocks = state.withLock { state in state.blocks.map(\.self) }
+        let (newest, bytes) = (state.withLock { $0.files.last }, writer.bytes)
         guard var end = blocks.first?.start else { return }
         // Extending a file renews its time, which must not keep its oldest changes much beyond the retention.
         let isYoung = !options.keepsChanges || now <= writer.firstTime + options.retentionMilliseconds / 8
