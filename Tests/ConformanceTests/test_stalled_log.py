@@ -87,7 +87,9 @@ def test_audited_writes_wait_and_no_audit_line_is_lost(server, is_audit_file):
     with connect(server) as writer, connect(server) as reader:
         assert writer.create(path).error == 0
         # A ping overtakes a write only if that is held back.
-        for count in range(1, 1_000):
+        count = 0
+        while count < 1_000:
+            count += 1
             writer.submit(*multi_set(path, b"x"))
             writer.submit(Op.PING, xid=-2)
             if writer.receive().xid == -2:
