@@ -157,6 +157,7 @@ struct WorldTests {
         let replica = world.replicas[0]
         #expect(world.origin.kind == .standalone && world.origin.restoredSlot > .none)
         world.begin()
+        for _ in 0..<options.stepCount where world.snapshotPaths(of: replica).isEmpty { world.step() }
         world.crash(replica)
         (replica.base, replica.isStoreMissing) = (ModelZnodeBase(), true)
         world.start(replica)
