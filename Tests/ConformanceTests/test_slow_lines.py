@@ -97,20 +97,20 @@ def test_a_leader_on_saturated_links_hands_over_only_to_a_faster_voter(tmp_path,
                     replica.detours[other.number] = line.port
                     stack.callback(line.close)
         leader = cluster.start().leader()
-        client = stack.enter_context(kazoo(cluster.followers()[0], timeout=30))
+        client = stack.enter_context(kazoo(leader, timeout=30))
         client.create("/load")
         for ends, line in lines.items():
             if slow == "all" or leader.number in ends:
                 line.bytes_per_second = 100_000
-        # Keep most of a second's worth of writes in flight.
+        # Keep 360 ms of writes in flight: more than a probe may take, and less than an election timeout.
         writes = []
         for _ in range(300):
             writes.append(client.set_async("/load", bytes(2_000)))
-            if len(writes) > 40:
-                writes[-41].get(timeout=30)
+            if len(writes) > 17:
+                writes[-18].get(timeout=30)
         assert writes[-1].get(timeout=30).version == 300
         if slow == "all":
-            assert cluster.leader() is leader and "transferring leadership" not in leader.output()
+            assert cluster.leader() is leader and "transferring leadership" not in leader.output
         else:
-            wait_until(lambda: leader.mode() == "follower", 10, "a leader change")
+            wait_until(lambda: leader.mode == "follower", 10, "a leader change")
             leader.wait_for_output("slower than those of another voter")
