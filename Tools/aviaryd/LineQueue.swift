@@ -17,6 +17,8 @@ final class LineQueue: Sendable {
     }
 
     private let state = Mutex(State())
+    /// Runs until the process exits, and is never joined, because it may hang in a write.
+    private let thread = Mutex<DedicatedThread?>(nil)
     private let wake = WakeSignal()
     private let isFull = Atomic(false)
     private let dropped = Atomic(0)
@@ -29,12 +31,13 @@ final class LineQueue: Sendable {
     ///   - write: writes whole lines, and may block.
     ///   - reportDropped: called once writing works again, with the number of lines that were dropped meanwhile.
     init(name: String, write: @escaping @Sendable ([UInt8]) -> Void, reportDropped: @escaping @Sendable (Int) -> Void) {
-        _ = DedicatedThread(name: name) { [self] in
+        let started = DedicatedThread(name: name) { [self] in
             while true {
                 wake.wait()
                 while writeBatch(write, reportDropped) {}
             }
         }
+        thread.withLock { $0 = started }
     }
 
     /// The queue of standard error.
