@@ -1,10 +1,5 @@
 package import CoreTypes
 
-extension OpCode {
-    /// Reads a page of the change feed; see the article *Extensions*.
-    @inlinable package static var changePage: OpCode { OpCode(rawValue: 7_010) }
-}
-
 /// A position in the change feed. It means the same at every replica.
 package struct FeedPosition: Equatable, Sendable {
     /// Every transaction up to this zxid has been read.

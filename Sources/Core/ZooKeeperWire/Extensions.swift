@@ -1,14 +1,5 @@
 package import CoreTypes
 
-/// Aviary's own operations; see the article *Extensions*.
-extension OpCode {
-    @inlinable package static var childPage: OpCode { OpCode(rawValue: 7_000) }
-    @inlinable package static var administer: OpCode { OpCode(rawValue: 7_001) }
-
-    /// Whether a client may send this operation only to a server that lists it in its `ExtensionList`.
-    package var isExtension: Bool { (7_000..<8_000).contains(rawValue) }
-}
-
 /// The extensions that a server supports, as the data of a virtual znode.
 package struct ExtensionList: Equatable, Sendable {
     /// This is not a valid path, so no client can create a znode that imitates the list.

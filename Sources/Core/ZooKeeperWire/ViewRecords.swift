@@ -1,15 +1,5 @@
 package import CoreTypes
 
-/// Aviary's extensions for read views and read-write transactions (article *ViewFormat*).
-extension OpCode {
-    /// Valid only inside a multi.
-    @inlinable package static var checkRead: OpCode { OpCode(rawValue: 7_020) }
-    @inlinable package static var openView: OpCode { OpCode(rawValue: 7_021) }
-    @inlinable package static var closeView: OpCode { OpCode(rawValue: 7_022) }
-    @inlinable package static var viewZnode: OpCode { OpCode(rawValue: 7_023) }
-    @inlinable package static var viewChildren: OpCode { OpCode(rawValue: 7_024) }
-}
-
 extension ErrorCode {
     @inlinable package static var viewExpired: ErrorCode { ErrorCode(rawValue: -7_020) }
 }
