@@ -91,7 +91,7 @@ def test_the_event_loop_does_not_wait_for_a_cold_store(server):
 
 
 @pytest.mark.parametrize("is_cold", [False, True])
-def test_connections_that_share_a_lookahead_keep_their_order(server, is_cold):
+def test_connections_with_short_inputs_keep_their_order(server, is_cold):
     fill(server.start())
     if is_cold:
         restart_cold(server)

@@ -185,10 +185,6 @@ struct LookaheadTests {
             probe.removeAll()
             for start in [root, page] { probe.add(key.span.bytes, root: start) }
             probe.run(in: transaction)
-            for start in [root, page] {
-                var leaves = LeafPrefetch(root: start)
-                for later in [key, key + [255]] { leaves.advance(to: later.span.bytes, in: transaction) }
-            }
             for index in 0...1 {
                 guard case .found(let value) = probe.outcome(of: index) else { continue }
                 let bytes = value.bytes(in: transaction).copied

@@ -222,7 +222,7 @@ struct RunTests {
         }
     }
 
-    @Test("keep their filters intact for an old reader, while newer runs share and reuse their bank")
+    @Test("keep their filters intact for an old reader, while newer runs replace them")
     func sharedFilters() throws {
         let directory = try ScratchDirectory("runs-banks")
         let driver = try makeStoreWithRuns(directory.path)
@@ -240,17 +240,6 @@ struct RunTests {
             #expect(buffer.data.copied == [3])
         }
         #expect(try driver.store.verify().findings == [])
-    }
-
-    @Test("take a released column of a bank before a new bank")
-    func bankColumns() {
-        let banks = FilterBanks()
-        let taken = (0..<17).map { _ in banks.takeColumn(blockCount: 8) }
-        #expect(taken.map(\.column) == Array(0..<16) + [0] && taken[15].bank === taken[0].bank)
-        #expect(taken[16].bank !== taken[0].bank && banks.takeColumn(blockCount: 4).bank.blockCount == 4)
-        taken[5].bank.release(column: 5)
-        let reused = banks.takeColumn(blockCount: 8)
-        #expect(reused.bank === taken[0].bank && reused.column == 5)
     }
 
     @Test("return the space of deleted znodes, while an old reader and a hard link keep the old file")

@@ -45,8 +45,7 @@ extension ReplicaEngine {
     /// Decides whether requests pass through a `Lookahead`.
     func noteStoreSize() {
         let isLarge = options.runsMaintenanceThreads && store.byteCount > Limits.auditedAtOpenByteCountMax
-        reads.update(
-            looksAhead: isLarge || options.alwaysLooksAhead, now: time.now, commandCount: diagnostics.counters.commands)
+        reads.looksAhead = isLarge || options.alwaysLooksAhead
         shared.setLooksAhead(reads.looksAhead)
     }
 

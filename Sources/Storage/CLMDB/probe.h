@@ -254,56 +254,6 @@ static inline void aviary_lmdb_probe(aviary_pages pages, aviary_search *searches
     }
 }
 
-/// A pass through a database in key order. See `LeafPrefetch`.
-typedef struct {
-    size_t root;
-    /// The key at which the next leaf begins; null after the last leaf.
-    const uint8_t *limit;
-    size_t limit_size;
-} aviary_pass;
-
-enum { aviary_leaf_group = 8 };
-
-/// Prefetches the start of a branch entry's child page.
-static inline void aviary_prefetch_child(const aviary_pages *pages, const uint8_t *branch, size_t index, size_t size) {
-    size_t number = aviary_child(aviary_entry(pages, branch, index));
-    for (size_t line = 0; number < pages->page_count && line < size; line += 64) {
-        __builtin_prefetch(pages->map + number * pages->page_size + line, 0, 2);
-    }
-}
-
-/// Prefetches the leaf after the one that holds a key, and moves the pass's limit there. This may wait for the disk.
-static inline void aviary_lmdb_enter_leaf(aviary_pages pages, aviary_pass *pass, const uint8_t *key, size_t key_size) {
-    aviary_search search = {key, key_size, pass->root};
-    aviary_bisection step = aviary_begin(&search);
-    size_t index = 0, count = 0;
-    pass->limit = NULL;
-    for (int depth = 0; search.page < pages.page_count && depth < aviary_depth_max; depth++) {
-        const uint8_t *page = pages.map + search.page * pages.page_size;
-        if (!aviary_is_branch(&pages, page)) break;
-        step.page = page;
-        aviary_bisect(&pages, &step, 1);
-        index = step.first, count = aviary_entry_count(&pages, page);
-        if (!aviary_follow(&pages, &step)) return;
-        if (index + 1 >= count) continue;
-        const uint8_t *next = aviary_entry(&pages, page, index + 1);
-        size_t size = aviary_u16(next + 6);
-        if (next + aviary_entry_header + size > page + pages.page_size) return;
-        pass->limit = next + aviary_entry_header, pass->limit_size = size;
-    }
-    // The address translations of a group of leaves overlap.
-    size_t end = index % aviary_leaf_group == 0 ? index + aviary_leaf_group : 0;
-    for (size_t ahead = index + 1; ahead <= end && ahead < count; ahead++) {
-        aviary_prefetch_child(&pages, step.page, ahead, 1);
-    }
-    if (index + 1 < count) aviary_prefetch_child(&pages, step.page, index + 1, pages.page_size);
-}
-
-/// Whether a key is beyond the pass's current leaf.
-static inline bool aviary_lmdb_leaves_leaf(const aviary_pass *pass, const uint8_t *key, size_t size) {
-    return pass->limit && memcmp(key, pass->limit, size < pass->limit_size ? size : pass->limit_size) >= 0;
-}
-
 /// Descends to a leaf along the entries that `random` selects, and returns its used bytes. An invalid page counts as
 /// full. `weight` receives the inverse of the leaf's probability. This may wait for the disk.
 static inline size_t aviary_lmdb_sample_leaf(aviary_pages pages, size_t number, uint64_t random, double *weight) {

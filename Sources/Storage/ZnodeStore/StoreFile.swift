@@ -9,7 +9,6 @@ final class StoreFile: Sendable {
     let environment: Environment
     let databases: StoreDatabases
     let residency: Residency
-    let filterBanks = FilterBanks()
     private let options: ZnodeStoreOptions
     private let runs: Mutex<Runs>
 

@@ -262,17 +262,8 @@ struct StoreView: ~Copyable {
     func scan(
         _ database: Database?, _ name: String, _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        var leaves = leafPrefetch(name)
-        func visit(_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool {
-            leaves.advance(to: key, in: transaction)
-            return try body(key, value)
-        }
-        guard let database else { return try forEachNode(from: RawSpan(), visit) }
-        try forEachRow(database, name, from: RawSpan(), visit)
-    }
-
-    func leafPrefetch(_ name: String) -> LeafPrefetch {
-        LeafPrefetch(root: transaction.rootPage(ofDatabaseNamed: name))
+        guard let database else { return try forEachNode(from: RawSpan(), body) }
+        try forEachRow(database, name, from: RawSpan(), body)
     }
 
     /// Calls `body` with all rows of a database from a key on, until it returns false.

@@ -24,8 +24,6 @@ final class ProposalBatch {
     /// The batch has a slot, so its bytes no longer change.
     private(set) var isSealed = false
 
-    /// Whether a server has submitted one of the commands without a lookahead.
-    @safe @exclusivity(unchecked) var needsLookahead = false
     /// The number of commands whose znodes were prefetched; see `lookUp`.
     private(set) var lookedUpCount = 0
     /// The number of commands that the prefetch skipped, such as multis.
@@ -165,7 +163,6 @@ final class ProposalBatch {
         lookedUpEnd = ProposalHeader.encodedByteCount
         number = 0
         isSealed = false
-        needsLookahead = false
         isTaken = false
         doneCount = 0
         if !outstanding.isEmpty { outstanding.removeAll(keepingCapacity: true) }

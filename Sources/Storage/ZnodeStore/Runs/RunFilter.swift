@@ -10,17 +10,9 @@ internal import ZnodeTree
     @safe struct Blocks {
         let words: UnsafeMutablePointer<UInt64>
         let count: Int
-        /// The distance from one block to the next, in words.
-        let stride: Int
-
-        /// A word of the filter, counted as in its rows.
-        subscript(word index: Int) -> UInt64 {
-            get { unsafe words[index / 4 * stride + index % 4] }
-            nonmutating set { unsafe words[index / 4 * stride + index % 4] = newValue }
-        }
 
         @inline(__always)
-        func block(of probe: Probe) -> UnsafeMutablePointer<UInt64> { unsafe words + probe.block(of: count) &* stride }
+        func block(of probe: Probe) -> UnsafeMutablePointer<UInt64> { unsafe words + probe.block(of: count) &* 4 }
 
         @inline(__always)
         func mayContain(_ probe: Probe) -> Bool {
@@ -48,28 +40,21 @@ internal import ZnodeTree
     }
 
     let blocks: Blocks
-    private let bank: FilterBank
-    private let column: Int
 
     private static let hashesPerBlock = 16
     /// Two rows of this size fit in a page under both LMDB 0.9 and 1.0.
     private static let blocksPerRow = 62
 
-    private init(_ bank: FilterBank, column: Int) {
-        self.bank = bank
-        self.column = column
-        blocks = bank.blocks(of: column)
+    private init(blockCount: Int) {
+        let memory = UnsafeMutableRawPointer.allocate(byteCount: blockCount * 32, alignment: 64)
+        let words = unsafe memory.initializeMemory(as: UInt64.self, repeating: 0, count: blockCount * 4)
+        blocks = unsafe Blocks(words: words, count: blockCount)
     }
 
-    deinit { bank.release(column: column) }
+    deinit { unsafe blocks.words.deallocate() }
 
-    /// A filter of several rows has a power of two of blocks, so that the filters of similar runs can share a bank.
     convenience init(hashes: [UInt64]) {
-        let fullCount = hashes.count / Self.hashesPerBlock
-        let blockCount =
-            fullCount < Self.blocksPerRow ? fullCount + 1 : 1 << (Int.bitWidth - fullCount.leadingZeroBitCount)
-        self.init(FilterBank(blockCount: blockCount, columnCount: 1), column: 0)
-        unsafe blocks.words.initialize(repeating: 0, count: blockCount * FilterBank.wordsPerBlock)
+        self.init(blockCount: hashes.count / Self.hashesPerBlock + 1)
         for hash in hashes {
             let probe = Probe(hash: hash)
             let block = unsafe blocks.block(of: probe)
@@ -84,8 +69,7 @@ internal import ZnodeTree
     convenience init(
         of run: RunTable.Run, _ transaction: borrowing ReadTransaction, _ file: StoreFile
     ) throws(StoreError) {
-        let (bank, column) = file.filterBanks.takeColumn(blockCount: run.filterBlockCount)
-        self.init(bank, column: column)
+        self.init(blockCount: run.filterBlockCount)
         let key = ByteBuilder(capacity: 4)
         for (index, words) in Self.rows(blockCount: blocks.count).enumerated() {
             Self.replace(key, slot: run.slot, index: index)
@@ -98,7 +82,9 @@ internal import ZnodeTree
             guard let value, let payload = SystemRow.payload(key: key.bytes, value: value),
                 payload.byteCount == words.count * 8
             else { throw StoreError(.damaged, file.path, "system, key \(hexadecimal(key.bytes)): corrupt run filter") }
-            for word in words { blocks[word: word] = payload.integer(at: (word - words.lowerBound) * 8, UInt64.self) }
+            for word in words {
+                unsafe blocks.words[word] = payload.integer(at: (word - words.lowerBound) * 8, UInt64.self)
+            }
         }
     }
 
@@ -107,7 +93,7 @@ internal import ZnodeTree
         for (index, words) in Self.rows(blockCount: blocks.count).enumerated() {
             Self.replace(key, slot: slot, index: index)
             payload.removeAll()
-            for word in words { payload.append(littleEndian: blocks[word: word]) }
+            for word in words { payload.append(littleEndian: unsafe blocks.words[word]) }
             SystemRow.encode(key: key.bytes, payload: payload.bytes, into: value)
             try transaction.put(system, key.bytes, value.bytes)
         }

@@ -56,12 +56,10 @@ struct RunMerge {
         var nodes = try NodeWriter(
             transaction.cursor(file.databases.nodes), pageByteCount: file.environment.pageByteCount)
         var rows = MergedCursor(view.transaction, sources.map { runs.databases[$0] })
-        var leaves = view.leafPrefetch(StoreDatabases.nodesName)
         unsafe try rows.move(toOrAfter: start.span.bytes)
         if start.isEmpty, !sources.isEmpty, !rows.isAtRow { return false }
         while rows.isAtRow {
             if !rows.isDuplicate {
-                leaves.advance(to: rows.key, in: view.transaction)
                 let isFull = pageCount >= file.tuning.pagesPerMergeStep || rowCount >= file.tuning.rowsPerMergeStep
                 let isCopied = isFull ? false : try copy(rows.key, rows.value, &nodes)
                 if !isCopied {

@@ -10,8 +10,6 @@ final class RunSet: @unchecked Sendable {
     let databases: [Database]
     private let filters: [RunFilter]
     private let blocks: [RunFilter.Blocks]
-    /// One filter for each CPU cache line that a test reads. Neighbors in a bank share a line.
-    private let lines: [RunFilter.Blocks]
 
     /// - Parameter former: an earlier state of the same file, whose filters are reused.
     init(
@@ -30,8 +28,6 @@ final class RunSet: @unchecked Sendable {
         self.filters = filters
         databases = table.runs.map { slots[$0.slot] }
         blocks = filters.map(\.blocks)
-        var seen: Set<Int> = []
-        lines = blocks.filter { seen.insert(unsafe Int(bitPattern: $0.words) / 64).inserted }
     }
 
     /// Returns one bit for each run that may hold a key, or children of the parent whose ID is `key`.
@@ -40,7 +36,7 @@ final class RunSet: @unchecked Sendable {
     /// Prefetches the blocks that `candidates` reads.
     func prefetch(hash: UInt64) {
         let probe = RunFilter.Probe(hash: hash)
-        for filter in lines { unsafe aviary_prefetch(filter.block(of: probe)) }
+        for filter in blocks { unsafe aviary_prefetch(filter.block(of: probe)) }
     }
 
     func candidates(forHash hash: UInt64) -> UInt64 {
