@@ -29,7 +29,7 @@ struct MailboxTests {
             _ = mailbox.append { _, _ in }
             _ = await append([1])
         }
-        mailbox.takeAll(into: &taken, awaiting: 0)
+        mailbox.takeAll(into: &taken)
         let places = taken.jobs.map(\.writeCount)
         #expect(places == [0, 1])
     }
@@ -38,14 +38,14 @@ struct MailboxTests {
     func polling() async {
         var taken = Inbox()
         let before = await append([1, 2])
-        mailbox.takeAll(into: &taken, awaiting: 0)
+        mailbox.takeAll(into: &taken)
         let first = (taken.writes.map(\.bytes), [UInt8](copying: taken.bytes.bytes))
         taken.removeAll()
         let during = await append([3])
         mailbox.endPolling()
         let isLeft = !mailbox.isEmpty
         let after = await append([4])
-        mailbox.takeAll(into: &taken, awaiting: 0)
+        mailbox.takeAll(into: &taken)
         let second = (taken.writes.map(\.bytes), [UInt8](copying: taken.bytes.bytes))
         taken.removeAll()
         mailbox.endPolling()
@@ -59,19 +59,6 @@ struct MailboxTests {
         #expect(second.1 == [3, 4])
         #expect(isLeft)
         #expect(!isLeftAtEnd)
-    }
-
-    @Test("the write that completes the awaited group is identified, counting writes already drained")
-    func awaited() async {
-        var taken = Inbox()
-        _ = await append([1])
-        mailbox.takeAll(into: &taken, awaiting: 3)
-        let outcomes = [await append([2]), await append([3]), await append([4])]
-        taken.removeAll()
-        mailbox.takeAll(into: &taken, awaiting: 3)
-        let later = await append([5])
-        #expect(outcomes == [.willBeSeen, .completesGroup, .willBeSeen])
-        #expect(later == .willBeSeen)
     }
 
     @Test("a closed mailbox accepts nothing, and closes only once")

@@ -207,7 +207,7 @@ private final class TreePair {
             .append(to: proposal)
         for _ in 0..<count { drawCommand(into: proposal) }
         changeWatch()
-        if draw(2) == 0 { stepwise.tree.prefetch(proposal.bytes) }
+        if draw(2) == 0 { stepwise.tree.lookAhead(proposal.bytes) }
         if !stepwise.tree.large.cleanup.isEmpty { hiddenSlotCount += 1 }
         if stepwise.tree.large.count != nil { countingSlotCount += 1 }
         try applyStepwise(proposal)

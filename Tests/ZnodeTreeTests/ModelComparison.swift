@@ -70,10 +70,7 @@ final class ModelComparison {
         guard Bool.random(using: &prefetchRandom), let newest = proposals.last else { return }
         let other = proposals[Int.random(in: proposals.indices, using: &prefetchRandom)]
         let proposal = Int.random(in: 0..<3, using: &prefetchRandom) == 0 ? other : newest
-        // Prefetch in one call or two, and possibly only part of the proposal.
-        let count = Int.random(in: 1...8, using: &prefetchRandom)
-        let next = tree.prefetch(proposal.span.bytes, count: count).next
-        if Bool.random(using: &prefetchRandom) { tree.prefetch(proposal.span.bytes, from: next) }
+        tree.lookAhead(proposal.span.bytes)
         tally("prefetch")
     }
 
@@ -369,5 +366,12 @@ final class ModelComparison {
             digest.sessions &+= SystemRow.checksum(of: row.value.span.bytes)
         }
         return digest
+    }
+}
+
+extension ZnodeTree {
+    mutating func lookAhead(_ proposal: RawSpan) {
+        var lookahead = Lookahead()
+        lookahead.load(proposal: proposal, &self)
     }
 }

@@ -36,10 +36,7 @@ struct ProposalFuzzTests {
         var executed = 0
         for proposal in source.proposals {
             let bytes = damaged(proposal, using: &random)
-            let next = tree.prefetch(bytes.span.bytes, count: 2).next
-            tree.prefetch(bytes.span.bytes, from: next)
-            // Prefetching from an arbitrary offset must be safe too.
-            tree.prefetch(bytes.span.bytes, from: Int.random(in: 0...bytes.count + 9, using: &random))
+            tree.lookAhead(bytes.span.bytes)
             for output in outputs { output.removeAll() }
             try tree.apply(slot: tree.appliedSlot.next, proposal: bytes.span.bytes, into: outputs[0])
             try other.apply(slot: other.appliedSlot.next, proposal: bytes.span.bytes, into: outputs[1])

@@ -99,10 +99,6 @@ final class EngineDriver: @unchecked Sendable {
     /// The number of commands in the first slot of a driver iteration. It is smaller than for later slots, so that the
     /// first results are ready early and wake the threads of Swift's task pool.
     private static let firstSlotCommandCount = 4
-    /// While the driver waits for writers to submit their next writes, it normally prepares the commands that have
-    /// arrived. It stops doing so when at most this many writers are missing, because the work would delay the sync
-    /// that their writes share.
-    private static let nearlyCount = 4
 
     /// - Parameter wake: the signal that the engine's background threads raise.
     init(
@@ -151,7 +147,6 @@ final class EngineDriver: @unchecked Sendable {
         case .refused: completion.resume(returning: .stopped(EmbeddedGateway.closedReason))
         case .tooLarge: completion.resume(returning: .tooLarge)
         case .willBeSeen: break
-        case .completesGroup: engine.expectWrite()
         case .needsWaking:
             if mayDrive, isForWriters.load(ordering: .relaxed), !isWriterYielding.load(ordering: .relaxed) {
                 return drive()
@@ -336,7 +331,7 @@ final class EngineDriver: @unchecked Sendable {
         replica?.takeMessages()
         (isFirstSlot, openCommandCount) = (true, 0)
         // A job may set a watch.
-        var writeCount = engine.isDeliveryPaused ? 0 : drainMailbox(awaiting: 0)
+        var writeCount = engine.isDeliveryPaused ? 0 : drainMailbox()
         if gathers, releasedCount > 0, !engine.hasDeferredWork {
             writeCount += gather(gathering.missingCount(of: releasedCount, arrivedCount: writeCount))
         }
@@ -358,8 +353,8 @@ final class EngineDriver: @unchecked Sendable {
     /// - Parameter count: the number of writes that the driver still expects before it syncs, including those drained
     ///   now, or 0.
     /// - Returns: the number of writes drained.
-    private func drainMailbox(awaiting count: Int) -> Int {
-        mailbox.takeAll(into: &taken, awaiting: count)
+    private func drainMailbox() -> Int {
+        mailbox.takeAll(into: &taken)
         var submittedCount = 0
         for job in taken.jobs {
             submitTaken(exchange(&submittedCount, with: job.writeCount)..<job.writeCount)
@@ -376,8 +371,7 @@ final class EngineDriver: @unchecked Sendable {
     /// wait lasts at most one sync time, or half a sync time after the last arrival.
     ///
     /// The driver polls, because a wakeup takes ten times as long as a writer needs for its next write. It pauses
-    /// between polls, because each poll takes the mailbox's cache lines away from the writers' cores. It uses the
-    /// pauses to prepare the commands that have arrived.
+    /// between polls, because each poll takes the mailbox's cache lines away from the writers' cores.
     ///
     /// - Returns: the number of writes that arrived.
     private func gather(_ missingCount: Int) -> Int {
@@ -385,21 +379,19 @@ final class EngineDriver: @unchecked Sendable {
         let start = MonotonicClock.nanoseconds
         var (count, now, lastArrival) = (0, start, start)
         while count < missingCount {
-            let isLookUpDue = releasedCount >= ReplicaEngine.lookUpGroupCommandCountMin
-            let arrivedCount = drainMailbox(awaiting: isLookUpDue ? missingCount - count : 0)
+            let arrivedCount = drainMailbox()
             count += arrivedCount
             if isInterrupted || isEventNew { return count }
             now = MonotonicClock.nanoseconds
             if count >= missingCount { break }
             if arrivedCount > 0 { lastArrival = now }
             if now - lastArrival > limit / 2 || now - start > limit {
-                count += drainMailbox(awaiting: 0)
+                count += drainMailbox()
                 break
             }
             let next = now + min(gathering.nanosecondsToNextPoll(missing: missingCount - count), limit / 4)
-            let isNearlyOver = missingCount - count <= Self.nearlyCount
             repeat {
-                if isNearlyOver || !engine.prepare() { DedicatedThread.yield() }
+                DedicatedThread.yield()
                 now = MonotonicClock.nanoseconds
             } while now < next
         }

@@ -21,9 +21,6 @@ final class Mailbox: @unchecked Sendable {
         case needsWaking
         /// Queued. The driver is polling and will see the write.
         case willBeSeen
-        /// Queued. The driver is polling the mailbox, and this is the last of the writes that it waits for before it
-        /// syncs the transaction log.
-        case completesGroup
     }
 
     private func locked<Result>(_ body: (inout Inbox) -> Result) -> Result {
@@ -46,8 +43,7 @@ final class Mailbox: @unchecked Sendable {
             inbox.writes.append(
                 WriteRequest(
                     kind: kind, session: session, bytes: offset..<inbox.bytes.count, completion: completion))
-            guard inbox.isPolled else { return .needsWaking }
-            return inbox.writes.count == inbox.awaitedWriteCount ? .completesGroup : .willBeSeen
+            return inbox.isPolled ? .willBeSeen : .needsWaking
         }
     }
 
@@ -77,13 +73,10 @@ final class Mailbox: @unchecked Sendable {
     /// Drains the mailbox and marks it as polled, so that writers stop waking the driver. The driver must therefore
     /// check the mailbox again before it sleeps.
     ///
-    /// - Parameters:
-    ///   - taken: an empty inbox, whose buffers are reused.
-    ///   - count: the number of writes that the driver waits for, including those drained now.
-    func takeAll(into taken: inout Inbox, awaiting count: Int) {
+    /// - Parameter taken: an empty inbox, whose buffers are reused.
+    func takeAll(into taken: inout Inbox) {
         lock.lock()
         inbox.isPolled = true
-        inbox.awaitedWriteCount = max(0, count - inbox.writes.count)
         taken.takeAll(from: &inbox)
         lock.unlock()
     }
@@ -107,9 +100,6 @@ struct Inbox {
     var stop: (@Sendable (EngineError?) -> Void)?
     /// Whether the driver will check the mailbox again before it sleeps, so that a new write need not wake the driver.
     var isPolled = false
-    /// The number of queued writes that the driver waits for before it syncs the transaction log, or 0 if the driver is
-    /// not waiting.
-    var awaitedWriteCount = 0
 
     var isEmpty: Bool { writes.isEmpty && jobs.isEmpty }
 

@@ -29,12 +29,12 @@ public final class WriteTransaction: @unchecked Sendable {
     }
 
     private let lock = Mutex(())
-    @exclusivity(unchecked) package var draft: TransactionDraft
+    package var draft: TransactionDraft
     private var remote: FetchedView?
     private let dataByteCountMax: Int
     private var writtenByteCount = 0
     /// An error that the commit cannot validate, so the attempt must not commit.
-    @exclusivity(unchecked) package private(set) var failure: AviaryError?
+    package private(set) var failure: AviaryError?
     private var hasEnded = false
 
     package init(_ draft: consuming TransactionDraft, dataByteCountMax: Int) {

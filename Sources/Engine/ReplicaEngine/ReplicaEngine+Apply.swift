@@ -157,7 +157,7 @@ extension ReplicaEngine {
         if let batch { barriers.release(before: batch) }
         output.removeAll()
         delivery.reset()
-        let isTimed = batch?.hidesReplayTime != true && checkpointer.schedule.isWorthTiming(bytes: bytes.count)
+        let isTimed = checkpointer.schedule.isWorthTiming(bytes: bytes.count)
         deferred.slotNanoseconds = isTimed ? 0 : nil
         return true
     }

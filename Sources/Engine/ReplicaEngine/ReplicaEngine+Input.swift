@@ -166,9 +166,7 @@ extension ReplicaEngine {
             if !reads.isDrivenByServer { reads.loadPending(self) }
             return false
         }
-        return prefetching {
-            log.submitAndWrite(writerCountMax: isClustered ? 1 : .max)
-        }
+        return log.submitAndWrite(writerCountMax: isClustered ? 1 : .max)
     }
 
     /// Sends the consensus updates that no other message has carried, and flushes all peer messages.
@@ -191,41 +189,6 @@ extension ReplicaEngine {
     func requestReadIndex() {
         if let token = barriers.beginReadIndex() { step { $0.readIndex(token, into: &$1) } }
     }
-
-    /// Prefetches the znodes of the pending commands while `write` waits for the disk.
-    private func prefetching(_ write: () -> Bool) -> Bool {
-        guard Prefetcher.isWorthwhile, !isClustered, slots.pending.commandCount >= Prefetcher.commandCountMin,
-            prefetcher.begin(slots.pending)
-        else { return write() }
-        // The prefetch thread must stop before the driver does any other work, because the driver reuses a batch's
-        // memory after applying it.
-        defer { prefetcher.end() }
-        return write()
-    }
-
-    /// Does a few microseconds of advance work on closed batches: assigns their slots, and looks up the znodes that
-    /// they will change. A driver calls this while it waits for more commands. It has no observable effect. The log
-    /// writes the batches after `endOfInput`, or with a group that was already submitted.
-    ///
-    /// - Returns: false if there was nothing to do.
-    package func prepare() -> Bool {
-        guard Prefetcher.isWorthwhile, !isClustered else { return false }
-        if !intake.proposals.waiting.isEmpty, !capacity.mustWait { proposeWaiting() }
-        guard let batch = slots.pending.firstBatch(where: { !$0.isLookedUp && !Prefetcher.leavesOut($0) }) else {
-            return false
-        }
-        batch.lookUp(in: shared, count: Self.lookUpCount)
-        return true
-    }
-
-    /// The number of lookups per call of `prepare`, which takes one or two microseconds.
-    private static let lookUpCount = 2
-
-    /// Groups with fewer commands than this are not prefetched while they are written.
-    package static var lookUpGroupCommandCountMin: Int { Prefetcher.commandCountMin }
-
-    /// Alerts the prefetcher that a group is complete and the driver is about to write it. Any thread.
-    package func expectWrite() { if Prefetcher.isWorthwhile { prefetcher.expect() } }
 
     /// The approximate current duration of a sync, in nanoseconds; 0 before the first sync.
     package var syncNanoseconds: UInt64 { log.syncNanoseconds }

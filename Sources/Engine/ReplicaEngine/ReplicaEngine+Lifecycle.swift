@@ -102,7 +102,6 @@ extension ReplicaEngine {
     package func close() throws(EngineError) {
         finishInFlight()
         finishBegunSlot()
-        prefetcher.stop()
         reads.stop()
         shared.endLoads()
         checkpointer.failRequests("cancelled because the store was closed")

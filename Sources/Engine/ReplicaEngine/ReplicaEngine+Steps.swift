@@ -24,7 +24,6 @@ extension ReplicaEngine {
     /// Stops the helper threads without writing anything, as if the process had crashed.
     package func abandon() {
         maintenance.stop()
-        prefetcher.stop()
         reads.stop()
         journal?.stop()
         gateways.removeAll()

@@ -38,8 +38,6 @@ package final class ReplicaEngine {
     package let journal: Journal?
     /// The background threads for checkpoints, snapshots, scrubs and transfers.
     let maintenance: Maintenance
-    /// Looks up the znodes of commands while they are being synced, to speed up the apply.
-    let prefetcher: Prefetcher
     package let reads: BackgroundReads
     /// Signalled whenever the log or a maintenance thread makes progress. The driver waits on it during startup and
     /// shutdown.
@@ -102,7 +100,6 @@ package final class ReplicaEngine {
         (directory, shared, store, log) = (parts.directory, parts.shared, parts.store, parts.log)
         (journal, maintenance, reads, progress) = (parts.journal, parts.maintenance, parts.reads, parts.progress)
         output.changes = parts.journal?.makeRecorder()
-        prefetcher = Prefetcher(parts.shared)
         time = DriverClock(now: parts.now, monotonic: options.clock)
         consensus = ConsensusDriver(parts.consensus)
         slots = Slots(log, applied: parts.appliedSlot, chosen: parts.chosenSlot, appliedZxid: parts.appliedZxid)

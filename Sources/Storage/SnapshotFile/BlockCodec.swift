@@ -7,7 +7,7 @@ internal import PosixIO
 /// checksummed headers, before anything is allocated. Every block has a CRC-32C, whereas frames use xxHash-32. Each
 /// block decodes independently. The cost is that the `lz4` tool cannot decompress a snapshot.
 package final class BlockCodec {
-    @safe @exclusivity(unchecked) private var output = AlignedBuffer(byteCount: AlignedBuffer.alignment)
+    private var output = AlignedBuffer(byteCount: AlignedBuffer.alignment)
 
     package init() {}
 

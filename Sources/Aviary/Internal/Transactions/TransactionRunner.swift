@@ -10,9 +10,9 @@ internal import ZooKeeperWire
 /// commit is queued, so commits reach the log in the order in which the pipeline predicted them.
 final class TransactionRunner: @unchecked Sendable {
     private let lock = TransactionLock()
-    @exclusivity(unchecked) private var pipeline = TransactionPipeline()
+    private var pipeline = TransactionPipeline()
     /// One for each transaction in the pipeline.
-    @exclusivity(unchecked) private var commits: Deque<TrackedWrite> = []
+    private var commits: Deque<TrackedWrite> = []
     private let encoded = ByteBuilder()
 
     /// After this many conflicts, a transaction waits for its predecessors. They may fail in a way that the pipeline cannot

@@ -31,7 +31,7 @@ package struct ViewHistory {
         let number: UInt64
         @safe @exclusivity(unchecked) var views: [TreeView] = []
         /// Nil until the first change.
-        @safe @exclusivity(unchecked) var images: Images?
+        var images: Images?
 
         init(number: UInt64) { self.number = number }
     }

@@ -23,7 +23,7 @@ final class DigestExchange {
     private let deferred: DeferredWork
     let history: HistoryExchange
 
-    @safe @exclusivity(unchecked) private var comparison = DigestComparison()
+    private var comparison = DigestComparison()
     private var reportTick = Tick(rawValue: 0)
     private var slotAtLastTick: Slot?
     /// Whether the store's directory has the marker `DigestMismatch.undecided`.

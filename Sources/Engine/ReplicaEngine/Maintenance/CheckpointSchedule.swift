@@ -87,8 +87,7 @@ package struct CheckpointSchedule {
 
     /// Records that a proposal was applied.
     ///
-    /// - Parameter nanoseconds: the duration of the apply. Nil if it was not measured, or if its znodes were
-    ///   prefetched, which a replay cannot do. The recent average is then used.
+    /// - Parameter nanoseconds: the duration of the apply. Nil if it was not measured. The recent average is then used.
     mutating func noteApplied(commands: Int, bytes: Int, deltaByteCount: Int, nanoseconds: UInt64?) {
         untimedCount = nanoseconds == nil ? untimedCount + 1 : 0
         if let nanoseconds {

@@ -17,12 +17,12 @@ final class ConsensusSender {
     private let hosts: SessionHosts
 
     /// Messages that wait for log records to become durable, in the order in which those records were appended.
-    @safe @exclusivity(unchecked) private var deferred: Deque<DeferredEnvelope> = []
+    private var deferred: Deque<DeferredEnvelope> = []
     /// Leader only: tracks which voters acknowledge proposals first.
-    @safe @exclusivity(unchecked) private(set) var quickest = QuickestPeers()
+    private(set) var quickest = QuickestPeers()
     /// Indexed by replica number: the approximate slot of the last batch that the replica forwarded, for which its
     /// clients are waiting. Reset once the replica is told that the slot is chosen.
-    @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
+    private var awaited = [Slot](repeating: .none, count: 256)
     /// For each replica, the last fetch that was answered with a large value, and until when it may be in transit.
     private var largeResponses: [ReplicaID: (slot: Slot, until: Tick)] = [:]
     private let noBytes = ByteBuilder()

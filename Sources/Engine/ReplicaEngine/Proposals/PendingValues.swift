@@ -43,17 +43,6 @@ struct PendingValues {
         return entries[Int(slot.rawValue - base.rawValue) - 1]
     }
 
-    /// Calls `body` with the batches that are in memory, in the order of their slots.
-    func forEachBatch(_ body: (ProposalBatch) -> Void) {
-        for case let entry? in entries { if let batch = entry.batch { body(batch) } }
-    }
-
-    /// The first batch in memory that satisfies `condition`.
-    func firstBatch(where condition: (ProposalBatch) -> Bool) -> ProposalBatch? {
-        for case let entry? in entries { if let batch = entry.batch, condition(batch) { return batch } }
-        return nil
-    }
-
     /// Stores a slot's value, replacing any older one.
     mutating func hold(_ value: PendingValue, in slot: Slot) {
         invariant(slot > base, "slot \(slot.rawValue) is applied")

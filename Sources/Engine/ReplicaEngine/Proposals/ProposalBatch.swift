@@ -24,13 +24,6 @@ final class ProposalBatch {
     /// The batch has a slot, so its bytes no longer change.
     private(set) var isSealed = false
 
-    /// The number of commands whose znodes were prefetched; see `lookUp`.
-    private(set) var lookedUpCount = 0
-    /// The number of commands that the prefetch skipped, such as multis.
-    private var leftCount = 0
-    /// The offset of the first command that is not prefetched yet.
-    private var lookedUpEnd = ProposalHeader.encodedByteCount
-
     var isEmpty: Bool { commandCount == 0 }
 
     /// The position of the commands in `bytes`, between the header and the trailer that `stamp` has added.
@@ -87,25 +80,6 @@ final class ProposalBatch {
         return (try? ProposalHeader(bytes.bytes))?.version ?? 1
     }
 
-    /// Whether the prefetch of znodes has processed every command in the batch.
-    var isLookedUp: Bool { lookedUpCount == commandCount }
-
-    /// Whether timing this batch's apply would underestimate its replay time after a restart. Znode lookups dominate
-    /// both, and here they were prefetched, which a replay cannot do. A multi is never prefetched, so a batch with one
-    /// is still worth timing.
-    var hidesReplayTime: Bool { lookedUpCount > 0 && leftCount == 0 }
-
-    /// Prefetches the znodes that the next `count` commands will change. Those commands must not be removed afterwards.
-    func lookUp(in shared: SharedTree, count: Int) {
-        let bytes = bytes
-        let wanted = min(count, commandCount - lookedUpCount)
-        guard wanted > 0 else { return }
-        let done = shared.withLock { $0.prefetch(bytes.bytes, from: lookedUpEnd, count: wanted) }
-        lookedUpEnd = done.next
-        lookedUpCount += wanted
-        leftCount += done.leftCount
-    }
-
     /// Marks the batch as proposed. Its bytes must not change afterwards.
     func seal() { isSealed = true }
 
@@ -158,9 +132,6 @@ final class ProposalBatch {
         bytes.removeAll()
         commandCount = 0
         trailerByteCount = 0
-        lookedUpCount = 0
-        leftCount = 0
-        lookedUpEnd = ProposalHeader.encodedByteCount
         number = 0
         isSealed = false
         isTaken = false

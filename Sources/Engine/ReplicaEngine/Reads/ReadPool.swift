@@ -39,7 +39,7 @@ final class ReadPool {
     /// The number of jobs since the start.
     private var totalCount: UInt64 = 0
     /// The number of jobs whose completion has not run yet.
-    @safe @exclusivity(unchecked) private(set) var count = 0
+    private(set) var count = 0
 
     /// - Parameters:
     ///   - threadCountMax: 0 if the driver runs the jobs with `step`.

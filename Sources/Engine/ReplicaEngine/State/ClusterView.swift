@@ -21,9 +21,9 @@ final class ClusterView {
     private(set) var listedServers: ServerList?
     /// Whether this replica is missing from the server list or, if there is no list, from the membership.
     private var isUnlisted = false
-    @safe @exclusivity(unchecked) var removed = RemovedServers()
+    var removed = RemovedServers()
     /// The peers' latest report that this replica is not a member after `slot`, and when it arrived.
-    @safe @exclusivity(unchecked) private var reportedRemoval: (slot: Slot, received: Tick)?
+    private var reportedRemoval: (slot: Slot, received: Tick)?
 
     init(
         _ identity: DirectoryIdentity, _ options: EngineOptions, _ consensus: ConsensusDriver, _ links: PeerLinks,
