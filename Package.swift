@@ -208,7 +208,9 @@ let tools: [Target] = [
         swiftSettings: standard),
     .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: standard),
     .systemLibrary(name: "CSQLite", path: "Benchmarks/CSQLite", providers: [.apt(["libsqlite3-dev"])]),
-    .target(name: "CBenchmark", path: "Benchmarks/CBenchmark"),
+    .target(
+        name: "CBenchmark", path: "Benchmarks/CBenchmark",
+        linkerSettings: [.linkedLibrary("ssl"), .linkedLibrary("crypto")]),
     .target(
         name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "ToolOutput", histogram],
         path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),

@@ -24,6 +24,13 @@ package struct BenchmarkError: Error, CustomStringConvertible, Sendable {
         stall("no reply for \(seconds) seconds with \(inFlightCount) requests in flight")
     }
 
+    /// - Parameter code: the `errno`, or 0 at the end of the stream.
+    static func lost(_ connection: String, inFlightCount: Int, code: Int32) -> BenchmarkError {
+        let reason = code == 0 ? "the server closed it" : String(cString: strerror(code))
+        return BenchmarkError(
+            "\(connection) was lost with \(inFlightCount) requests in flight: \(reason); check the server log")
+    }
+
     /// Returns the error for a failed system call, including the `strerror` text.
     package static func system(_ call: String, _ subject: String, code: Int32 = errno) -> BenchmarkError {
         BenchmarkError("\(call) \(subject): \(String(cString: strerror(code))) (errno \(code))")

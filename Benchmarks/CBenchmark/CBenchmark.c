@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
-#include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
@@ -19,13 +18,13 @@ enum { EVENT_COUNT_MAX = 256 };
 
 int benchmark_poll_create(void) { return epoll_create1(EPOLL_CLOEXEC); }
 
-int benchmark_poll_watch(int poll, int descriptor, uint32_t token, uint32_t flags, int isNew) {
-    struct epoll_event event;
-    memset(&event, 0, sizeof event);
-    if (flags & BENCHMARK_POLL_READABLE) event.events |= EPOLLIN | EPOLLRDHUP;
-    if (flags & BENCHMARK_POLL_WRITABLE) event.events |= EPOLLOUT;
-    event.data.u32 = token;
-    return epoll_ctl(poll, isNew ? EPOLL_CTL_ADD : EPOLL_CTL_MOD, descriptor, &event);
+void benchmark_poll_add(int poll, int descriptor, uint32_t token) {
+    epoll_ctl(poll, EPOLL_CTL_ADD, descriptor, &(struct epoll_event){EPOLLIN | EPOLLRDHUP, {.u32 = token}});
+}
+
+void benchmark_poll_set_writable(int poll, int descriptor, uint32_t token, bool isWanted) {
+    struct epoll_event event = {EPOLLIN | EPOLLRDHUP | (isWanted ? EPOLLOUT : 0), {.u32 = token}};
+    epoll_ctl(poll, EPOLL_CTL_MOD, descriptor, &event);
 }
 
 int benchmark_poll_wait(int poll, struct benchmark_poll_event *events, int count, int timeoutMilliseconds) {
@@ -33,12 +32,8 @@ int benchmark_poll_wait(int poll, struct benchmark_poll_event *events, int count
     if (count > EVENT_COUNT_MAX) count = EVENT_COUNT_MAX;
     int got = epoll_wait(poll, raw, count, timeoutMilliseconds);
     for (int index = 0; index < got; index++) {
-        uint32_t flags = 0;
-        if (raw[index].events & (EPOLLIN | EPOLLRDHUP | EPOLLHUP)) flags |= BENCHMARK_POLL_READABLE;
-        if (raw[index].events & EPOLLOUT) flags |= BENCHMARK_POLL_WRITABLE;
-        if (raw[index].events & EPOLLERR) flags |= BENCHMARK_POLL_BROKEN;
-        events[index].token = raw[index].data.u32;
-        events[index].flags = flags;
+        uint32_t flags = raw[index].events;
+        events[index] = (struct benchmark_poll_event){raw[index].data.u32, flags & ~EPOLLOUT, flags & EPOLLOUT};
     }
     return got;
 }

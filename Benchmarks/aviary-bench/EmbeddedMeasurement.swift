@@ -132,6 +132,6 @@ struct EmbeddedMeasurement {
             }
             done += 500
         }
-        return Double(done) * 1e9 / Double(monotonicNanoseconds() - startedAt)
+        return perSecond(done, since: startedAt)
     }
 }

@@ -122,7 +122,7 @@ struct LoadRunTests {
             stop.raise()
             thread.join()
         }
-        let address = ServerAddress(host: "127.0.0.1", port: port)
+        let address = ServerAddress(port: port)
         var plan = LoadPlan(addresses: [address], keySpace: try KeySpace(keyCount: 1000), choice: .pass(.create))
         plan.checksContent = false
         plan.connectionCount = 3

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("connection placement")
 struct PlacementTests {
-    private let addresses = [UInt16(1), 2, 3].map { ServerAddress(host: "127.0.0.1", port: $0) }
+    private let addresses = [UInt16(1), 2, 3].map { ServerAddress(port: $0) }
 
     private func ports(_ placement: Placement, _ states: [String]) -> [UInt16]? {
         placement.choose(among: addresses, states: states)?.map(\.port)

@@ -43,14 +43,13 @@ struct RequestTemplateTests {
     func patching(operation: Operation) throws {
         for (depth, byteCount) in [(1, 100), (2, 8), (3, 100), (3, 7), (3, 0), (5, 1024)] {
             let space = try KeySpace(keyCount: 99_999_000, depth: depth)
-            let template = PreparedTemplate(
-                RequestTemplate(operation, keySpace: space, value: LoadPlan.value(byteCount: byteCount)))
+            let template = RequestTemplate(operation, keySpace: space, value: LoadPlan.value(byteCount: byteCount))
             defer { template.deallocate() }
             for key in [0, 7, 12_345, 98_765_432] {
                 let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: template.byteCount, alignment: 1)
                 defer { bytes.deallocate() }
                 let start = try #require(bytes.baseAddress)
-                RequestTemplate.write(template, xid: 77, directory: UInt32(key / 1000), key: UInt32(key), to: start)
+                template.write(xid: 77, directory: UInt32(key / 1000), key: UInt32(key), to: start)
                 var value = LoadPlan.value(byteCount: byteCount)
                 if byteCount >= 8 { value.replaceSubrange(0..<8, with: String(key + 100_000_000).utf8.dropFirst()) }
                 let want = expected(operation, xid: 77, path: space.path(key), value: value)

@@ -1,21 +1,18 @@
-import Glibc
-
 @testable import BenchmarkSupport
 
 /// A single-connection server that replies to each request with the bytes that a closure returns.
 final class ScriptedServer {
     let address: ServerAddress
-    private let thread: WorkerThread
+    private let thread: WorkerThread<Void>
 
     /// - Parameters:
     ///  - answersClose: false to leave the `closeSession` request unanswered.
     ///   - reply: the whole reply frame for the n-th request (from 1), given its xid; nil closes the connection.
     init(answersClose: Bool = true, _ reply: @escaping (_ number: Int, _ xid: Int32) -> [UInt8]?) throws {
-        let (listener, port) = try Listener.open(port: 0)
-        address = ServerAddress(host: "127.0.0.1", port: port)
+        let listener = try Listener()
+        address = ServerAddress(port: listener.port)
         thread = try WorkerThread {
-            defer { close(listener) }
-            let socket = Socket(adopting: accept(listener, nil, nil))
+            let socket = try listener.accept()
             guard (try? socket.receiveFrame()) != nil else { return }
             var grant = FrameBuilder()
             grant.append(0 as Int32)

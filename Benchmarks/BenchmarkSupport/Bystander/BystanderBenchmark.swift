@@ -20,7 +20,7 @@ package struct BystanderBenchmark {
             for var recipe in recipes {
                 recipe.replicaCount = replicaCount
                 recipe.heapMebibytes = max(3072, size / 500)
-                recipe.settings.append(("maxSessionTimeout", "\(BulkClient.sessionTimeoutMilliseconds)"))
+                recipe.settings.append(("maxSessionTimeout", "\(LargeOperations.sessionTimeoutMilliseconds)"))
                 // ZooKeeper replicates the end of a session as one packet that lists all of its ephemerals.
                 if !recipe.isAviary { recipe.wrapper.insert("JAVA_TOOL_OPTIONS=-Djute.maxbuffer=\(1 << 29)", at: 0) }
                 ProgressReporter.step("starting \(recipe.name)")
@@ -58,17 +58,10 @@ package struct BystanderBenchmark {
         let (terms, peak) = (try leaderTerms(of: server), Peak())
         let memory = { ProcessUsage.anonymousByteCount(of: process) }
         let memoryBefore = memory()
-        let getter = try QuietClient(.get, at: address)
-        defer { getter.finish() }
-        let setter = try QuietClient(.set, at: address)
-        defer { setter.finish() }
-        let duration = try peak.watch(memory) {
-            let startedAt = monotonicNanoseconds()
-            return Result { try operation() }.map { monotonicNanoseconds() - startedAt }
-        }
+        let (gets, sets) = (try QuietClient.start(.get, at: address), try QuietClient.start(.set, at: address))
+        let duration = try peak.watch(memory) { Result { try timed(operation) } }
         if row != .nothing, row != .saturate { usleep(UInt32(nanoseconds / 1000)) }
-        getter.finish()
-        setter.finish()
+        let (getter, setter) = (try gets.value(), try sets.value())
         guard server.isRunning else { throw BenchmarkError("a process exited in \(subject):\n\(server.outputTail)") }
         let changeCount = zip(try leaderTerms(of: server), terms).map { $0 - $1 }.max() ?? 0
         var times = [

@@ -12,6 +12,8 @@ final class LargeOperations {
     /// The writes per second in the last `saturate` row.
     private(set) var writeRate = 0.0
 
+    /// Long enough that no session expires while it waits for other clients.
+    static let sessionTimeoutMilliseconds: Int32 = 600_000
     private static let quota = "/zookeeper/quota/wide"
     private static let value = [UInt8](repeating: 120, count: 1_000_000)
     private static let countOperation: Int32 = 104
@@ -21,18 +23,18 @@ final class LargeOperations {
         (self.server, self.size, self.nanoseconds) = (server, size, nanoseconds)
         keys = try KeySpace(root: "bench-hot", keyCount: 1000)
         try BulkChange.create(keys, valueByteCount: 100, on: server)
-        let client = try BulkClient(server.addresses[0])
+        let client = try Self.connect(server.addresses[0])
         try client.call(Self.request(.create, QuietClient.path))
         try client.call(Self.request(.create, "/large", Self.value))
         try client.call(Self.request(.create, "/wide"))
-        if rows.contains(where: \.needsDirectory) { try fill("/wide", isEphemeral: false, client) }
+        if rows.contains(where: \.needsDirectory) { try fill("/wide", mode: .persistent, client) }
         try client.close()
     }
 
     /// Prepares a row, and returns the operation to time. It ends by closing its session only in the `session` row.
     func prepare(_ row: BystanderRow, at address: ServerAddress) throws -> () throws -> Void {
-        let client = try BulkClient(address)
-        try client.call(SessionFrames.sync)
+        let client = try Self.connect(address)
+        try client.sync()
         switch row {
         case .nothing: return { usleep(UInt32(self.nanoseconds / 1000)) }
         case .list: return { try self.checkSize(client.call(Self.request(.list, "/wide"))) }
@@ -42,11 +44,11 @@ final class LargeOperations {
             let frame = builder.finished()
             return { try self.checkSize(client.call(frame)) }
         case .manyLists:
-            let clients = try (0..<100).map { _ in try BulkClient(address) }
+            let clients = try (0..<100).map { _ in try Self.connect(address) }
             return { try self.listConcurrently(clients) }
-        case .quota: return try prepareQuota(client, at: address)
+        case .quota: return try prepareQuota(client)
         case .multi:
-            let frame = Self.creates(0..<scaled(15_000), in: try makeParent(client), isEphemeral: false)
+            let frame = Self.creates(0..<scaled(15_000), in: try makeParent(client), mode: .persistent)
             return { try client.call(frame) }
         case .bigGets:
             let frame = Self.request(.get, "/large")
@@ -59,9 +61,16 @@ final class LargeOperations {
             (plan.valueByteCount, plan.durationNanoseconds) = (100, nanoseconds)
             return { self.writeRate = try self.server.run(plan).rate }
         case .session:
-            try fill(makeParent(client), isEphemeral: true, client)
-            return { try client.close() }
+            try fill(makeParent(client), mode: .ephemeral, client)
+            return { try client.call(SessionFrames.close(xid: 1)) }
         }
+    }
+
+    private static func connect(_ address: ServerAddress) throws -> SimpleClient {
+        let client = try SimpleClient(
+            address, replyMilliseconds: 300_000, sessionMilliseconds: sessionTimeoutMilliseconds)
+        client.pingMilliseconds = 20_000
+        return client
     }
 
     /// Reduces a count in proportion if the size is below a million.
@@ -71,41 +80,34 @@ final class LargeOperations {
         guard count == size else { throw BenchmarkError("wrong reply: expected \(size) children, got \(count)") }
     }
 
-    private func prepareQuota(_ client: BulkClient, at address: ServerAddress) throws -> () throws -> Void {
+    private func prepareQuota(_ client: SimpleClient) throws -> () throws -> Void {
         let znodes = [
             (Self.quota, ""), ("\(Self.quota)/zookeeper_limits", "count=2000000000,bytes=-1"),
             ("\(Self.quota)/zookeeper_stats", "count=0,bytes=0"),
         ]
         // Remove the quota of an earlier round.
-        let cleaner = try SimpleClient(address)
-        for (path, _) in znodes.reversed() { _ = try cleaner.request(.delete, path: path) }
-        try cleaner.close()
+        for (path, _) in znodes.reversed() { _ = try client.request(.delete, path: path) }
         return { try client.pipeline(3, window: 3) { Self.request(.create, znodes[$0].0, Array(znodes[$0].1.utf8)) } }
     }
 
-    private func listConcurrently(_ clients: [BulkClient]) throws {
-        final class Outcome { var error: (any Error)? }
-        let outcomes = clients.map { _ in Outcome() }
-        let threads = try zip(clients, outcomes).map { client, outcome in
-            try WorkerThread {
-                do { try self.checkSize(client.call(Self.request(.list, "/wide"))) } catch { outcome.error = error }
-            }
+    private func listConcurrently(_ clients: [SimpleClient]) throws {
+        let threads = try clients.map { client in
+            try WorkerThread { try self.checkSize(client.call(Self.request(.list, "/wide"))) }
         }
-        for thread in threads { thread.join() }
-        if let error = outcomes.compactMap(\.error).first { throw error }
+        for thread in threads { try thread.value() }
     }
 
-    private func makeParent(_ client: BulkClient) throws -> String {
+    private func makeParent(_ client: SimpleClient) throws -> String {
         parentCount += 1
         try client.call(Self.request(.create, "/p\(parentCount)"))
         return "/p\(parentCount)"
     }
 
-    private func fill(_ parent: String, isEphemeral: Bool, _ client: BulkClient) throws {
+    private func fill(_ parent: String, mode: CreateMode, _ client: SimpleClient) throws {
         var progress = ProgressReporter()
         try client.pipeline((size + 999) / 1000, window: 4) { batch in
             progress.note("creating on \(server.name)", UInt64(batch * 1000), of: UInt64(size), "znodes")
-            return Self.creates(batch * 1000..<min(size, batch * 1000 + 1000), in: parent, isEphemeral: isEphemeral)
+            return Self.creates(batch * 1000..<min(size, batch * 1000 + 1000), in: parent, mode: mode)
         }
     }
 
@@ -114,20 +116,14 @@ final class LargeOperations {
     }
 
     /// Returns a multi that creates empty children with names of 11 bytes.
-    private static func creates(_ numbers: Range<Int>, in parent: String, isEphemeral: Bool) -> [UInt8] {
-        var part = FrameBuilder()
-        part.appendMultiHeader(.create)
-        part.append(buffer: Array("\(parent)/n0000000000".utf8))
-        let digitOffset = part.bytes.count - ReplyLayout.lengthByteCount - 8
-        part.append(buffer: [])
-        part.appendOpenACL()
-        part.append((isEphemeral ? 1 : 0) as Int32)
-        var bytes = Array(part.bytes.dropFirst(ReplyLayout.lengthByteCount))
+    private static func creates(_ numbers: Range<Int>, in parent: String, mode: CreateMode) -> [UInt8] {
+        var path = Array("\(parent)/n0000000000".utf8)
         var frame = FrameBuilder(operation: Operation.multi.rawValue, xid: 1)
         for number in numbers {
             let digits = DecimalDigits.eight(UInt32(number)).littleEndian
-            bytes.withUnsafeMutableBytes { $0.storeBytes(of: digits, toByteOffset: digitOffset, as: UInt64.self) }
-            frame.append(raw: bytes)
+            path.withUnsafeMutableBytes { $0.storeBytes(of: digits, toByteOffset: $0.count - 8, as: UInt64.self) }
+            frame.appendMultiHeader(.create)
+            frame.appendBody(.create, path: path[...], value: [], mode: mode)
         }
         frame.appendMultiHeader(nil)
         return frame.finished()

@@ -2,45 +2,35 @@ import CBenchmark
 import Glibc
 
 /// A client on its own thread that sends one small request at a time, and pauses for a millisecond after each reply.
-final class QuietClient {
+enum QuietClient {
+    typealias Waits = (latencies: LatencyHistogram, failure: (any Error)?)
+
     static let path = "/quiet"
 
-    /// Only the client's thread accesses the results until `finish` returns.
-    private(set) var latencies = LatencyHistogram()
-    private(set) var failure: (any Error)?
-    private let stop = StopFlag()
-    private var thread: WorkerThread?
-
-    init(_ operation: Operation, at address: ServerAddress) throws {
-        let client = try SimpleClient(address, replyMilliseconds: 300_000)
-        try client.sync()
-        thread = try WorkerThread { [self] in run(operation, client, address) }
-    }
-
-    func finish() {
-        stop.raise()
-        thread.take()?.join()
-    }
-
     /// If the connection is lost, the time to reconnect and repeat the request counts as part of the wait.
-    private func run(_ operation: Operation, _ first: SimpleClient, _ address: ServerAddress) {
-        // Otherwise the waits would include this thread's own wait for a CPU, which a remote client does not have.
-        benchmark_shorten_time_slice()
-        var client: SimpleClient? = first
-        repeat {
-            let startedAt = monotonicNanoseconds()
+    static func start(_ operation: Operation, at address: ServerAddress) throws -> WorkerThread<Waits> {
+        var client: SimpleClient? = try SimpleClient(address, replyMilliseconds: 300_000)
+        try client?.sync()
+        return try WorkerThread { stop in
+            // Otherwise the waits would include this thread's own wait for a CPU, which a remote client does not have.
+            benchmark_shorten_time_slice()
+            var waits: Waits = (LatencyHistogram(), nil)
             repeat {
-                do {
-                    if client == nil { client = try SimpleClient(address, replyMilliseconds: 30_000) }
-                    try client?.perform(operation, path: Self.path, value: [1])
-                } catch {
-                    (client, failure) = (nil, failure ?? error)
-                    usleep(10_000)
-                }
-            } while client == nil && !stop.isRaised
-            latencies.record(monotonicNanoseconds() - startedAt)
-            usleep(1000)
-        } while !stop.isRaised
-        try? client?.close()
+                let startedAt = monotonicNanoseconds()
+                repeat {
+                    do {
+                        if client == nil { client = try SimpleClient(address) }
+                        try client?.perform(operation, path: path, value: [1])
+                    } catch {
+                        (client, waits.failure) = (nil, waits.failure ?? error)
+                        usleep(10_000)
+                    }
+                } while client == nil && !stop.isRaised
+                waits.latencies.record(monotonicNanoseconds() - startedAt)
+                usleep(1000)
+            } while !stop.isRaised
+            try? client?.close()
+            return waits
+        }
     }
 }

@@ -20,7 +20,7 @@ package struct BaselineResults: Sendable {
             writes[index].append(Double(histogram.percentile(0.5)))
             writesP99[index].append(Double(histogram.percentile(0.99)))
         }
-        loopback.append(Double(try LoopbackBaseline.measure(nanoseconds: nanoseconds).percentile(0.5)))
+        loopback.append(Double(try LoopbackLink().measure(nanoseconds: nanoseconds).percentile(0.5)))
     }
 
     package var lines: [String] {

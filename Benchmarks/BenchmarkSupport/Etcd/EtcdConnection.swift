@@ -1,5 +1,3 @@
-import Glibc
-
 /// A gRPC connection to one etcd member, over a blocking socket.
 final class EtcdConnection {
     var channel = GRPCChannel()
@@ -12,8 +10,7 @@ final class EtcdConnection {
 
     /// Connects and requests the member's state, which completes the HTTP/2 handshake before any measurement.
     init(_ address: ServerAddress, replyMilliseconds: Int = 30_000) throws {
-        socket = try Socket(connectingTo: address)
-        socket.setTimeout(milliseconds: replyMilliseconds)
+        socket = try Socket(connectingTo: address, timeoutMilliseconds: replyMilliseconds)
         state = try EtcdMessages.state(call(EtcdMessages.status, []))
     }
 
@@ -36,10 +33,8 @@ final class EtcdConnection {
 
     /// Reads from the socket once. Returns the completed responses and the time at which the read returned.
     func receive() throws -> (answers: [(stream: Int, message: ProtobufMessage)], time: UInt64) {
-        let got = buffer.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }
-        guard got != 0 else { throw BenchmarkError("the server closed the connection") }
-        guard got > 0 || errno == EINTR else { throw BenchmarkError.system("receive", "a response") }
+        let got = try socket.receive(into: &buffer, buffer.indices)
         let now = monotonicNanoseconds()
-        return (try channel.receive(buffer.prefix(max(0, got))), now)
+        return (try channel.receive(buffer.prefix(got)), now)
     }
 }

@@ -14,19 +14,13 @@ extension Experiment {
         var findings = Findings()
         ProgressReporter.step("measuring raw synced writes with idle and busy CPUs")
         for (_, index) in turns(of: 2, roundCount: options.roundCount) {
-            let stop = StopFlag()
-            var threads: [WorkerThread] = []
-            defer {
-                stop.raise()
-                for thread in threads { thread.join() }
+            let spinners = try (index == 0 ? [] : MachineDescription.allowedProcessors).map { _ in
+                try WorkerThread<Void> { stop in
+                    setIdlePriority()
+                    while !stop.isRaised {}
+                }
             }
-            for _ in MachineDescription.allowedProcessors where index == 1 {
-                threads.append(
-                    try WorkerThread {
-                        WorkerThread.setIdlePriority()
-                        while !stop.isRaised {}
-                    })
-            }
+            defer { for spinner in spinners { spinner.join() } }
             let times = try DiskBaseline.measure(
                 .directSynchronous, byteCount: 4096, directory: directory,
                 nanoseconds: min(options.roundNanoseconds, 1_000_000_000))

@@ -43,14 +43,34 @@ extension Experiment {
         return all
     }
 
+    /// Runs a load whose clients can reconnect with new sessions, because ZooKeeper disconnects all clients during a
+    /// leader election.
+    private func persist(_ plan: LoadPlan, since start: UInt64, reconnects: Bool, _ stop: StopFlag) throws -> LoadResult
+    {
+        var (plan, total) = (plan, LoadResult())
+        (plan.originNanoseconds, plan.toleratesDisconnection) = (start, reconnects)
+        while !stop.isRaised && monotonicNanoseconds() - start < plan.durationNanoseconds {
+            let load: LoadRun
+            do { load = try LoadRun(plan, stop: stop) } catch _ where reconnects {
+                usleep(10_000)
+                continue
+            }
+            total.merge(try load.finish())
+        }
+        return total
+    }
+
     private func observe(_ server: MeasuredServer, _ plan: LoadPlan, _ marks: inout [Chart.Mark]) throws -> LoadResult {
         let isCluster = server.addresses.count > 1
-        let load = try PersistentLoad(plan, reconnects: isCluster)
-        defer { load.abandon() }
-        var elapsed: UInt64 { monotonicNanoseconds() - load.startedAt }
+        let (startedAt, ended) = (monotonicNanoseconds(), StopFlag())
+        let load = try WorkerThread<LoadResult> { stop in
+            defer { ended.raise() }
+            return try persist(plan, since: startedAt, reconnects: isCluster, stop)
+        }
+        var elapsed: UInt64 { monotonicNanoseconds() - startedAt }
         var checkpointCount: Double?
         func watch(until end: UInt64) {
-            while elapsed < end && load.isRunning {
+            while elapsed < end && !ended.isRaised {
                 usleep(100_000)
                 guard server.recipe.isAviary, let count = server.counters()["zk_checkpoint_count"] else { continue }
                 if count > checkpointCount ?? count {
@@ -71,7 +91,7 @@ extension Experiment {
         // Replies that were in flight at the kill do not prove that the cluster has recovered.
         let settled = isCluster ? elapsed + 200_000_000 : 0
         watch(until: plan.durationNanoseconds)
-        let result = try load.finish()
+        let result = try load.value()
         guard server.endedCount == (isCluster ? 1 : 0) else {
             throw BenchmarkError("a server process exited unexpectedly")
         }

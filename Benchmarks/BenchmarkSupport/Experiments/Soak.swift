@@ -103,7 +103,7 @@ package struct Soak {
         let meter = RoundMeter(server)
         // The load lasts for the plan's duration or until the event is over, whichever is later.
         let (duration, timer, stop) = (exchange(&plan.durationNanoseconds, with: 0), try PreciseTimer(), StopFlag())
-        let load = try LoadRun(plan, isEtcd: false, stop: stop, atStart: meter.start)
+        let load = try LoadRun(plan, stop: stop, atStart: meter.start)
         let startedAt = monotonicNanoseconds()
         let outcome = Result {
             guard let event else { return }

@@ -50,13 +50,14 @@ package final class BaselineLog: @unchecked Sendable {
         buffers.writing.deallocate()
     }
 
-    /// Reserves `count` bytes, or returns nil if the buffer is full.
+    /// Adds bytes to the group being filled. Returns false if they do not fit.
     @inline(__always)
-    func reserve(_ count: Int) -> UnsafeMutableRawPointer? {
-        guard filledByteCount &+ count <= Self.bufferByteCount else { return nil }
-        let place = buffers.filling + filledByteCount
-        filledByteCount = filledByteCount &+ count
-        return place
+    func append(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard filledByteCount &+ bytes.count <= Self.bufferByteCount else { return false }
+        UnsafeMutableRawBufferPointer(start: buffers.filling + filledByteCount, count: bytes.count).copyMemory(
+            from: bytes)
+        filledByteCount &+= bytes.count
+        return true
     }
 
     /// Passes the filled buffer to the thread, which must be idle.

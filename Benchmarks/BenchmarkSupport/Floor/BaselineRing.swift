@@ -6,9 +6,8 @@ import Glibc
 /// A real cluster does more: it orders all writes, and every server logs and applies each of them. One batch per server
 /// is in flight. A batch is its length and its bytes, and the acknowledgement is one byte.
 package final class BaselineRing {
-    let next: Int32
-    let previous: Int32
-    private let nextSocket: Socket
+    let next: Socket
+    let previous: Socket
     /// The writes that wait for the batch in flight.
     private var open: [UInt8] = []
     private var unsent: [UInt8] = []
@@ -24,33 +23,26 @@ package final class BaselineRing {
 
     /// Waits until both neighbors are connected. All ports are on 127.0.0.1.
     package init(port: UInt16, nextPort: UInt16) throws {
-        let listener = try Listener.open(port: port).0
-        defer { close(listener) }
-        let (address, end) = (ServerAddress(host: "127.0.0.1", port: nextPort), monotonicNanoseconds() + 60_000_000_000)
+        let listener = try Listener(port: port)
+        let (address, end) = (ServerAddress(port: nextPort), monotonicNanoseconds() + 60_000_000_000)
         var socket: Socket?
         while socket == nil, monotonicNanoseconds() < end {
             socket = try? Socket(connectingTo: address)
             usleep(10_000)
         }
-        nextSocket = try socket ?? Socket(connectingTo: address)
-        (next, previous) = (nextSocket.descriptor, accept(listener, nil, nil))
-        guard previous >= 0 else { throw BenchmarkError.system("accept on", "127.0.0.1:\(port)") }
-        for descriptor in [next, previous] {
-            Socket.setNonblocking(descriptor)
-            Socket.disableDelay(descriptor)
-        }
+        next = try socket ?? Socket(connectingTo: address)
+        previous = try listener.accept()
+        for neighbor in [next, previous] { Socket.setNonblocking(neighbor.descriptor) }
     }
-
-    deinit { close(previous) }
 
     func add(_ write: UnsafeRawBufferPointer) { open.append(contentsOf: write) }
 
     /// Reads from `next` or `previous`.
-    func receive(from descriptor: Int32, _ log: BaselineLog) throws {
-        let count = recv(descriptor, &chunk, chunk.count, 0)
+    func receive(from neighbor: Socket, _ log: BaselineLog) throws {
+        let count = recv(neighbor.descriptor, &chunk, chunk.count, 0)
         if count < 0, errno == EAGAIN || errno == EINTR { return }
         guard count > 0 else { throw BenchmarkError("a neighbor of the floor server has stopped") }
-        guard descriptor == previous else { return isAcknowledged = true }
+        guard neighbor === previous else { return isAcknowledged = true }
         incoming.append(contentsOf: chunk[..<count])
         guard incoming.count >= 8, incoming.count == incoming.withUnsafeBytes({ 8 + $0.loadUnaligned(as: Int.self) })
         else {
@@ -62,7 +54,7 @@ package final class BaselineRing {
     /// Acknowledges the previous server's batch if it is durable. Returns true once for each committed batch of this server.
     func takeCommit(_ log: BaselineLog) -> Bool {
         let durable = group - (log.isWriting ? 2 : 1)
-        if owedGroup ?? .max <= durable, send(previous, [1] as [UInt8], 1, Int32(MSG_NOSIGNAL)) == 1 { owedGroup = nil }
+        if owedGroup ?? .max <= durable, previous.transport.send([1] as [UInt8], 1) == 1 { owedGroup = nil }
         guard isAcknowledged, ownGroup ?? .max <= durable else { return false }
         (ownGroup, isAcknowledged) = (nil, false)
         return true
@@ -76,7 +68,7 @@ package final class BaselineRing {
             unsent.append(contentsOf: open)
             ownGroup = try append(&open, to: log)
         }
-        if hasUnsentBytes { unsent.removeFirst(max(send(next, unsent, unsent.count, Int32(MSG_NOSIGNAL)), 0)) }
+        if hasUnsentBytes { unsent.removeFirst(max(next.transport.send(unsent, unsent.count), 0)) }
         if !log.isWriting, log.filledByteCount > 0 {
             log.submit()
             group += 1
@@ -86,10 +78,9 @@ package final class BaselineRing {
 
     /// Moves bytes into the log, and returns their group.
     private func append(_ bytes: inout [UInt8], to log: BaselineLog) throws -> Int {
-        guard let place = log.reserve(bytes.count) else {
+        guard bytes.withUnsafeBytes(log.append) else {
             throw BenchmarkError("a floor cluster allows 8 MiB of writes in flight; use fewer or smaller writes")
         }
-        place.copyMemory(from: bytes, byteCount: bytes.count)
         bytes.removeAll(keepingCapacity: true)
         return group
     }

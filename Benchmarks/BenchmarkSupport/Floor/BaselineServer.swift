@@ -13,7 +13,7 @@ package struct BaselineServer: ~Copyable {
     private static let previousToken = UInt32.max - 3
     private static let inboundCapacity = 1 << 18
 
-    private let listener: Int32
+    private let listener: Listener
     private let poll: Int32
     private let log: BaselineLog
     /// Nil for a standalone server. In a cluster, a group is one of the ring's batches.
@@ -26,7 +26,7 @@ package struct BaselineServer: ~Copyable {
     /// The number of the group being filled. The previous group is being written or is durable.
     private var group: UInt64 = 1
     /// The listening port on 127.0.0.1.
-    package let port: UInt16
+    package var port: UInt16 { listener.port }
 
     /// - Parameter directory: the directory for the log file of `logByteCount` bytes. It should be on a real disk.
     package init(
@@ -34,22 +34,19 @@ package struct BaselineServer: ~Copyable {
         ring: BaselineRing? = nil
     ) throws {
         let log = try BaselineLog(path: directory + "/floor-log", fileByteCount: logByteCount)
-        let (listener, port) = try Listener.open(port: port)
-        Socket.setNonblocking(listener)
-        let poll = benchmark_poll_create()
-        _ = benchmark_poll_watch(poll, listener, Self.listenerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
-        _ = benchmark_poll_watch(poll, log.done, Self.logToken, UInt32(BENCHMARK_POLL_READABLE), 1)
-        if let ring {
-            _ = benchmark_poll_watch(poll, ring.next, Self.nextToken, UInt32(BENCHMARK_POLL_READABLE), 1)
-            _ = benchmark_poll_watch(poll, ring.previous, Self.previousToken, UInt32(BENCHMARK_POLL_READABLE), 1)
-        }
-        self.ring = ring
+        listener = try Listener(port: port)
         self.log = log
-        self.listener = listener
-        self.port = port
-        self.poll = poll
+        self.ring = ring
+        poll = benchmark_poll_create()
         inbound = .allocate(byteCount: Self.inboundCapacity, alignment: 64)
         value = LoadPlan.value(byteCount: valueByteCount)
+        Socket.setNonblocking(listener.descriptor)
+        benchmark_poll_add(poll, listener.descriptor, Self.listenerToken)
+        benchmark_poll_add(poll, log.done, Self.logToken)
+        if let ring {
+            benchmark_poll_add(poll, ring.next.descriptor, Self.nextToken)
+            benchmark_poll_add(poll, ring.previous.descriptor, Self.previousToken)
+        }
     }
 
     /// Serves until `stop` is raised (noticed within a tenth of a second) or the log fails.
@@ -60,7 +57,6 @@ package struct BaselineServer: ~Copyable {
             log.stop()
             thread.join()
             for connection in connections { drop(connection) }
-            close(listener)
             close(poll)
         }
         let events = UnsafeMutablePointer<benchmark_poll_event>.allocate(capacity: 256)
@@ -91,13 +87,13 @@ package struct BaselineServer: ~Copyable {
 
     private mutating func acceptAll() {
         while true {
-            let descriptor = accept(listener, nil, nil)
+            let descriptor = accept(listener.descriptor, nil, nil)
             guard descriptor >= 0 else { return }
             Socket.setNonblocking(descriptor)
             Socket.disableDelay(descriptor)
             let connection = UnsafeMutablePointer<BaselineConnection>.allocate(capacity: 1)
             connection.initialize(to: BaselineConnection(descriptor: descriptor))
-            _ = benchmark_poll_watch(poll, descriptor, UInt32(connections.count), UInt32(BENCHMARK_POLL_READABLE), 1)
+            benchmark_poll_add(poll, descriptor, UInt32(connections.count))
             connections.append(connection)
         }
     }
@@ -131,18 +127,13 @@ package struct BaselineServer: ~Copyable {
     }
 
     private mutating func receive(_ connection: UnsafeMutablePointer<BaselineConnection>) throws {
-        let kept = connection.pointee.partialCount
-        if kept > 0 { inbound.copyMemory(from: connection.pointee.partial, byteCount: kept) }
-        connection.pointee.partialCount = 0
+        let kept = connection.pointee.partial.copy(to: inbound)
         let got = recv(connection.pointee.descriptor, inbound + kept, Self.inboundCapacity - kept, 0)
         guard got > 0 else {
-            if got == 0 || (errno != EAGAIN && errno != EINTR) {
-                drop(connection)
-            } else {
-                connection.pointee.keepPartial(inbound, kept)
-            }
+            if got == 0 || (errno != EAGAIN && errno != EINTR) { drop(connection) }
             return
         }
+        connection.pointee.partial.removeFirst(kept)
         let total = kept + got
         var offset = 0
         while total - offset >= 4 {
@@ -152,7 +143,7 @@ package struct BaselineServer: ~Copyable {
             try answer(inbound + offset, 4 + length, connection)
             offset += 4 + length
         }
-        if offset < total { connection.pointee.keepPartial(inbound + offset, total - offset) }
+        if offset < total { connection.pointee.partial.append(inbound + offset, total - offset) }
         if !connection.pointee.flush() { drop(connection) }
     }
 
@@ -166,21 +157,13 @@ package struct BaselineServer: ~Copyable {
     private mutating func log(
         _ frame: UnsafeRawPointer, _ byteCount: Int, _ connection: UnsafeMutablePointer<BaselineConnection>
     ) throws {
-        ring?.add(UnsafeRawBufferPointer(start: frame, count: byteCount))
-        while ring == nil {
-            if let place = log.reserve(byteCount) {
-                place.copyMemory(from: frame, byteCount: byteCount)
-                break
-            }
-            guard !log.isWriting else {
+        let write = UnsafeRawBufferPointer(start: frame, count: byteCount)
+        ring?.add(write)
+        while ring == nil, !log.append(write) {
+            if log.isWriting {
                 // The group is full and the previous one is not yet durable, so wait for the disk.
-                var count = benchmark_poll_event()
-                let only = benchmark_poll_create()
-                _ = benchmark_poll_watch(only, log.done, 0, UInt32(BENCHMARK_POLL_READABLE), 1)
-                _ = benchmark_poll_wait(only, &count, 1, -1)
-                close(only)
+                _ = waitForInput(log.done, milliseconds: -1)
                 try complete()
-                continue
             }
             submitGroup()
         }
@@ -219,9 +202,7 @@ package struct BaselineServer: ~Copyable {
         let body = reply + ReplyLayout.bodyOffset
         if operation == .get {
             body.storeBytes(of: Int32(value.count).bigEndian, as: Int32.self)
-            value.withUnsafeBytes { bytes in
-                if let source = bytes.baseAddress { (body + 4).copyMemory(from: source, byteCount: bytes.count) }
-            }
+            (body + 4).copyMemory(from: value, byteCount: value.count)
         } else if operation == .create {
             body.copyMemory(from: frame + 12, byteCount: bodyByteCount)
         }

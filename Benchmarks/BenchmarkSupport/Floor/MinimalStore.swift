@@ -37,15 +37,12 @@ package final class MinimalStore {
                 try lmdb.commit(keyCount: ratePerSecond)
             }
         }
-        let writes = Result {
-            for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000 / ratePerSecond) {
-                Self.sleep(until: due)
-                try log.write()
-                histogram.record(max(monotonicNanoseconds(), due) - due)
-            }
+        for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000 / ratePerSecond) {
+            Self.sleep(until: due)
+            try log.write()
+            histogram.record(max(monotonicNanoseconds(), due) - due)
         }
-        try checkpoints()
-        try writes.get()
+        try checkpoints.value()
         return histogram
     }
 
@@ -58,48 +55,38 @@ package final class MinimalStore {
             path: logPath, byteCount: min((count * setByteCount + 4095) & ~4095, DiskBaseline.fileByteCount))
         let writers = Writers()
         let groupCount = max(1, Self.checkpointKeyCount / count)
-        var outcome = Result<Double, any Error>.success(0)
-        let thread = try WorkerThread { [self] in
+        let thread = try WorkerThread<Double> { [self] in
             defer { writers.resume(goesOn: false) }
-            var checkpoint: () throws -> Void = {}
-            outcome = Result {
-                let start = monotonicNanoseconds()
-                var done = 0
-                repeat {
-                    while writers.waitingCount < count { sched_yield() }
-                    try log.write()
-                    writers.resume(goesOn: true)
-                    done += 1
-                    guard done.isMultiple(of: groupCount) else { continue }
-                    try checkpoint()
-                    checkpoint = try inBackground { [lmdb] in try lmdb.commit(keyCount: groupCount * count) }
-                } while monotonicNanoseconds() - start < nanoseconds
-                return Double(done * count) * 1e9 / Double(monotonicNanoseconds() - start)
-            }
-            if case .failure(let error) = Result(catching: checkpoint) { outcome = .failure(error) }
+            var checkpoint: WorkerThread<Void>?
+            let start = monotonicNanoseconds()
+            var done = 0
+            repeat {
+                while writers.waitingCount < count { sched_yield() }
+                try log.write()
+                writers.resume(goesOn: true)
+                done += 1
+                guard done.isMultiple(of: groupCount) else { continue }
+                try checkpoint?.value()
+                checkpoint = try inBackground { [lmdb] in try lmdb.commit(keyCount: groupCount * count) }
+            } while monotonicNanoseconds() - start < nanoseconds
+            let rate = perSecond(done * count, since: start)
+            try checkpoint?.value()
+            return rate
         }
         await withDiscardingTaskGroup { group in
             for _ in 0..<count { group.addTask { while await writers.write() {} } }
         }
-        thread.join()
-        return try outcome.get()
+        return try thread.value()
     }
 
     /// Approximately the number of keys in a checkpoint of the embedded store.
     private static let checkpointKeyCount = 50_000
 
     /// Starts `work` on an idle-priority thread.
-    ///
-    /// - Returns: a closure that waits for the work to finish and rethrows its error.
-    private func inBackground(_ work: @escaping () throws -> Void) throws -> () throws -> Void {
-        var outcome = Result<Void, any Error>.success(())
-        var thread: WorkerThread? = try WorkerThread {
-            WorkerThread.setIdlePriority()
-            outcome = Result(catching: work)
-        }
-        return {
-            thread.take()?.join()
-            try outcome.get()
+    private func inBackground(_ work: @escaping () throws -> Void) throws -> WorkerThread<Void> {
+        try WorkerThread {
+            setIdlePriority()
+            try work()
         }
     }
 

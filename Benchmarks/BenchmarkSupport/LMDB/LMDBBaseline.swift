@@ -98,13 +98,11 @@ package final class LMDBBaseline {
     func timesOfGet(nanoseconds: UInt64, then step: () throws -> Void) throws -> LatencyHistogram {
         let transaction = try lmdb.begin(readOnly: true)
         defer { lmdb.abort(transaction) }
-        var histogram = LatencyHistogram()
-        try histogram.record(for: nanoseconds) {
+        return try LatencyHistogram(for: nanoseconds) {
             aim(anyKey())
             _ = try lmdb.get(transaction, key: key)
             try step()
         }
-        return histogram
     }
 
     /// Looks up random keys from an array of strings, as the embedded benchmark does. Both sides of the comparison then

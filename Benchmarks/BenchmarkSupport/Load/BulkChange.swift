@@ -2,9 +2,6 @@ import ToolOutput
 
 /// Creates or deletes many znodes in key order, with multis on one connection.
 enum BulkChange {
-    /// Well below the default of `jute.maxbuffer`.
-    private static let multiByteCountMax = 256 << 10
-
     /// Creates the keys, their directories and their ancestors, and waits until every replica has them.
     ///
     /// - Returns: the creates per second in each tenth of the keys, omitting tenths without a key.
@@ -15,7 +12,7 @@ enum BulkChange {
         try TreePreparation.makeDirectories(keys, count: 0, on: server)
         let multis = MultiFrames(
             .create, of: keys, value: LoadPlan.value(byteCount: valueByteCount), isIncompressible: isIncompressible)
-        let batchCount = min(1000, max(1, multiByteCountMax / multis.partByteCount))
+        let batchCount = min(1000, max(1, WriteBatch.byteCountMax / multis.partByteCount))
         let client = try SimpleClient(server.addresses[0], replyMilliseconds: 300_000)
         var progress = ProgressReporter()
         var rates: [Double] = []
@@ -28,7 +25,7 @@ enum BulkChange {
                     "creating on \(server.name)", UInt64(batch.lowerBound), of: UInt64(keys.keyCount), "znodes")
                 return multis.frame(Array(batch), xid: xid)
             }
-            rates.append(Double(range.count) * 1e9 / Double(monotonicNanoseconds() - startedAt))
+            rates.append(perSecond(range.count, since: startedAt))
         }
         try client.close()
         try server.synchronize()
@@ -53,19 +50,8 @@ enum BulkChange {
         _ range: Range<Int>, batchCount: Int, outstandingCount: Int, with client: SimpleClient,
         frame: (Range<Int>, Int32) -> [UInt8]
     ) throws {
-        let count = (range.count + batchCount - 1) / batchCount
-        func batch(_ number: Int) -> Range<Int> { range.dropFirst(number * batchCount).prefix(batchCount) }
-        var sentCount = 0
-        for number in 0..<count {
-            while sentCount < min(count, number + outstandingCount) {
-                try client.send(frame(batch(sentCount), Int32(sentCount + 1)))
-                sentCount += 1
-            }
-            let (code, body) = try client.reply(to: Int32(number + 1))
-            // In a failed multi, every result has the type -1.
-            guard code == 0, body.count >= ReplyLayout.multiHeaderByteCount, ReplyLayout.int32(body, 0) != -1 else {
-                throw BenchmarkError("the multi for the keys \(batch(number)) failed; check the server log")
-            }
+        try client.pipeline((range.count + batchCount - 1) / batchCount, window: outstandingCount) { number in
+            frame(range.dropFirst(number * batchCount).prefix(batchCount), Int32(number + 1))
         }
     }
 }

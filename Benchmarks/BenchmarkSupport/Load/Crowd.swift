@@ -12,29 +12,9 @@ final class Crowd {
     /// The maximum number of concurrent handshakes. It must fit in the listen backlog.
     private static let waitingCountMax = 2000
 
-    private final class Member {
-        let socket: Socket
-
-        init(_ address: ServerAddress, resuming grant: SessionGrant?) throws {
-            socket = try Socket(connectingTo: address)
-            try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: timeoutMilliseconds, resuming: grant))
-        }
-
-        /// Returns the body of the next frame, whose header must have the given xid and error code.
-        @discardableResult
-        func expect(xid: Int32, error: Int32 = 0) throws -> ArraySlice<UInt8> {
-            let frame = try socket.receiveFrame()
-            guard frame.count >= 16, ReplyLayout.int32(frame, 0) == xid, ReplyLayout.int32(frame, 12) == error else {
-                throw BenchmarkError(
-                    "wrong reply: expected xid \(xid) with error \(error), got header \(Array(frame.prefix(16)))")
-            }
-            return frame[16...]
-        }
-    }
-
     private let address: ServerAddress
     private var grants: [SessionGrant] = []
-    private var members: [Member] = []
+    private var members: [Socket] = []
     private var xid: Int32 = 0
 
     /// Opens `count` sessions, and returns when all are established.
@@ -51,9 +31,12 @@ final class Crowd {
         var given: [SessionGrant] = []
         while given.count < resumed.count {
             if members.count < min(resumed.count, given.count + Self.waitingCountMax) {
-                members.append(try Member(address, resuming: resumed[members.count]))
+                let (socket, grant) = (try Socket(connectingTo: address), resumed[members.count])
+                try socket.sendAll(
+                    SessionFrames.connect(timeoutMilliseconds: Self.timeoutMilliseconds, resuming: grant))
+                members.append(socket)
             } else {
-                given.append(try SessionGrant(members[given.count].socket.receiveFrame()))
+                given.append(try SessionGrant(members[given.count].receiveFrame()))
             }
         }
         return given
@@ -75,7 +58,7 @@ final class Crowd {
         let xids = xid + 1..<xid + 1 + Int32(paths.count)
         xid += Int32(paths.count)
         let frames = zip(xids, paths).flatMap { SessionFrames.request(.exists, xid: $0, path: $1, watches: true) }
-        for member in members { try member.socket.sendAll(frames) }
+        for member in members { try member.sendAll(frames) }
         for member in members {
             for xid in xids { try member.expect(xid: xid, error: areThere ? 0 : ErrorNumber.noNode) }
         }
@@ -88,15 +71,25 @@ final class Crowd {
         event.append(dataChanged)
         event.append(connected)
         event.append(buffer: Array(path.utf8))
-        for member in members where try member.expect(xid: -1) != event.bytes[ReplyLayout.lengthByteCount...] {
+        for member in members where try member.expect(xid: -1) != event.body {
             throw BenchmarkError("wrong reply: expected a data-changed event for \(path), got another event")
         }
     }
 
     /// Closes the sessions, which also verifies that none has expired.
     func close() throws {
-        for member in members { try member.socket.sendAll(SessionFrames.close(xid: xid + 1)) }
+        for member in members { try member.sendAll(SessionFrames.close(xid: xid + 1)) }
         for member in members { try member.expect(xid: xid + 1) }
         disconnect()
+    }
+}
+
+extension Socket {
+    /// Returns the body of the next reply, which must have the given xid and error code.
+    @discardableResult
+    fileprivate func expect(xid: Int32, error: Int32 = 0) throws -> ArraySlice<UInt8> {
+        let (code, body) = try receiveReply(to: xid)
+        guard code == error else { throw BenchmarkError("wrong reply: expected error \(error), got \(code)") }
+        return body[...]
     }
 }

@@ -1,5 +1,3 @@
-import Glibc
-
 /// One request in flight.
 struct RequestInFlight {
     var sentAt: UInt64
@@ -29,78 +27,39 @@ struct LoadConnection {
     var nextKey: Int = 0
     var keyEnd: Int = 0
     /// Bytes that the socket has not accepted yet.
-    var unsent: UnsafeMutableRawPointer
-    var unsentCapacity: Int
-    var unsentCount = 0
+    var unsent = RawBuffer(capacity: 4096)
     /// The received part of an incomplete frame.
-    var partial: UnsafeMutableRawPointer
-    var partialCapacity: Int
-    var partialCount = 0
+    var partial = RawBuffer(capacity: 4096)
 
-    init(transport: Transport, index: Int, outstandingCount: Int) {
+    init(transport: Transport, index: Int, plan: LoadPlan) {
         self.transport = transport
         self.index = UInt32(index)
         var size = 1
-        while size < outstandingCount { size *= 2 }
+        while size < plan.outstandingCount { size *= 2 }
         ring = .allocate(capacity: size)
         ring.initialize(
             repeating: RequestInFlight(sentAt: 0, key: 0, directory: 0, template: 0), count: size)
         ringMask = UInt32(size - 1)
-        unsentCapacity = 4096
-        unsent = .allocate(byteCount: unsentCapacity, alignment: 16)
-        partialCapacity = 4096
-        partial = .allocate(byteCount: partialCapacity, alignment: 16)
+        switch plan.choice {
+        case .uniform, .random: break
+        case .growing: keyEnd = KeySpace.keyCountMax
+        case .pass: (nextKey, keyEnd) = (index, plan.keySpace.keyCount)
+        case .sweep(_, let counts): keyEnd = index < counts.count ? counts[index] : 0
+        }
     }
 
     @inline(__always)
     var inFlightCount: UInt32 { nextXid &- oldestXid }
 
-    /// Sets the range of keys that the connection visits sequentially.
-    mutating func assignKeys(_ plan: LoadPlan) {
-        switch plan.choice {
-        case .uniform, .random: break
-        case .growing: keyEnd = KeySpace.keyCountMax
-        case .pass: (nextKey, keyEnd) = (Int(index), plan.keySpace.keyCount)
-        case .sweep(_, let counts): keyEnd = Int(index) < counts.count ? counts[Int(index)] : 0
-        }
-    }
-
-    /// Appends bytes to the unsent buffer.
-    mutating func keepUnsent(_ start: UnsafeRawPointer, _ count: Int) {
-        if unsentCount + count > unsentCapacity {
-            let capacity = max(unsentCapacity * 2, unsentCount + count)
-            let larger = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 16)
-            larger.copyMemory(from: unsent, byteCount: unsentCount)
-            unsent.deallocate()
-            (unsent, unsentCapacity) = (larger, capacity)
-        }
-        (unsent + unsentCount).copyMemory(from: start, byteCount: count)
-        unsentCount += count
-    }
-
     /// Sends the unsent bytes, and returns true if none remain.
     mutating func flush() -> Bool {
-        guard unsentCount > 0 else { return true }
-        let sent = max(0, transport.send(unsent, unsentCount))
-        unsentCount -= sent
-        if sent > 0 { memmove(unsent, unsent + sent, unsentCount) }
-        return unsentCount == 0
-    }
-
-    /// Saves the received part of an incomplete frame.
-    mutating func keepPartial(_ start: UnsafeRawPointer, _ count: Int) {
-        if count > partialCapacity {
-            partial.deallocate()
-            partialCapacity = max(partialCapacity * 2, count)
-            partial = .allocate(byteCount: partialCapacity, alignment: 16)
-        }
-        partial.copyMemory(from: start, byteCount: count)
-        partialCount = count
+        if unsent.count > 0 { unsent.removeFirst(max(0, transport.send(unsent.start, unsent.count))) }
+        return unsent.count == 0
     }
 
     func deallocate() {
         ring.deallocate()
-        unsent.deallocate()
-        partial.deallocate()
+        unsent.start.deallocate()
+        partial.start.deallocate()
     }
 }

@@ -56,7 +56,7 @@ struct LoadWorker: ~Copyable {
     mutating func run() throws -> LoadResult {
         guard poll >= 0 else { throw BenchmarkError.system("epoll_create1", "") }
         for (index, connection) in connections.enumerated() {
-            _ = benchmark_poll_watch(poll, connection.descriptor, UInt32(index), UInt32(BENCHMARK_POLL_READABLE), 1)
+            benchmark_poll_add(poll, connection.descriptor, UInt32(index))
         }
         lastReplyAt = monotonicNanoseconds()
         startedAt = plan.originNanoseconds ?? lastReplyAt
@@ -78,7 +78,7 @@ struct LoadWorker: ~Copyable {
         benchmark_shorten_time_slice()
         self.schedule = schedule
         let timer = try PreciseTimer()
-        _ = benchmark_poll_watch(poll, timer.descriptor, Self.timerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
+        benchmark_poll_add(poll, timer.descriptor, Self.timerToken)
         var tickAt: UInt64 = 0
         let interval = max(1_000_000_000 / schedule.ratePerSecond, Int(Self.tickNanosecondsMin))
         while !result.wasDisconnected {
@@ -119,8 +119,8 @@ struct LoadWorker: ~Copyable {
         let before = lastReplyAt
         for event in UnsafeBufferPointer(start: events, count: max(0, Int(count))) where event.token != Self.timerToken
         {
-            if event.flags & UInt32(BENCHMARK_POLL_WRITABLE) != 0 { try send(0, on: Int(event.token)) }
-            if event.flags & ~UInt32(BENCHMARK_POLL_WRITABLE) != 0 { while try receive(on: Int(event.token)) {} }
+            if event.isWritable { try send(0, on: Int(event.token)) }
+            if event.isReadable { while try receive(on: Int(event.token)) {} }
         }
         // The time of a reply saves a clock read.
         let now = lastReplyAt > before ? lastReplyAt : monotonicNanoseconds()
@@ -161,8 +161,7 @@ struct LoadWorker: ~Copyable {
         inFlightCount += count
         guard isFlushed != connection.isFlushed else { return }
         connections[index].isFlushed = isFlushed
-        let flags = UInt32(BENCHMARK_POLL_READABLE) | (isFlushed ? 0 : UInt32(BENCHMARK_POLL_WRITABLE))
-        _ = benchmark_poll_watch(poll, connection.descriptor, UInt32(index), flags, 0)
+        benchmark_poll_set_writable(poll, connection.descriptor, UInt32(index), !isFlushed)
     }
 
     /// Detects a stall, and sends pings. It runs about once a second.

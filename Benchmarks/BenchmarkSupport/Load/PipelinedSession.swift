@@ -21,11 +21,9 @@ final class PipelinedSession<Context> {
     var inFlightCount: Int { contexts.count - answeredCount }
 
     init(_ address: ServerAddress) throws {
-        let socket = try Socket(connectingTo: address)
-        try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: 40_000))
-        _ = try SessionGrant(try socket.receiveFrame())
+        socket = try Socket(connectingTo: address)
+        try socket.openSession()
         Socket.setNonblocking(socket.descriptor)
-        self.socket = socket
     }
 
     /// Negative xids are reserved, so the count wraps around before it reaches them.
@@ -135,7 +133,7 @@ final class PipelinedSession<Context> {
 
     /// Closes the session, and waits for the reply. No request may be in flight.
     func close() throws {
-        _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL, 0) & ~O_NONBLOCK)
+        socket.setBlocking()
         try socket.sendAll(output + SessionFrames.close(xid: .max))
         // Notifications may precede the reply, and part of one may already be in the buffer.
         var rest = input[..<inputCount]
@@ -152,9 +150,5 @@ final class PipelinedSession<Context> {
         }
     }
 
-    private func lost(code: Int32) -> BenchmarkError {
-        let reason = code == 0 ? "the server closed it" : String(cString: strerror(code))
-        return BenchmarkError(
-            "a connection was lost with \(inFlightCount) requests in flight: \(reason); check the server log")
-    }
+    private func lost(code: Int32) -> BenchmarkError { .lost("a connection", inFlightCount: inFlightCount, code: code) }
 }

@@ -7,7 +7,7 @@ package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
     /// The TLS client for this port, or nil for plaintext.
     var tls: TLSClient?
 
-    package init(host: String, port: UInt16) {
+    package init(host: String = "127.0.0.1", port: UInt16) {
         self.host = host
         self.port = port
     }
@@ -25,13 +25,19 @@ package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
 
     package var description: String { "\(host):\(port)" }
 
-    func socketAddress() throws -> sockaddr_in {
+    func makeSocket() throws -> Int32 {
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { throw BenchmarkError.system("socket", description) }
+        return descriptor
+    }
+
+    func socketAddress() throws -> sockaddr {
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = port.bigEndian
         guard inet_pton(AF_INET, host, &address.sin_addr) == 1 else {
             throw BenchmarkError("'\(host)' is not an IPv4 address; host names other than localhost are not supported")
         }
-        return address
+        return unsafeBitCast(address, to: sockaddr.self)
     }
 }

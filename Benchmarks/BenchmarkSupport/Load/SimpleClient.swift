@@ -1,23 +1,20 @@
-import Glibc
-
-/// A blocking client with one session and one request at a time. Used to prepare and inspect the tree and to send
-/// four-letter words, never to generate load.
+/// A blocking client with one session. It prepares and inspects the tree, and sends large requests and four-letter words.
 package final class SimpleClient {
     private let socket: Socket
     private let replyMilliseconds: Int
     private var xid: Int32 = 0
-    package let grant: SessionGrant
+    /// The time without a reply after which the client sends a ping. ZooKeeper occasionally leaves a single request
+    /// unanswered until the next one arrives; with its own clients, that is a ping.
+    var pingMilliseconds: Int32 = 1000
 
     /// Connects and opens a session.
     ///
     /// - Parameter replyMilliseconds: the timeout for each reply. A starting ZooKeeper may accept a connection and
     ///   never reply on it, so a caller that waits for startup should use a short timeout and retry.
-    package init(_ address: ServerAddress, replyMilliseconds: Int = 30_000) throws {
-        let socket = try Socket(connectingTo: address)
-        socket.setTimeout(milliseconds: replyMilliseconds)
-        try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: 30_000))
-        grant = try SessionGrant(try socket.receiveFrame())
-        self.socket = socket
+    package init(_ address: ServerAddress, replyMilliseconds: Int = 30_000, sessionMilliseconds: Int32 = 30_000) throws
+    {
+        socket = try Socket(connectingTo: address, timeoutMilliseconds: replyMilliseconds)
+        try socket.openSession(timeoutMilliseconds: sessionMilliseconds)
         self.replyMilliseconds = replyMilliseconds
     }
 
@@ -27,16 +24,11 @@ package final class SimpleClient {
     /// Sends one request and returns its error code and body.
     package func request(_ operation: Operation, path: String, value: [UInt8] = []) throws -> (Int32, [UInt8]) {
         xid += 1
-        try socket.sendAll(SessionFrames.request(operation, xid: xid, path: path, value: value))
-        return try reply(to: xid)
+        return try reply(to: send(SessionFrames.request(operation, xid: xid, path: path, value: value)))
     }
 
     /// Waits until the server has applied all earlier writes.
-    func sync() throws {
-        try socket.sendAll(SessionFrames.sync)
-        let (code, _) = try reply(to: 0)
-        guard code == 0 else { throw BenchmarkError("sync failed with error \(code)") }
-    }
+    func sync() throws { try call(SessionFrames.sync) }
 
     /// Sends one request that must succeed, and returns its body.
     @discardableResult
@@ -46,35 +38,42 @@ package final class SimpleClient {
         return body
     }
 
-    /// Sends a complete frame without waiting. The caller must collect the replies in order, with `reply(to:)`.
-    func send(_ frame: [UInt8]) throws { try socket.sendAll(frame) }
+    /// Sends a complete frame that must succeed, and returns the first integer of the reply's body, or 0 if it has none.
+    @discardableResult
+    func call(_ frame: [UInt8]) throws -> Int { try awaitSuccess(of: send(frame)) }
 
-    /// Sends a ping if no reply arrives within a second. ZooKeeper occasionally leaves a single request unanswered
-    /// until the next one arrives; with its own clients, that is a ping.
-    private func pingIfUnanswered() throws {
-        guard replyMilliseconds > 1000 else { return }
-        var wanted = pollfd(fd: socket.descriptor, events: Int16(POLLIN), revents: 0)
-        if poll(&wanted, 1, 1000) == 0 { try socket.sendAll(SessionFrames.ping) }
+    /// Sends `count` frames that must succeed, with at most `window` in flight. Either the requests or the replies of a
+    /// window must fit into the socket's buffers.
+    func pipeline(_ count: Int, window: Int, frame: (Int) -> [UInt8]) throws {
+        var inFlight: ArraySlice<Int32> = []
+        for number in 0..<count {
+            if number >= window { _ = try awaitSuccess(of: inFlight.removeFirst()) }
+            inFlight.append(try send(frame(number)))
+        }
+        for xid in inFlight { _ = try awaitSuccess(of: xid) }
     }
 
-    /// Receives the next reply, and returns its error code and body.
-    func reply(to xid: Int32) throws -> (Int32, [UInt8]) {
-        try pingIfUnanswered()
-        var reply = try socket.receiveFrame()
-        while reply.count == 16, ReplyLayout.int32(reply, 0) == SessionFrames.pingXid {
-            reply = try socket.receiveFrame()
+    /// Sends a frame, and returns its xid.
+    private func send(_ frame: [UInt8]) throws -> Int32 {
+        try socket.sendAll(frame)
+        return ReplyLayout.int32(frame, RequestTemplate.xidOffset)
+    }
+
+    /// Keeps only the header and the first integer, so that a large reply needs little CPU time and memory.
+    private func awaitSuccess(of xid: Int32) throws -> Int {
+        let (code, body) = try reply(to: xid, keeping: 20)
+        guard code == 0 else { throw BenchmarkError("a request failed with error \(code)") }
+        let first = body.count < 4 ? 0 : Int(ReplyLayout.int32(body, 0))
+        // In a failed multi, every result has the type -1.
+        guard first != -1 else { throw BenchmarkError("a multi failed; check the server log") }
+        return first
+    }
+
+    private func reply(to xid: Int32, keeping limit: Int = .max) throws -> (Int32, [UInt8]) {
+        if replyMilliseconds > pingMilliseconds, !waitForInput(socket.descriptor, milliseconds: pingMilliseconds) {
+            try socket.sendAll(SessionFrames.ping)
         }
-        guard reply.count >= 16 else {
-            throw BenchmarkError("a reply of \(reply.count) bytes is too short for a header")
-        }
-        let (answered, code) = reply.withUnsafeBytes { bytes in
-            (
-                Int32(bigEndian: bytes.loadUnaligned(fromByteOffset: 0, as: Int32.self)),
-                Int32(bigEndian: bytes.loadUnaligned(fromByteOffset: 12, as: Int32.self))
-            )
-        }
-        guard answered == xid else { throw BenchmarkError("wrong reply: expected xid \(xid), got \(answered)") }
-        return (code, Array(reply[16...]))
+        return try socket.receiveReply(to: xid, keeping: limit)
     }
 
     /// Creates a znode unless it already exists.
@@ -86,16 +85,11 @@ package final class SimpleClient {
     }
 
     /// Closes the session and waits for the reply.
-    package func close() throws {
-        xid += 1
-        try socket.sendAll(SessionFrames.close(xid: xid))
-        _ = try socket.receiveFrame()
-    }
+    package func close() throws { try socket.closeSession() }
 
     /// Sends a four-letter word on a new connection and returns the response text.
     package static func ask(_ address: ServerAddress, word: String) throws -> String {
-        let socket = try Socket(connectingTo: address)
-        socket.setTimeout(milliseconds: 5000)
+        let socket = try Socket(connectingTo: address, timeoutMilliseconds: 5000)
         try socket.sendAll(Array(word.utf8))
         return String(decoding: try socket.receiveToEnd(), as: UTF8.self)
     }

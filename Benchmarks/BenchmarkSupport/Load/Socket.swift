@@ -1,50 +1,36 @@
 import Glibc
 
 /// A blocking TCP socket with Nagle's algorithm disabled. It closes when the value is destroyed.
-struct Socket: ~Copyable {
-    let transport: Transport
+final class Socket {
+    private(set) var transport: Transport
+    /// Receives the bytes that `receiveFrame` discards.
+    private var scratch: [UInt8] = []
 
     var descriptor: Int32 { transport.descriptor }
 
-    init(adopting descriptor: Int32) { transport = Transport(descriptor: descriptor) }
-
-    init(adopting transport: Transport) { self.transport = transport }
+    init(adopting descriptor: Int32) {
+        transport = Transport(descriptor: descriptor)
+        Self.disableDelay(descriptor)
+    }
 
     /// Connects, using TLS if the address has a TLS client. Throws immediately if the connection is refused.
-    init(connectingTo address: ServerAddress) throws {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { throw BenchmarkError.system("socket", "\(address)") }
-        var target: sockaddr_in
-        do { target = try address.socketAddress() } catch {
-            Glibc.close(descriptor)
-            throw error
+    ///
+    /// - Parameter timeoutMilliseconds: the timeout of each later send and receive.
+    convenience init(connectingTo address: ServerAddress, timeoutMilliseconds: Int = 30_000) throws {
+        self.init(adopting: try address.makeSocket())
+        setTimeout(milliseconds: 30_000)
+        var target = try address.socketAddress()
+        guard connect(descriptor, &target, socklen_t(MemoryLayout<sockaddr>.size)) == 0 else {
+            throw BenchmarkError.system("connect to", "\(address)")
         }
-        Self.setTimeout(descriptor, milliseconds: 30_000)
-        let connected = withUnsafePointer(to: &target) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
-        guard connected == 0 else {
-            let code = errno
-            Glibc.close(descriptor)
-            throw BenchmarkError.system("connect to", "\(address)", code: code)
-        }
-        Self.disableDelay(descriptor)
-        do { transport = try address.tls?.connect(descriptor) ?? Transport(descriptor: descriptor) } catch {
-            Glibc.close(descriptor)
-            throw error
-        }
+        if let tls = address.tls { transport = try tls.connect(descriptor) }
+        if timeoutMilliseconds != 30_000 { setTimeout(milliseconds: timeoutMilliseconds) }
     }
 
     deinit { transport.close() }
 
-    /// Transfers ownership of the connection to the caller without closing it.
-    consuming func release() -> Transport {
-        let kept = transport
-        discard self
-        return kept
-    }
+    /// Shuts the connection down, so that blocked reads at either end fail.
+    func shutDown() { shutdown(descriptor, Int32(SHUT_RDWR)) }
 
     static func disableDelay(_ descriptor: Int32) {
         var one: Int32 = 1
@@ -55,9 +41,9 @@ struct Socket: ~Copyable {
         _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL, 0) | O_NONBLOCK)
     }
 
-    func setTimeout(milliseconds: Int) { Self.setTimeout(descriptor, milliseconds: milliseconds) }
+    func setBlocking() { _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL, 0) & ~O_NONBLOCK) }
 
-    private static func setTimeout(_ descriptor: Int32, milliseconds: Int) {
+    func setTimeout(milliseconds: Int) {
         var time = timeval(tv_sec: milliseconds / 1000, tv_usec: (milliseconds % 1000) * 1000)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
         setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
@@ -75,43 +61,80 @@ struct Socket: ~Copyable {
         }
     }
 
+    /// Receives once into a range of `bytes`. Returns the number of bytes, which is 0 at the end of the stream.
+    private func receiveOrEnd(into bytes: inout [UInt8], _ range: Range<Int>) throws -> Int {
+        while true {
+            let got = bytes.withUnsafeMutableBytes {
+                transport.receive($0.baseAddress?.advanced(by: range.lowerBound), range.count)
+            }
+            if got >= 0 { return got }
+            if errno == EAGAIN { throw BenchmarkError.stall("timed out waiting for a reply") }
+            if errno != EINTR { throw BenchmarkError.system("receive", "a response") }
+        }
+    }
+
+    /// Receives at least one byte into a range of `bytes`, and returns the number of bytes.
+    func receive(into bytes: inout [UInt8], _ range: Range<Int>) throws -> Int {
+        let got = try receiveOrEnd(into: &bytes, range)
+        guard got > 0 else { throw BenchmarkError("the server closed the connection") }
+        return got
+    }
+
     /// Receives exactly `count` bytes.
     func receive(exactly count: Int) throws -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
-        var offset = 0
-        while offset < count {
-            let got = bytes.withUnsafeMutableBytes { buffer in
-                transport.receive(buffer.baseAddress.map { $0 + offset }, count - offset)
-            }
-            if got < 0 && errno == EINTR { continue }
-            if got < 0 && errno == EAGAIN { throw BenchmarkError.stall("timed out waiting for a reply") }
-            guard got != 0 else { throw BenchmarkError("the server closed the connection") }
-            guard got > 0 else { throw BenchmarkError.system("receive", "\(count) bytes") }
-            offset += got
+        var (bytes, offset) = ([UInt8](repeating: 0, count: count), 0)
+        while offset < count { offset += try receive(into: &bytes, offset..<count) }
+        return bytes
+    }
+
+    /// Receives until the peer closes, or until 1 MiB has arrived.
+    func receiveToEnd() throws -> [UInt8] {
+        var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: 16384))
+        while bytes.count < 1 << 20, case let got = try receiveOrEnd(into: &chunk, chunk.indices), got > 0 {
+            bytes += chunk[..<got]
         }
         return bytes
     }
 
-    /// Receives until the peer closes.
-    func receiveToEnd(limit: Int = 1 << 20) throws -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 16384)
-        while bytes.count < limit {
-            let got = chunk.withUnsafeMutableBytes { transport.receive($0.baseAddress, $0.count) }
-            if got < 0 && errno == EINTR { continue }
-            guard got >= 0 else { throw BenchmarkError.system("receive", "a response") }
-            if got == 0 { break }
-            bytes.append(contentsOf: chunk[0..<got])
-        }
-        return bytes
-    }
-
-    /// The body of the next frame.
-    func receiveFrame() throws -> [UInt8] {
+    /// Returns the body of the next frame, and discards any bytes after the first `limit`.
+    func receiveFrame(keeping limit: Int = .max) throws -> [UInt8] {
         let length = try receive(exactly: 4).reduce(0) { $0 << 8 | Int($1) }
-        guard length <= ReplyLayout.frameByteCountMax else {
+        guard min(length, limit) <= ReplyLayout.frameByteCountMax else {
             throw BenchmarkError("invalid frame length \(length): the server does not speak the ZooKeeper protocol")
         }
-        return try receive(exactly: length)
+        let kept = try receive(exactly: min(length, limit))
+        var left = length - kept.count
+        if left > 0, scratch.isEmpty { scratch = [UInt8](repeating: 0, count: 256 << 10) }
+        while left > 0 { left -= try receive(into: &scratch, 0..<min(left, scratch.count)) }
+        return kept
     }
+
+    /// Returns the error code and body of the next reply, which must have this xid. Skips the replies to pings.
+    func receiveReply(to xid: Int32, keeping limit: Int = .max) throws -> (code: Int32, body: [UInt8]) {
+        let frame = try receiveFrame(keeping: limit)
+        guard frame.count >= 16 else {
+            throw BenchmarkError("a reply of \(frame.count) bytes is too short for a header")
+        }
+        let answered = ReplyLayout.int32(frame, 0)
+        if answered == SessionFrames.pingXid { return try receiveReply(to: xid, keeping: limit) }
+        guard answered == xid else { throw BenchmarkError("wrong reply: expected xid \(xid), got \(answered)") }
+        return (ReplyLayout.int32(frame, 12), Array(frame[16...]))
+    }
+
+    func openSession(timeoutMilliseconds: Int32 = 40_000) throws {
+        try sendAll(SessionFrames.connect(timeoutMilliseconds: timeoutMilliseconds))
+        _ = try SessionGrant(receiveFrame())
+    }
+
+    /// Closes the session, and waits for the reply. No request may be in flight.
+    func closeSession() throws {
+        try sendAll(SessionFrames.close(xid: .max))
+        _ = try receiveFrame()
+    }
+}
+
+/// Waits until a descriptor is readable. Returns false on timeout; a timeout of -1 never expires.
+func waitForInput(_ descriptor: Int32, milliseconds: Int32) -> Bool {
+    var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+    return poll(&wanted, 1, milliseconds) != 0
 }

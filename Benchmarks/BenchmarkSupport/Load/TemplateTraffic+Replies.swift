@@ -6,20 +6,17 @@ extension TemplateTraffic {
 
     func receive(on index: Int, into result: inout LoadResult) throws -> Replies {
         let connection = connections + index
-        let kept = connection.pointee.partialCount
-        if kept > 0 { inbound.copyMemory(from: connection.pointee.partial, byteCount: kept) }
-        connection.pointee.partialCount = 0
+        let kept = connection.pointee.partial.copy(to: inbound)
         let got = connection.pointee.transport.receive(inbound + kept, inboundCapacity - kept)
         guard got > 0 else {
-            if got < 0 && (errno == EAGAIN || errno == EINTR) {
-                connection.pointee.keepPartial(inbound, kept)
-            } else {
+            if got == 0 || (errno != EAGAIN && errno != EINTR) {
                 try disconnected(connection, code: got == 0 ? 0 : errno)
                 result.wasDisconnected = true
             }
             return Replies()
         }
         let now = monotonicNanoseconds()
+        connection.pointee.partial.removeFirst(kept)
         let total = kept + got
         var offset = 0
         var replyCount = 0
@@ -37,7 +34,7 @@ extension TemplateTraffic {
             }
             offset += ReplyLayout.lengthByteCount + length
         }
-        if offset < total { connection.pointee.keepPartial(inbound + offset, total - offset) }
+        if offset < total { connection.pointee.partial.append(inbound + offset, total - offset) }
         let mayContinue = total == inboundCapacity && connection.pointee.transport.tls != nil
         return Replies(count: replyCount, receivedAt: now, mayContinue: mayContinue)
     }
@@ -53,10 +50,7 @@ extension TemplateTraffic {
         let error = ReplyLayout.int32(frame, ReplyLayout.errorOffset)
         guard answered == Int32(bitPattern: xid ^ Self.syncXidBit), error == 0 else {
             throw BenchmarkError(
-                """
-                wrong reply: connection \(connection.pointee.index) expected the reply to the sync before xid \
-                \(xid),
-                """
+                "wrong reply: connection \(connection.pointee.index) expected the reply to the sync before xid \(xid),"
                     + " but got xid \(answered) with error \(error)")
         }
         connection.pointee.syncedXid = xid
@@ -86,8 +80,8 @@ extension TemplateTraffic {
             throw wrong(
                 frame, request, connection,
                 "has \(byteCount) bytes instead of \(templates[request.template].replyByteCount)")
-        } else if plan.checksContent {
-            try checkContent(frame, byteCount, request, connection, isSample: xid & Self.sampleMask == 0, &result)
+        } else if plan.checksContent, let fault = fault(frame, request, isSample: xid & Self.sampleMask == 0, &result) {
+            throw wrong(frame, request, connection, fault.description)
         }
         guard zxid >= connection.pointee.lastZxid else {
             throw wrong(
@@ -104,82 +98,54 @@ extension TemplateTraffic {
         return !plan.passOperation.isWrite
     }
 
-    /// Validates the body of a reply. For example, a set's Stat must contain its zxid, a get must return its key's
-    /// value, and a create must return its path.
+    /// Validates the body of a reply that has the expected length, and describes any fault. For example, a set's Stat
+    /// must contain its zxid, a get must return its key's value, and a create must return its path.
     @inline(__always)
-    private func checkContent(
-        _ frame: UnsafeMutableRawPointer, _ byteCount: Int, _ request: RequestInFlight,
-        _ connection: UnsafeMutablePointer<LoadConnection>, isSample: Bool, _ result: inout LoadResult
-    ) throws {
+    private func fault(
+        _ frame: UnsafeRawPointer, _ request: RequestInFlight, isSample: Bool, _ result: inout LoadResult
+    ) -> StaticString? {
         let operation = plan.isUniform ? (request.template == 0 ? Operation.get : .set) : plan.passOperation
-        let body = UnsafeRawPointer(frame + ReplyLayout.bodyOffset)
+        let (body, zxid) = (frame + ReplyLayout.bodyOffset, ReplyLayout.int64(frame, ReplyLayout.zxidOffset))
         switch operation {
         case .set:
-            let zxid = ReplyLayout.int64(frame, ReplyLayout.zxidOffset)
             guard ReplyLayout.int64(body, ReplyLayout.statModifiedZxid) == zxid,
                 Int(ReplyLayout.int32(body, ReplyLayout.statDataLength)) == value.count
-            else { throw wrong(frame, request, connection, "has a Stat that does not reflect this set") }
-            if let versions { note(ReplyLayout.int32(body, ReplyLayout.statVersion), request.key, versions) }
+            else { return "has a Stat that does not reflect this set" }
+            noteVersion(inStat: body, key: Int(request.key))
         case .get:
-            guard Int(ReplyLayout.int32(body, 0)) == value.count else {
-                throw wrong(frame, request, connection, "has a value of the wrong length")
-            }
-            if value.count >= 8 {
-                let digits = (body + 4).loadUnaligned(as: UInt64.self)
-                guard UInt64(littleEndian: digits) == DecimalDigits.eight(request.key) else {
-                    throw wrong(frame, request, connection, "has the value of another key")
-                }
-            }
-            guard isSample else { return }
-            result.sampledCount += 1
-            try compareValue(frame, request, connection)
-        case .exists:
-            if let versions { note(ReplyLayout.int32(body, ReplyLayout.statVersion), request.key, versions) }
+            if Int(ReplyLayout.int32(body, 0)) != value.count { return "has a value of the wrong length" }
+            if isSample { result.sampledCount += 1 }
+            guard value.count >= 8 else { break }
+            let digits = UInt64(littleEndian: (body + 4).loadUnaligned(as: UInt64.self))
+            if digits != DecimalDigits.eight(request.key) { return "has the value of another key" }
+            if isSample, !isEqualAfterDigits(body + 4, value) { return "has a value that differs from the one written" }
+        case .exists: noteVersion(inStat: body, key: Int(request.key))
         case .create:
-            guard isSample else { return }
+            guard isSample else { break }
             result.sampledCount += 1
-            try comparePath(frame, byteCount, request, connection)
+            let expected = path(of: request)
+            if memcmp(body + 4, expected, expected.utf8.count) != 0 { return "has the wrong path" }
         case .list:
-            guard Int(ReplyLayout.int32(body, 0)) == plan.keySpace.keyCount else {
-                throw wrong(frame, request, connection, "has the wrong number of children")
-            }
+            if Int(ReplyLayout.int32(body, 0)) != plan.keySpace.keyCount { return "has the wrong number of children" }
         case .multi:
             let modified = ReplyLayout.int64(body + ReplyLayout.multiHeaderByteCount, ReplyLayout.statModifiedZxid)
-            guard modified == ReplyLayout.int64(frame, ReplyLayout.zxidOffset) else {
-                throw wrong(frame, request, connection, "has a Stat that does not reflect this multi")
-            }
+            if modified != zxid { return "has a Stat that does not reflect this multi" }
         case .delete: break
         }
+        return nil
     }
 
     @inline(__always)
-    private func note(_ version: Int32, _ key: UInt32, _ versions: UnsafeMutablePointer<Int32>) {
-        if version > versions[Int(key)] { versions[Int(key)] = version }
+    private func noteVersion(inStat stat: UnsafeRawPointer, key: Int) {
+        if let versions { versions[key] = max(versions[key], ReplyLayout.int32(stat, ReplyLayout.statVersion)) }
     }
 
     @inline(never)
-    private func compareValue(
-        _ frame: UnsafeMutableRawPointer, _ request: RequestInFlight, _ connection: UnsafeMutablePointer<LoadConnection>
-    ) throws {
-        guard value.count > 8 else { return }
-        let start = frame + ReplyLayout.bodyOffset + 4
-        let isEqual = value.withUnsafeBytes { expected in
-            expected.baseAddress.map { memcmp(start + 8, $0 + 8, value.count - 8) == 0 } ?? true
-        }
-        if !isEqual { throw wrong(frame, request, connection, "has a value that differs from the one written") }
+    private func isEqualAfterDigits(_ found: UnsafeRawPointer, _ expected: UnsafeRawPointer) -> Bool {
+        memcmp(found + 8, expected + 8, value.count - 8) == 0
     }
 
     @inline(never)
-    private func comparePath(
-        _ frame: UnsafeMutableRawPointer, _ byteCount: Int, _ request: RequestInFlight,
-        _ connection: UnsafeMutablePointer<LoadConnection>
-    ) throws {
-        let body = UnsafeRawBufferPointer(start: frame, count: byteCount)[(ReplyLayout.bodyOffset + 4)...]
-        guard Array(body) == Array(path(of: request).utf8) else {
-            throw wrong(frame, request, connection, "has the wrong path")
-        }
-    }
-
     private func path(of request: RequestInFlight) -> String {
         plan.keySpace.path(Int(request.key), directory: Int(request.directory))
     }

@@ -16,7 +16,7 @@ final class TemplateTraffic: Traffic {
     let descriptors: [Int32]
     let connections: UnsafeMutablePointer<LoadConnection>
     /// The get and the set, in that order, for a uniform plan, and a single template otherwise.
-    let templates: UnsafeMutableBufferPointer<PreparedTemplate>
+    let templates: UnsafeMutableBufferPointer<RequestTemplate>
     let value: [UInt8]
     let inbound: UnsafeMutableRawPointer
     let inboundCapacity: Int
@@ -35,16 +35,14 @@ final class TemplateTraffic: Traffic {
         generator = plan.generator(firstNumber: firstNumber)
         connections = .allocate(capacity: transports.count)
         for (offset, transport) in transports.enumerated() {
-            var connection = LoadConnection(
-                transport: transport, index: firstNumber + offset, outstandingCount: plan.outstandingCount)
-            connection.assignKeys(plan)
-            (connections + offset).initialize(to: connection)
+            (connections + offset).initialize(
+                to: LoadConnection(transport: transport, index: firstNumber + offset, plan: plan))
             Socket.setNonblocking(transport.descriptor)
         }
         templates = .allocate(capacity: plan.operations.count)
         for (index, operation) in plan.operations.enumerated() {
-            let template = RequestTemplate(operation, keySpace: plan.keySpace, value: value)
-            templates.initializeElement(at: index, to: PreparedTemplate(template))
+            templates.initializeElement(
+                at: index, to: RequestTemplate(operation, keySpace: plan.keySpace, value: value))
         }
         inboundCapacity = max(1 << 18, 2 * (templates.map(\.replyByteCount).max() ?? 0))
         inbound = .allocate(byteCount: inboundCapacity, alignment: 64)
@@ -77,12 +75,12 @@ final class TemplateTraffic: Traffic {
             let xid = firstXid &+ UInt32(truncatingIfNeeded: offset)
             connection.pointee.ring[Int(xid & connection.pointee.ringMask)].sentAt = dueAt(offset) ?? now
         }
-        let sent = connection.pointee.unsentCount > 0 ? 0 : connection.pointee.transport.send(outbound, byteCount)
+        let sent = connection.pointee.unsent.count > 0 ? 0 : connection.pointee.transport.send(outbound, byteCount)
         if sent == byteCount { return (count, true) }
         // If a disconnection is tolerated, the next `receive` reports it.
         if sent < 0 && errno != EAGAIN && errno != EINTR { try disconnected(connection, code: errno) }
         let taken = max(0, sent)
-        connection.pointee.keepUnsent(outbound + taken, byteCount - taken)
+        connection.pointee.unsent.append(outbound + taken, byteCount - taken)
         return (count, false)
     }
 
@@ -126,20 +124,19 @@ final class TemplateTraffic: Traffic {
         connection.pointee.ring[Int(xid & connection.pointee.ringMask)] = RequestInFlight(
             sentAt: 0, key: key, directory: directory, template: template)
         let start = plan.syncsBeforeReads && isRead(template) ? composeSync(before: xid, at: target) : 0
-        RequestTemplate.write(
-            templates[template], xid: Int32(bitPattern: xid), directory: directory, key: key, to: target + start)
+        templates[template].write(xid: Int32(bitPattern: xid), directory: directory, key: key, to: target + start)
         if templates[template].partByteCount > 0 { aimFurtherParts(of: templates[template], at: target, &generator) }
         return start + templates[template].byteCount
     }
 
     /// Assigns a separate random key to each remaining set of a multi.
     private func aimFurtherParts(
-        of template: PreparedTemplate, at target: UnsafeMutableRawPointer, _ generator: inout SplitMix64
+        of template: RequestTemplate, at target: UnsafeMutableRawPointer, _ generator: inout SplitMix64
     ) {
         for part in 1..<RequestTemplate.multiPartCount {
             let key = plan.key(generator.next())
-            RequestTemplate.aim(
-                template, directory: key / UInt32(KeySpace.directoryKeyCount), key: key,
+            template.aim(
+                directory: key / UInt32(KeySpace.directoryKeyCount), key: key,
                 at: target + part * template.partByteCount)
         }
     }
@@ -157,9 +154,7 @@ final class TemplateTraffic: Traffic {
     @inline(never)
     func disconnected(_ connection: UnsafeMutablePointer<LoadConnection>, code: Int32) throws {
         guard !plan.toleratesDisconnection else { return }
-        let reason = code == 0 ? "the server closed it" : String(cString: strerror(code))
-        throw BenchmarkError(
-            "connection \(connection.pointee.index) was lost with \(connection.pointee.inFlightCount) requests in"
-                + " flight: \(reason); check the server log")
+        throw BenchmarkError.lost(
+            "connection \(connection.pointee.index)", inFlightCount: Int(connection.pointee.inFlightCount), code: code)
     }
 }

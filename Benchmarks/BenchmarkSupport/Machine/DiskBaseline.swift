@@ -26,9 +26,7 @@ package enum DiskBaseline {
         _ mode: Mode, byteCount: Int, directory: String, nanoseconds: UInt64
     ) throws -> LatencyHistogram {
         let log = try MinimalLog(path: directory + "/disk-floor", mode, byteCount: byteCount)
-        var histogram = LatencyHistogram()
-        try histogram.record(for: nanoseconds, log.write)
-        return histogram
+        return try LatencyHistogram(for: nanoseconds, log.write)
     }
 
     /// Writes `byteCount` zeros to the start of a file and syncs them. Evicts them from the page cache unless

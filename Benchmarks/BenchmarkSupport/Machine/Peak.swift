@@ -7,18 +7,14 @@ final class Peak {
 
     /// Samples `probe` while `body` runs, and once more afterwards. Earlier samples still count.
     func watch<Value>(_ probe: @escaping () -> Int, during body: () throws -> Value) throws -> Value {
-        let stop = StopFlag()
-        let thread = try WorkerThread { [self] in
+        let thread = try WorkerThread { [self] stop in
             while !stop.isRaised {
                 value = max(value, probe())
                 usleep(50_000)
             }
             value = max(value, probe())
         }
-        defer {
-            stop.raise()
-            thread.join()
-        }
+        defer { thread.join() }
         return try body()
     }
 }

@@ -22,19 +22,17 @@ final class ZooKeeperMixConnection: MixConnection {
 
     func enqueue(_ request: MixRequest, from source: inout MixSource) {
         session.enqueue(request.operation, request) { frame in
-            guard request.operation == .multi else { return append(request, as: request.operation, to: &frame) }
-            for part in 0..<RequestTemplate.multiPartCount {
-                frame.appendMultiHeader(.set)
-                append(part == 0 ? request : source.next(.set), as: .set, to: &frame)
-            }
+            append(request, to: &frame)
+            guard request.operation == .multi else { return }
+            for _ in 1..<RequestTemplate.multiPartCount { append(source.next(.multi), to: &frame) }
             frame.appendMultiHeader(nil)
         }
     }
 
-    private func append(_ request: MixRequest, as operation: Operation, to frame: inout FrameBuilder) {
+    private func append(_ request: MixRequest, to frame: inout FrameBuilder) {
         frame.appendBody(
-            operation, path: content.path(request), value: content.value(request), watches: request.watches,
-            isEphemeral: createsEphemerals)
+            request.operation, path: content.path(request), value: content.value(request), watches: request.watches,
+            mode: createsEphemerals ? .ephemeral : .persistent)
     }
 
     func receive(_ body: (MixRequest) -> Void) throws {

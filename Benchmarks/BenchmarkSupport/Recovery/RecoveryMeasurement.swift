@@ -61,7 +61,7 @@ package final class RecoveryMeasurement {
     package func load() throws {
         let startedAt = monotonicNanoseconds()
         try TreePreparation.fill(keySpace, on: server, valueByteCount: options.valueByteCount)
-        loadRate = Double(options.znodeCount) * 1e9 / Double(monotonicNanoseconds() - startedAt)
+        loadRate = perSecond(options.znodeCount, since: startedAt)
         _ = server.waitUntilIdle(seconds: 60)
         memoryAfterLoad = server.usage()
     }
@@ -75,7 +75,7 @@ package final class RecoveryMeasurement {
         plan.durationNanoseconds = options.loadNanoseconds + 60_000_000_000
         plan.toleratesDisconnection = true
         plan.seed = seed
-        let run = try LoadRun.start(plan, versions: versions)
+        let run = try LoadRun(plan, versions: versions)
         usleep(UInt32(clamping: options.loadNanoseconds / 1000))
         let memoryBeforeKill = server.usage()
         server.kill()
@@ -129,7 +129,7 @@ package final class RecoveryMeasurement {
         plan.valueByteCount = options.valueByteCount
         let result: LoadResult
         do {
-            result = try LoadRun.start(plan, versions: found).finish()
+            result = try LoadRun(plan, versions: found).finish()
         } catch let error as BenchmarkError where error.description.contains("error \(ErrorNumber.noNode)") {
             throw LostData(error.description)
         }

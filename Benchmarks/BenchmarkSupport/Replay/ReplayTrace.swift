@@ -41,8 +41,7 @@ package final class ReplayTrace {
         var fields = FrameBuilder()
         fields.append(buffer: rooted(path))
         fields.append(nullable: data?[...])
-        let body = Array(fields.bytes[ReplyLayout.lengthByteCount...])
-        end.append(RequestSpool.Record(operation: .get, number: Int64(childCount), body: body))
+        end.append(RequestSpool.Record(operation: .get, number: Int64(childCount), body: Array(fields.body)))
     }
 
     private func rooted(_ path: [UInt8]) -> [UInt8] { Array(root.utf8) + (path.count == 1 ? [] : path) }

@@ -4,58 +4,33 @@ import Glibc
 ///
 /// Each direction of each connection has a thread, which exits when either end closes.
 final class DelayedLink {
-    /// The two sockets of a relayed connection. They close when both threads have exited.
-    private final class Pair {
-        let accepted: Socket
-        let onward: Socket
-
-        init(_ accepted: consuming Socket, _ onward: consuming Socket) {
-            self.accepted = accepted
-            self.onward = onward
-        }
-    }
-
     /// The limit on the bytes in transit in one direction, like a TCP window.
     private static let windowByteCount = 16 << 20
 
-    let port: UInt16
-    private let listener: Int32
-    private var acceptor: WorkerThread?
+    private let listener: Listener
+    /// Exits when the listener is shut down.
+    private let acceptor: WorkerThread<Void>
+
+    var port: UInt16 { listener.port }
 
     /// Relays from `port`, or from a free port if it is 0, to the port `target`.
     init(port: UInt16 = 0, to target: UInt16, roundTripMicroseconds: Int) throws {
-        let opened = try Listener.open(port: port)
-        (listener, self.port) = opened
-        acceptor = try WorkerThread {
-            while true {
-                let descriptor = accept(opened.descriptor, nil, nil)
-                if descriptor < 0 && (errno == EINTR || errno == ECONNABORTED) { continue }
-                if descriptor < 0 { return }
-                _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+        listener = try Listener(port: port)
+        acceptor = try WorkerThread { [listener] in
+            while let accepted = try? listener.accept() {
                 // If the target is down, the accepted connection closes and its server retries.
-                try? Self.relay(descriptor, to: target, nanoseconds: UInt64(roundTripMicroseconds) * 500)
+                guard let onward = try? Socket(connectingTo: ServerAddress(port: target)) else { continue }
+                let delay = UInt64(roundTripMicroseconds) * 500
+                try WorkerThread { try Self.forward(accepted, to: onward, delay) }.detach()
+                try WorkerThread { try Self.forward(onward, to: accepted, delay) }.detach()
             }
         }
     }
 
-    deinit {
-        shutdown(listener, Int32(SHUT_RDWR))
-        acceptor?.join()
-        close(listener)
-    }
+    deinit { shutdown(listener.descriptor, Int32(SHUT_RDWR)) }
 
-    private static func relay(_ descriptor: Int32, to target: UInt16, nanoseconds: UInt64) throws {
-        Socket.disableDelay(descriptor)
-        let accepted = Socket(adopting: descriptor)
-        let onward = try Socket(connectingTo: ServerAddress(host: "127.0.0.1", port: target))
-        let pair = Pair(accepted, onward)
-        try WorkerThread { try? forward(pair.accepted, to: pair.onward, nanoseconds) }.detach()
-        try WorkerThread { try? forward(pair.onward, to: pair.accepted, nanoseconds) }.detach()
-    }
-
-    private static func forward(_ source: borrowing Socket, to target: borrowing Socket, _ delay: UInt64) throws {
-        let descriptor = target.descriptor
-        defer { shutdown(descriptor, Int32(SHUT_RDWR)) }
+    private static func forward(_ source: Socket, to target: Socket, _ delay: UInt64) throws {
+        defer { target.shutDown() }
         let timer = try PreciseTimer()
         var buffer = [UInt8](repeating: 0, count: 1 << 18)
         var transit: ArraySlice<(dueAt: UInt64, bytes: [UInt8])> = []

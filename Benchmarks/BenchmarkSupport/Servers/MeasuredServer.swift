@@ -27,7 +27,7 @@ package final class MeasuredServer {
             let clientPorts = try Listener.freePorts(recipe.replicaCount * 5)
             let tls = try recipe.tls.map { try TLSClient($0, directory: directory) }
             let peerPorts = Array(clientPorts.dropFirst(recipe.replicaCount))
-            addresses = clientPorts.prefix(recipe.replicaCount).map { ServerAddress(host: "127.0.0.1", port: $0) }
+            addresses = clientPorts.prefix(recipe.replicaCount).map { ServerAddress(port: $0) }
             let linkPorts = try openLinks(peerPorts)
             let delay = recipe.delays.syncMicroseconds
             let slowDisk = try delay > 0 ? Interposer.slowDisk(microseconds: delay, directory: directory) : nil
@@ -42,7 +42,7 @@ package final class MeasuredServer {
                     directory: own, replica: replica, clientPorts: clientPorts, peerPorts: peerPorts,
                     linkPorts: linkPorts)
                 if let tls {
-                    var secure = ServerAddress(host: "127.0.0.1", port: clientPorts[clientPorts.count - replica])
+                    var secure = ServerAddress(port: clientPorts[clientPorts.count - replica])
                     secure.tls = tls
                     secureAddresses[clientPorts[replica - 1]] = secure
                     text += tls.serverConfiguration(port: secure.port)
@@ -170,7 +170,7 @@ package final class MeasuredServer {
         var endless = plan
         endless.durationNanoseconds = 0
         let stop = StopFlag()
-        let load = try LoadRun.start(endless, stop: stop)
+        let load = try LoadRun(endless, stop: stop)
         let outcome = Result { try body() }
         stop.raise()
         let result = try load.finish()

@@ -13,6 +13,9 @@ package struct LatencyHistogram: Sendable {
 
     package init() {}
 
+    /// Measures the calls of `step`, as `record(for:_:)` does.
+    init(for nanoseconds: UInt64, _ step: () throws -> Void) rethrows { try record(for: nanoseconds, step) }
+
     package var count: UInt64 { counts.totalCount }
 
     /// The arithmetic mean, 0 when there are no values.
@@ -36,9 +39,7 @@ package struct LatencyHistogram: Sendable {
     package func percentile(_ share: Double) -> UInt64 {
         min(counts.highestEquivalentForValue(counts.valueAtPercentile(share * 100)), maximum)
     }
-}
 
-extension LatencyHistogram {
     /// Repeats `step` for `nanoseconds`, and records the duration of each call.
     mutating func record(for nanoseconds: UInt64, _ step: () throws -> Void) rethrows {
         var before = monotonicNanoseconds()

@@ -50,7 +50,7 @@ extension Experiment {
             sets.toleratesDisconnection = true
             sets.durationNanoseconds = 0
             try watched {
-                let load = try LoadRun.start(sets)
+                let load = try LoadRun(sets)
                 usleep(UInt32(clamping: options.roundNanoseconds / 1000))
                 let hadSurvived = server.isRunning
                 server.kill()

@@ -4,17 +4,12 @@ internal import CBenchmark
 ///
 /// The context never changes after creation, and OpenSSL allows threads to share such a context.
 final class TLSClient: @unchecked Sendable, Equatable {
-    private static let isLoaded = benchmark_tls_load() != 0
-
     private let context: OpaquePointer
     private let version: TLSVersion
     private let certificates: Certificates
 
     /// - Parameter directory: the directory in which to create the certificates.
     init(_ version: TLSVersion, directory: String) throws {
-        guard Self.isLoaded else {
-            throw BenchmarkError("cannot load libssl.so.3, which TLS requires; run apt-get install openssl")
-        }
         self.version = version
         certificates = try Certificates(directory: directory)
         let made = benchmark_tls_context_create(

@@ -3,6 +3,9 @@
 struct FrameBuilder {
     private(set) var bytes: [UInt8] = [0, 0, 0, 0]
 
+    /// The bytes after the length prefix.
+    var body: ArraySlice<UInt8> { bytes[ReplyLayout.lengthByteCount...] }
+
     /// Starts a frame without a request header, as used for the connect request.
     init() {}
 
@@ -23,20 +26,17 @@ struct FrameBuilder {
     }
 
     /// Appends a Jute buffer or string: a length followed by the bytes.
-    mutating func append(buffer: [UInt8]) {
-        append(Int32(buffer.count))
-        bytes.append(contentsOf: buffer)
-    }
+    mutating func append(buffer: [UInt8]) { append(nullable: buffer[...]) }
 
     mutating func append(nullable buffer: ArraySlice<UInt8>?) {
         append(Int32(buffer?.count ?? -1))
         if let buffer { bytes.append(contentsOf: buffer) }
     }
 
-    /// Appends the body of an unconditional request. A multi consists of one set.
+    /// Appends the body of an unconditional request. For a multi, appends one of its sets.
     mutating func appendBody(
         _ operation: Operation, path: ArraySlice<UInt8>, value: ArraySlice<UInt8>?, watches: Bool = false,
-        isEphemeral: Bool = false
+        mode: CreateMode = .persistent
     ) {
         if operation == .multi { appendMultiHeader(.set) }
         append(nullable: path)
@@ -44,21 +44,20 @@ struct FrameBuilder {
         case .create:
             append(nullable: value)
             appendOpenACL()
-            append((isEphemeral ? 1 : 0) as Int32)
+            append(mode.rawValue)
         case .set, .multi:
             append(nullable: value)
             append(-1 as Int32)
-            if operation == .multi { appendMultiHeader(nil) }
         case .get, .exists, .list: append((watches ? 1 : 0) as UInt8)
         case .delete: append(-1 as Int32)
         }
     }
 
     /// Appends bytes that are already encoded.
-    mutating func append(raw: [UInt8]) { bytes.append(contentsOf: raw) }
+    mutating func append(raw: some Collection<UInt8>) { bytes.append(contentsOf: raw) }
 
     /// Appends the open ACL, `world:anyone` with all permissions.
-    mutating func appendOpenACL() {
+    private mutating func appendOpenACL() {
         append(1 as Int32)
         append(31 as Int32)
         append(buffer: Array("world".utf8))
@@ -98,6 +97,9 @@ package enum Operation: Int32, Sendable, CaseIterable {
     /// True for operations that change the tree, and so must be durable before the reply.
     package var isWrite: Bool { self == .create || self == .delete || self == .set || self == .multi }
 }
+
+/// The flags of a create request.
+enum CreateMode: Int32 { case persistent, ephemeral, sequential }
 
 /// The layout of a reply frame: length, xid, zxid, error and body.
 enum ReplyLayout {

@@ -2,64 +2,46 @@ import CoreTypes
 
 /// Builds multis that create or delete a list of keys.
 final class MultiFrames {
-    /// The length, the xid and the operation that precede the body of a request.
-    private static let headerByteCount = 12
-
     private let operation: Operation
     private let keys: KeySpace
-    private let template: PreparedTemplate
-    private let body: [UInt8]
-    /// The position in `body` of the bytes that are replaced with random ones for each key.
-    private let randomRange: Range<Int>
+    private let template: RequestTemplate
+    /// The number of bytes of each value that are replaced with random ones.
+    private let randomByteCount: Int
     private var random = SplitMix64(seed: 1)
 
     /// The size of the operation on one key.
-    var partByteCount: Int { ReplyLayout.multiHeaderByteCount + body.count }
+    var partByteCount: Int { ReplyLayout.multiHeaderByteCount + template.byteCount - RequestTemplate.headerByteCount }
 
     /// - Parameter isIncompressible: gives each key a random value of the size of `value`.
     init(_ operation: Operation, of keys: KeySpace, value: [UInt8], isIncompressible: Bool = false) {
-        let request = RequestTemplate(operation, keySpace: keys, value: value)
         self.operation = operation
         self.keys = keys
-        template = PreparedTemplate(request)
-        body = Array(request.bytes.dropFirst(Self.headerByteCount))
-        // The path and the value each follow their length.
-        let start = 4 + keys.path(0).utf8.count + 4
-        randomRange = isIncompressible ? start..<start + value.count : 0..<0
+        template = RequestTemplate(operation, keySpace: keys, value: value)
+        randomByteCount = isIncompressible ? value.count : 0
     }
 
     deinit { template.deallocate() }
 
     /// Returns one multi. The create of a directory's first key is preceded by the create of that directory.
     func frame(_ list: [Int], xid: Int32) -> [UInt8] {
+        let request = UnsafeRawBufferPointer(start: template.start, count: template.byteCount)
+        var frame = FrameBuilder(operation: Operation.multi.rawValue, xid: xid)
         var header = FrameBuilder()
         header.appendMultiHeader(operation)
-        let part = Array(header.bytes.dropFirst(ReplyLayout.lengthByteCount)) + body
-        var frame = FrameBuilder(operation: Operation.multi.rawValue, xid: xid)
-        var ends: [Int] = []
         for key in list {
+            let directory = key / KeySpace.directoryKeyCount
             if operation == .create, keys.hasDirectories, key.isMultiple(of: KeySpace.directoryKeyCount) {
-                let path = keys.directoryPath(key / KeySpace.directoryKeyCount)
-                frame.appendMultiHeader(.create)
-                frame.append(raw: Array(SessionFrames.request(.create, xid: 0, path: path)[Self.headerByteCount...]))
+                frame.append(raw: header.body)
+                frame.appendBody(.create, path: ArraySlice(keys.directoryPath(directory).utf8), value: [])
             }
-            frame.append(raw: part)
-            ends.append(frame.bytes.count)
+            template.aim(directory: UInt32(directory), key: UInt32(key), at: template.start)
+            for offset in stride(from: 0, through: randomByteCount - 8, by: 8) {
+                (template.start + template.valueOffset + offset).storeBytes(of: random.next(), as: UInt64.self)
+            }
+            frame.append(raw: header.body)
+            frame.append(raw: UnsafeRawBufferPointer(rebasing: request[RequestTemplate.headerByteCount...]))
         }
         frame.appendMultiHeader(nil)
-        var bytes = frame.finished()
-        bytes.withUnsafeMutableBytes { buffer in
-            guard let start = buffer.baseAddress else { return }
-            for (key, end) in zip(list, ends) {
-                // Each part ends like the template, so the template's offsets apply from that end.
-                RequestTemplate.aim(
-                    template, directory: UInt32(key / KeySpace.directoryKeyCount), key: UInt32(key),
-                    at: start + (end - template.byteCount))
-                for offset in stride(from: randomRange.lowerBound, through: randomRange.upperBound - 8, by: 8) {
-                    start.storeBytes(of: random.next(), toByteOffset: end - body.count + offset, as: UInt64.self)
-                }
-            }
-        }
-        return bytes
+        return frame.finished()
     }
 }

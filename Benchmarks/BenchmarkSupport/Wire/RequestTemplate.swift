@@ -1,133 +1,77 @@
 /// A prebuilt request frame, with the offsets of the numbers that vary between requests.
 ///
-/// Frames are ZooKeeper's: a length, the header (xid, operation) and the body, all integers big-endian.
-struct RequestTemplate: Sendable {
+/// Frames are ZooKeeper's: a length, the header (xid, operation) and the body, all integers big-endian. The frame is in
+/// unmanaged memory, which avoids reference counting in the send loop.
+struct RequestTemplate {
     static let xidOffset = 4
+    /// The length, the xid and the operation that precede the body of a request.
+    static let headerByteCount = 12
     /// How many sets a multi has.
     static let multiPartCount = 4
 
-    let operation: Operation
-    let bytes: [UInt8]
-    /// Where the five digits of the directory begin, or nil when the path has none.
-    let directoryOffset: Int?
-    /// Where the eight digits of the key begin, or nil when the path has none.
-    let keyOffset: Int?
-    /// The offset of the key's eight digits at the start of the value, or nil if the value is absent or too short.
-    let valueOffset: Int?
+    let start: UnsafeMutableRawPointer
+    let byteCount: Int
+    /// The size of each operation of a multi, or 0 for other requests.
+    let partByteCount: Int
     /// The size of a successful reply frame.
     let replyByteCount: Int
-    /// The size of each operation of a multi, or 0 for other requests.
-    private(set) var partByteCount = 0
+    /// The offset of the directory's five digits, or -1 if the path has none.
+    private let directoryOffset: Int
+    /// The offset of the key's eight digits, or -1 if the path has none.
+    private let keyOffset: Int
+    /// The offset of the key's eight digits at the start of the value, or -1 if the value is absent or too short.
+    let valueOffset: Int
 
     /// - Parameter value: the value that create and set write, and that get must return.
     init(_ operation: Operation, keySpace: KeySpace, value: [UInt8]) {
-        let path = Array(keySpace.path(0).utf8)
-        var frame = FrameBuilder(operation: operation.rawValue)
-        let partStart = frame.bytes.count
-        if operation == .multi { frame.appendMultiHeader(.set) }
+        let (path, isMulti) = (Array(keySpace.path(0).utf8), operation == .multi)
+        let (multiHeader, stat) = (ReplyLayout.multiHeaderByteCount, ReplyLayout.statByteCount)
         // A list targets the keys' parent, and a sequential create omits the digits because the server appends them.
-        let isSequential = operation == .create && keySpace.isSequential
+        let mode: CreateMode = operation == .create && keySpace.isSequential ? .sequential : .persistent
         let nameByteCount = path.reversed().prefix { $0 != UInt8(ascii: "/") }.count
-        let droppedCount = operation == .list ? nameByteCount + 1 : isSequential ? 10 : 0
-        frame.append(buffer: Array(path.dropLast(droppedCount)))
-        let pathEnd = frame.bytes.count + droppedCount
-        var valueStart: Int?
-        switch operation {
-        case .create:
-            frame.append(buffer: value)
-            valueStart = frame.bytes.count - value.count
-            frame.appendOpenACL()
-            frame.append((isSequential ? 2 : 0) as Int32)
-            replyByteCount = ReplyLayout.bodyOffset + 4 + path.count
-        case .set:
-            frame.append(buffer: value)
-            valueStart = frame.bytes.count - value.count
-            frame.append(-1 as Int32)
-            replyByteCount = ReplyLayout.bodyOffset + ReplyLayout.statByteCount
-        case .multi:
-            frame.append(buffer: value)
-            valueStart = frame.bytes.count - value.count
-            frame.append(-1 as Int32)
-            let part = Array(frame.bytes[partStart...])
-            for _ in 1..<Self.multiPartCount { for byte in part { frame.append(byte) } }
-            frame.appendMultiHeader(nil)
-            partByteCount = part.count
-            let header = ReplyLayout.multiHeaderByteCount
-            replyByteCount =
-                ReplyLayout.bodyOffset + Self.multiPartCount * (header + ReplyLayout.statByteCount) + header
-        case .list:
-            frame.append(0 as UInt8)
-            replyByteCount = ReplyLayout.bodyOffset + 4 + keySpace.keyCount * (4 + nameByteCount)
-        case .get:
-            frame.append(0 as UInt8)
-            replyByteCount = ReplyLayout.bodyOffset + 4 + value.count + ReplyLayout.statByteCount
-        case .exists:
-            frame.append(0 as UInt8)
-            replyByteCount = ReplyLayout.bodyOffset + ReplyLayout.statByteCount
-        case .delete:
-            frame.append(-1 as Int32)
-            replyByteCount = ReplyLayout.bodyOffset
+        let droppedCount = operation == .list ? nameByteCount + 1 : mode == .sequential ? 10 : 0
+        var frame = FrameBuilder(operation: operation.rawValue)
+        for _ in 0..<(isMulti ? Self.multiPartCount : 1) {
+            frame.appendBody(operation, path: path.dropLast(droppedCount), value: value[...], mode: mode)
         }
-        self.operation = operation
-        bytes = frame.finished()
-        keyOffset = droppedCount == 0 ? pathEnd - 8 : nil
-        directoryOffset = keySpace.hasDirectories ? pathEnd - nameByteCount - 6 : nil
-        valueOffset = value.count >= 8 ? valueStart : nil
+        partByteCount = isMulti ? (frame.bytes.count - Self.headerByteCount) / Self.multiPartCount : 0
+        if isMulti { frame.appendMultiHeader(nil) }
+        byteCount = frame.bytes.count
+        start = .allocate(byteCount: byteCount, alignment: 16)
+        start.copyMemory(from: frame.finished(), byteCount: byteCount)
+        // The path and the value each follow their length.
+        let pathEnd = Self.headerByteCount + (isMulti ? multiHeader : 0) + 4 + path.count
+        keyOffset = droppedCount == 0 ? pathEnd - 8 : -1
+        directoryOffset = keySpace.hasDirectories ? pathEnd - nameByteCount - 6 : -1
+        valueOffset = operation.isWrite && operation != .delete && value.count >= 8 ? pathEnd - droppedCount + 4 : -1
+        let replyBodyByteCount =
+            switch operation {
+            case .create: 4 + path.count
+            case .set, .exists: stat
+            case .multi: Self.multiPartCount * (multiHeader + stat) + multiHeader
+            case .list: 4 + keySpace.keyCount * (4 + nameByteCount)
+            case .get: 4 + value.count + stat
+            case .delete: 0
+            }
+        replyByteCount = ReplyLayout.bodyOffset + replyBodyByteCount
     }
 
-    /// Writes the request for one key; `target` must have room for all of `bytes`.
+    func deallocate() { start.deallocate() }
+
+    /// Writes the request for one key. `target` must have space for `byteCount` bytes.
     @inline(__always)
-    static func write(
-        _ template: borrowing PreparedTemplate, xid: Int32, directory: UInt32, key: UInt32,
-        to target: UnsafeMutableRawPointer
-    ) {
-        target.copyMemory(from: template.start, byteCount: template.byteCount)
-        target.storeBytes(of: xid.bigEndian, toByteOffset: xidOffset, as: Int32.self)
-        aim(template, directory: directory, key: key, at: target)
+    func write(xid: Int32, directory: UInt32, key: UInt32, to target: UnsafeMutableRawPointer) {
+        target.copyMemory(from: start, byteCount: byteCount)
+        target.storeBytes(of: xid.bigEndian, toByteOffset: Self.xidOffset, as: Int32.self)
+        aim(directory: directory, key: key, at: target)
     }
 
     /// Patches the digits of a key into a request that was already copied to `target`.
     @inline(__always)
-    static func aim(
-        _ template: borrowing PreparedTemplate, directory: UInt32, key: UInt32, at target: UnsafeMutableRawPointer
-    ) {
-        let digits = DecimalDigits.eight(key)
-        if template.keyOffset >= 0 {
-            target.storeBytes(of: digits.littleEndian, toByteOffset: template.keyOffset, as: UInt64.self)
-        }
-        if template.directoryOffset >= 0 {
-            DecimalDigits.storeFive(directory, to: target + template.directoryOffset)
-        }
-        if template.valueOffset >= 0 {
-            target.storeBytes(of: digits.littleEndian, toByteOffset: template.valueOffset, as: UInt64.self)
-        }
+    func aim(directory: UInt32, key: UInt32, at target: UnsafeMutableRawPointer) {
+        let digits = DecimalDigits.eight(key).littleEndian
+        if keyOffset >= 0 { target.storeBytes(of: digits, toByteOffset: keyOffset, as: UInt64.self) }
+        if directoryOffset >= 0 { DecimalDigits.storeFive(directory, to: target + directoryOffset) }
+        if valueOffset >= 0 { target.storeBytes(of: digits, toByteOffset: valueOffset, as: UInt64.self) }
     }
-}
-
-/// A template in unmanaged memory, which avoids reference counting in the send loop.
-struct PreparedTemplate {
-    let start: UnsafeMutableRawPointer
-    let byteCount: Int
-    let partByteCount: Int
-    /// -1 when there is none.
-    let keyOffset: Int
-    /// -1 when there is none.
-    let directoryOffset: Int
-    /// -1 when there is none.
-    let valueOffset: Int
-    let replyByteCount: Int
-
-    init(_ template: RequestTemplate) {
-        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: max(1, template.bytes.count), alignment: 16)
-        copy.copyBytes(from: template.bytes)
-        start = copy.baseAddress ?? UnsafeMutableRawPointer.allocate(byteCount: 1, alignment: 16)
-        byteCount = template.bytes.count
-        keyOffset = template.keyOffset ?? -1
-        partByteCount = template.partByteCount
-        directoryOffset = template.directoryOffset ?? -1
-        valueOffset = template.valueOffset ?? -1
-        replyByteCount = template.replyByteCount
-    }
-
-    func deallocate() { start.deallocate() }
 }

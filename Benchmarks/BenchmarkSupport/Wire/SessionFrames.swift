@@ -51,15 +51,10 @@ package struct SessionGrant: Sendable, Equatable {
         guard body.count == 36 || body.count == 37 else {
             throw BenchmarkError("the connect response has \(body.count) bytes; expected 36 or 37")
         }
-        let (timeout, session) = body.withUnsafeBytes { bytes in
-            (
-                Int32(bigEndian: bytes.loadUnaligned(fromByteOffset: 4, as: Int32.self)),
-                Int64(bigEndian: bytes.loadUnaligned(fromByteOffset: 8, as: Int64.self))
-            )
+        (timeoutMilliseconds, session) = (ReplyLayout.int32(body, 4), ReplyLayout.int64(body, 8))
+        guard timeoutMilliseconds > 0, session != 0 else {
+            throw BenchmarkError("the server refused to open a session")
         }
-        guard timeout > 0, session != 0 else { throw BenchmarkError("the server refused to open a session") }
-        timeoutMilliseconds = timeout
-        self.session = session
         password = Array(body[20..<36])
     }
 }

@@ -1,7 +1,7 @@
 /// Collects writes for one request, which is a multi if there are several.
 struct WriteBatch {
     /// Well below the default of `jute.maxbuffer`.
-    private static let byteCountMax = 256 << 10
+    static let byteCountMax = 256 << 10
 
     private var parts = FrameBuilder()
     private var last = Operation.multi
@@ -20,10 +20,9 @@ struct WriteBatch {
     /// Returns the request, and empties the batch.
     mutating func take() -> (operation: Operation, body: [UInt8]) {
         defer { self = WriteBatch() }
-        let start = ReplyLayout.lengthByteCount
-        if count == 1 { return (last, Array(parts.bytes[(start + ReplyLayout.multiHeaderByteCount)...])) }
+        if count == 1 { return (last, Array(parts.body.dropFirst(ReplyLayout.multiHeaderByteCount))) }
         parts.appendMultiHeader(nil)
-        return (.multi, Array(parts.bytes[start...]))
+        return (.multi, Array(parts.body))
     }
 
     /// Returns the error code in the reply to such a request, or 0 if it succeeded.

@@ -6,26 +6,26 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 /// The event that `benchmark_poll_wait` reports for one descriptor.
 struct benchmark_poll_event {
     uint32_t token;
-    uint32_t flags;
-};
-
-enum {
-    BENCHMARK_POLL_READABLE = 1,
-    BENCHMARK_POLL_WRITABLE = 2,
-    BENCHMARK_POLL_BROKEN = 4,
+    /// Also true after a hang-up or an error, which a read then reports.
+    bool isReadable;
+    bool isWritable;
 };
 
 /// A new epoll descriptor, or -1 with errno set.
 int benchmark_poll_create(void);
 
-/// Watches `descriptor` (level-triggered) for the BENCHMARK_POLL flags. `isNew` selects adding instead of modifying.
-int benchmark_poll_watch(int poll, int descriptor, uint32_t token, uint32_t flags, int isNew);
+/// Watches `descriptor` (level-triggered) for input.
+void benchmark_poll_add(int poll, int descriptor, uint32_t token);
+
+/// Sets whether a watched descriptor is also reported when it is writable.
+void benchmark_poll_set_writable(int poll, int descriptor, uint32_t token, bool isWanted);
 
 /// Waits for events, at most `count` (and 256); returns how many, or -1 with errno set.
 int benchmark_poll_wait(int poll, struct benchmark_poll_event *events, int count, int timeoutMilliseconds);
@@ -66,33 +66,30 @@ uint64_t benchmark_file_system_kind(const char *path);
 /// Jumps through `blockCount` blocks of empty code, each of 100 cache lines of 64 bytes.
 void benchmark_pass_empty_code(int blockCount);
 
-struct benchmark_tls_context;
-struct benchmark_tls;
-
-/// Loads OpenSSL, which all functions below require. Returns 0 if it is unavailable.
-int benchmark_tls_load(void);
+struct ssl_ctx_st;
+struct ssl_st;
 
 /// Creates a client context that offers one version (0x0304 is TLS 1.3) and one cipher, given by its standard name.
 /// Returns NULL on failure.
-struct benchmark_tls_context *benchmark_tls_context_create(
+struct ssl_ctx_st *benchmark_tls_context_create(
     int version, const char *cipher, const char *caPath, const char *identityPath);
-void benchmark_tls_context_free(struct benchmark_tls_context *context);
+void benchmark_tls_context_free(struct ssl_ctx_st *context);
 
 /// Performs the handshake on a blocking socket, which the caller still owns. Returns NULL on failure.
-struct benchmark_tls *benchmark_tls_connect(struct benchmark_tls_context *context, int descriptor);
-void benchmark_tls_free(struct benchmark_tls *tls);
+struct ssl_st *benchmark_tls_connect(struct ssl_ctx_st *context, int descriptor);
+void benchmark_tls_free(struct ssl_st *tls);
 
 /// Returns the reason why the last call on this thread returned NULL.
 const char *benchmark_tls_failure(void);
 
 /// Return the negotiated version and cipher.
-const char *benchmark_tls_version(struct benchmark_tls *tls);
-const char *benchmark_tls_cipher(struct benchmark_tls *tls);
+const char *benchmark_tls_version(struct ssl_st *tls);
+const char *benchmark_tls_cipher(struct ssl_st *tls);
 
 /// Like `recv`. If a call fills all `count` bytes, OpenSSL may hold more data that epoll will not report.
-long benchmark_tls_receive(struct benchmark_tls *tls, void *bytes, size_t count);
+long benchmark_tls_receive(struct ssl_st *tls, void *bytes, size_t count);
 
 /// Like `send`. The next call must start with all the bytes that were not sent.
-long benchmark_tls_send(struct benchmark_tls *tls, const void *bytes, size_t count);
+long benchmark_tls_send(struct ssl_st *tls, const void *bytes, size_t count);
 
 #endif

@@ -132,7 +132,7 @@ struct SQLiteComparison: Sendable {
                 }
             }
         }
-        return Double(keys.count) * 1e9 / Double(monotonicNanoseconds() - start)
+        return perSecond(keys.count, since: start)
     }
 
     func writeRate(_ store: some RowStore, taskCount: Int) async throws -> Double {
@@ -167,7 +167,7 @@ struct SQLiteComparison: Sendable {
             }
             return try await group.reduce(0, +)
         }
-        return Double(count) * 1e9 / Double(monotonicNanoseconds() - start)
+        return perSecond(count, since: start)
     }
 
     /// The allocated blocks of the files with a suffix, as `du` counts them.
