@@ -48,7 +48,7 @@ struct MatrixCommand: ParsableCommand {
             let clock = ContinuousClock()
             let start = clock.now
             let tally = matrix.run(row, stride: step)
-            let report = MatrixReport(tally, seed: seed, duration: start.duration(to: clock.now))
+            let report = MatrixReport(tally: tally, seed: seed, duration: start.duration(to: clock.now))
             print(json ? report.json : report.text)
             if !tally.failures.isEmpty { isWell = false }
         }

@@ -3,16 +3,10 @@ import Simulation
 
 /// Formats the results of one matrix row.
 struct MatrixReport {
-    private let tally: MatrixTally
-    private let seed: UInt64
-    private let duration: Duration
+    let tally: MatrixTally
+    let seed: UInt64
+    let duration: Duration
     private static let shownFailureCountMax = 5
-
-    init(_ tally: MatrixTally, seed: UInt64, duration: Duration) {
-        self.tally = tally
-        self.seed = seed
-        self.duration = duration
-    }
 
     var text: String {
         let row = tally.row

@@ -11,22 +11,13 @@ package enum Ephemerals {
     package static func check(_ history: History) throws(Violation) {
         let executed = try ExecutedWrites(history)
         var walk = EphemeralWalk(history, executed)
-        var reads = history.operations.indices.filter {
-            !history.operations[$0].isWrite && history.operations[$0].outcome == .answered
-        }
-        reads.sort { (history.operations[$0].zxid, $0) < (history.operations[$1].zxid, $1) }
-        var nextRead = 0
-        for element in executed.elements {
-            while nextRead < reads.count, history.operations[reads[nextRead]].zxid < element.zxid {
-                try walk.read(reads[nextRead], history)
-                nextRead += 1
-            }
+        for element in executed.mergedWithReads(of: history) {
             switch element.command {
             case .end(let index): walk.end(history.ends[index])
-            case .operation(let index): try walk.write(index, history)
+            case .operation(let index) where history.operations[index].isWrite: try walk.write(index, history)
+            case .operation(let index): try walk.read(index, history)
             }
         }
-        for read in reads[nextRead...] { try walk.read(read, history) }
     }
 }
 
@@ -46,41 +37,29 @@ private struct EphemeralWalk {
     /// allowed to be missing.
     private var isUncertain: [Bool]
     /// The zxid at which each ended session ended.
-    private var ends = HashTable<SessionID, Zxid>()
+    private var ends: [SessionID: Zxid] = [:]
     /// The paths at which each session may own ephemerals.
-    private var owned = HashTable<SessionID, [PathID]>()
+    private var owned: [SessionID: [PathID]] = [:]
 
     init(_ history: History, _ executed: ExecutedWrites) {
         states = Array(repeating: .other, count: history.paths.count)
-        isUncertain = Array(repeating: false, count: history.paths.count)
-        for (index, operation) in history.operations.enumerated() where operation.outcome == .unknown {
-            guard operation.isWrite, executed.zxids[index] == .zero else { continue }
-            for place in operation.actions where history.actions[place].kind == .delete {
-                isUncertain[history.actions[place].path.index] = true
-            }
-        }
+        isUncertain = executed.uncertainDeletes(in: history)
     }
 
     mutating func end(_ end: SessionEnd) {
         let session = end.session
-        let hash = mixedBits(session.rawValue)
-        guard ends.value(hash: hash, matches: { $0 == session }) == nil else { return }
-        ends.insert(hash: hash, key: session, value: end.zxid)
-        for path in owned.remove(hash: hash, matches: { $0 == session }) ?? []
-        where states[path.index] == .ephemeral(session) {
+        guard ends[session] == nil else { return }
+        ends[session] = end.zxid
+        for path in owned.removeValue(forKey: session) ?? [] where states[path.index] == .ephemeral(session) {
             states[path.index] = .ended(session)
         }
-    }
-
-    private func endZxid(of session: SessionID) -> Zxid? {
-        ends.value(hash: mixedBits(session.rawValue), matches: { $0 == session })
     }
 
     // MARK: Writes
 
     mutating func write(_ index: Int, _ history: History) throws(Violation) {
         let operation = history.operations[index]
-        if let zxid = endZxid(of: operation.session) {
+        if let zxid = ends[operation.session] {
             throw Violation(
                 .ownerLives,
                 "the session ended at zxid \(zxid.rawValue) but wrote afterwards: \(history.describe(index))")
@@ -106,10 +85,7 @@ private struct EphemeralWalk {
         // was a sequential create, the created name is unknown too.
         states[path.index] = !isCertain ? .unknown : action.isEphemeral ? .ephemeral(session) : .other
         guard action.isEphemeral, isCertain else { return }
-        let hash = mixedBits(session.rawValue)
-        if !owned.update(hash: hash, matches: { $0 == session }, { $0.append(path) }) {
-            owned.insert(hash: hash, key: session, value: [path])
-        }
+        owned[session, default: []].append(path)
     }
 
     private mutating func delete(_ path: PathID, _ index: Int, _ history: History, isCertain: Bool) throws(Violation) {
@@ -123,7 +99,7 @@ private struct EphemeralWalk {
 
     /// Throws if the operation found a znode that should have been deleted with its session.
     private func expectOwnerAlive(_ path: PathID, _ index: Int, _ history: History) throws(Violation) {
-        guard case .ended(let session) = states[path.index], let zxid = endZxid(of: session) else { return }
+        guard case .ended(let session) = states[path.index], let zxid = ends[session] else { return }
         throw Violation(
             .ownerLives,
             "session \(session.rawValue) ended at zxid \(zxid.rawValue), but its ephemeral still exists: "
@@ -152,7 +128,7 @@ private struct EphemeralWalk {
     }
 
     private func present(_ path: PathID, _ owner: SessionID, _ index: Int, _ history: History) throws(Violation) {
-        if owner != .none, let zxid = endZxid(of: owner) {
+        if owner != .none, let zxid = ends[owner] {
             throw Violation(
                 .ownerLives,
                 "the owner, session \(owner.rawValue), ended at zxid \(zxid.rawValue): \(history.describe(index))")

@@ -1,4 +1,5 @@
 import CoreTypes
+import TestDoubles
 import ZooKeeperWire
 
 /// Checks ZooKeeper's per-session guarantees, across all replicas that served the session. Replies and effects follow
@@ -161,18 +162,12 @@ private struct Removals {
 
     init(_ history: History, _ executed: ExecutedWrites) {
         zxids = Array(repeating: [], count: history.paths.count)
-        isUncertain = Array(repeating: false, count: history.paths.count)
+        isUncertain = executed.uncertainDeletes(in: history)
         for element in executed.elements {
             guard case .operation(let index) = element.command else { continue }
             if history.hasFailed(history.operations[index]) { continue }
             for place in history.operations[index].actions where history.actions[place].kind == .delete {
                 zxids[history.actions[place].path.index].append(element.zxid)
-            }
-        }
-        for (index, operation) in history.operations.enumerated() where operation.outcome == .unknown {
-            guard operation.isWrite, executed.zxids[index] == .zero else { continue }
-            for place in operation.actions where history.actions[place].kind == .delete {
-                isUncertain[history.actions[place].path.index] = true
             }
         }
         noteEphemerals(history)
@@ -201,12 +196,6 @@ private struct Removals {
     /// Whether a znode that existed at zxid `after` may have been deleted by zxid `through`.
     func mayBeGone(_ path: PathID, after: Zxid, through: Zxid) -> Bool {
         if isUncertain[path.index] { return true }
-        let list = zxids[path.index]
-        var (low, high) = (0, list.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if list[middle] > after { high = middle } else { low = middle + 1 }
-        }
-        return low < list.count && list[low] <= through
+        return zxids[path.index].sortedSuffix { $0 > after }.first.map { $0 <= through } ?? false
     }
 }

@@ -31,7 +31,7 @@ package struct SlotAgreement: Sendable {
     /// What the replicas applied in each slot, indexed by the slot's distance from `base`. The entry at index 0 is a
     /// placeholder, because no replica applies the slot `base` itself.
     private var values: [Value] = [Value()]
-    private var states = HashTable<Slot, State>()
+    private var states: [Slot: State] = [:]
     /// One entry for each running replica, sorted by replica ID.
     private var runs: [ProcessRun] = []
     private var acknowledged: Zxid = .zero
@@ -99,9 +99,8 @@ package struct SlotAgreement: Sendable {
     ///
     /// - Throws: `oneState`.
     package mutating func digested(_ slot: Slot, _ digest: UInt64, by replica: ReplicaID) throws(Violation) {
-        let hash = mixedBits(slot.rawValue)
-        guard let known = states.value(hash: hash, matches: { $0 == slot }) else {
-            states.insert(hash: hash, key: slot, value: State(digest: digest, replica: replica))
+        guard let known = states[slot] else {
+            states[slot] = State(digest: digest, replica: replica)
             return
         }
         if known.digest != digest {

@@ -1,4 +1,5 @@
 package import CoreTypes
+import TestDoubles
 import ZooKeeperWire
 
 /// Checks the events of one-shot watches against ZooKeeper's guarantees. An event reports the first change after its
@@ -51,28 +52,20 @@ private struct Watchers {
     private struct Watcher {
         var session: SessionID
         var watches: [Watch] = []
-        /// A lower bound on the zxid of the first change that triggers one of this session's watches.
-        var firstDue: Zxid = Watchers.never
         /// The highest zxid among the watch events delivered to this session. Events that result from setting watches
         /// again after a reconnect carry no zxid and do not count.
         var lastEventZxid = Zxid.zero
     }
 
-    private static let never = Zxid(rawValue: .max)
-
     private let history: History
     private let changes: ChangeTable
     /// One entry for each session that has set a watch, ordered by when the session set its first watch.
     private var watchers: [Watcher] = []
-    private var places = HashTable<SessionID, Int>()
+    private var places: [SessionID: Int] = [:]
 
     init(_ history: History, _ changes: ChangeTable) {
         self.history = history
         self.changes = changes
-    }
-
-    private func place(of session: SessionID) -> Int? {
-        places.value(hash: mixedBits(session.rawValue), matches: { $0 == session })
     }
 
     // MARK: What happens
@@ -82,17 +75,15 @@ private struct Watchers {
     /// before the reply.
     mutating func answered(_ index: Int) throws(Violation) {
         let operation = history.operations[index]
-        let place = place(of: operation.session)
+        let place = places[operation.session]
         if let place, operation.zxid < watchers[place].lastEventZxid {
             throw Violation(
                 .eventInOrder,
                 "the event of zxid \(watchers[place].lastEventZxid.rawValue) came before \(history.describe(index))")
         }
-        if let place, watchers[place].firstDue <= operation.zxid {
-            if let watch = watchers[place].watches.first(where: { isDue($0, at: operation.zxid) }) {
-                throw Violation(
-                    .eventFirst, "\(describe(watch)) got no event before \(history.describe(index))")
-            }
+        if let place, let watch = watchers[place].watches.first(where: { isDue($0, at: operation.zxid) }) {
+            throw Violation(
+                .eventFirst, "\(describe(watch)) got no event before \(history.describe(index))")
         }
         for place in operation.actions where history.actions[place].setsWatch {
             set(history.actions[place], history.results[place], operation)
@@ -104,7 +95,7 @@ private struct Watchers {
     mutating func delivered(_ delivery: WatchDelivery) throws(Violation) {
         if delivery.type == .dataWatchRemoved { return giveUp(delivery) }
         let text = describe(delivery)
-        guard let place = place(of: delivery.session) else {
+        guard let place = places[delivery.session] else {
             throw Violation(.eventWanted, "the session has no watches: \(text)")
         }
         let kinds = Watchers.kinds(firedBy: delivery.type)
@@ -112,7 +103,6 @@ private struct Watchers {
         let fired = watchers[place].watches.filter { $0.path == delivery.path && kinds.contains($0.kind) }
         if fired.isEmpty { throw Violation(.eventWanted, "the session has no such watch: \(text)") }
         watchers[place].watches.removeAll { $0.path == delivery.path && kinds.contains($0.kind) }
-        watchers[place].firstDue = watchers[place].watches.compactMap { $0.due?.zxid }.min() ?? Watchers.never
         for watch in fired {
             guard let due = watch.due else {
                 throw Violation(.eventTrue, "nothing changed after \(describe(watch)): \(text)")
@@ -128,14 +118,13 @@ private struct Watchers {
 
     /// Removes a watch that the client has dropped.
     private mutating func giveUp(_ delivery: WatchDelivery) {
-        guard let place = place(of: delivery.session) else { return }
+        guard let place = places[delivery.session] else { return }
         watchers[place].watches.removeAll { $0.path == delivery.path && $0.kind == .data }
-        watchers[place].firstDue = watchers[place].watches.compactMap { $0.due?.zxid }.min() ?? Watchers.never
     }
 
     /// Checks at the end of the history that every live session has received all events up to `settled`.
     func settle(through settled: Zxid) throws(Violation) {
-        for watcher in watchers where watcher.firstDue <= settled {
+        for watcher in watchers {
             if history.ends.contains(where: { $0.session == watcher.session }) { continue }
             if let watch = watcher.watches.first(where: { isDue($0, at: settled) }) {
                 throw Violation(
@@ -156,17 +145,16 @@ private struct Watchers {
         let due = changes.first(at: action.path, after: operation.zxid) {
             Watchers.kinds(firedBy: $0).contains(kind)
         }
-        let place = place(of: operation.session) ?? add(operation.session)
+        let place = places[operation.session] ?? add(operation.session)
         // If the session already has this watch, setting it again has no effect. No change triggered the existing watch
         // before this reply, so both watches wait for the same change.
         if watchers[place].watches.contains(where: { $0.path == action.path && $0.kind == kind }) { return }
         watchers[place].watches.append(Watch(path: action.path, kind: kind, setAt: operation.zxid, due: due))
-        if let due { watchers[place].firstDue = min(watchers[place].firstDue, due.zxid) }
     }
 
     private mutating func add(_ session: SessionID) -> Int {
         watchers.append(Watcher(session: session))
-        places.insert(hash: mixedBits(session.rawValue), key: session, value: watchers.count - 1)
+        places[session] = watchers.count - 1
         return watchers.count - 1
     }
 
@@ -215,12 +203,6 @@ private struct ChangeTable {
 
     /// The first change at `path` after `zxid` whose type satisfies `isWanted`.
     func first(at path: PathID, after zxid: Zxid, where isWanted: (WatchEventType) -> Bool) -> TreeChange? {
-        let list = changes[path.index]
-        var (low, high) = (0, list.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if list[middle].zxid > zxid { high = middle } else { low = middle + 1 }
-        }
-        return list[low...].first { isWanted($0.type) }
+        changes[path.index].sortedSuffix { $0.zxid > zxid }.first { isWanted($0.type) }
     }
 }

@@ -58,26 +58,16 @@ package enum ZxidOrder {
 
     private static func checkReplay(_ history: History, _ executed: ExecutedWrites) throws(Violation) {
         var replay = TreeReplay(history.paths)
-        var reads = history.operations.indices.filter {
-            !history.operations[$0].isWrite && history.operations[$0].outcome == .answered
-        }
-        reads.sort { (history.operations[$0].zxid, $0) < (history.operations[$1].zxid, $1) }
-        var nextRead = 0
-        for element in executed.elements {
-            while nextRead < reads.count, history.operations[reads[nextRead]].zxid < element.zxid {
-                try checkResults(of: reads[nextRead], history, replay: &replay)
-                nextRead += 1
-            }
+        for element in executed.mergedWithReads(of: history) {
             switch element.command {
             case .end(let index): replay.end(history.ends[index].session, zxid: element.zxid)
             case .operation(let index): try checkResults(of: index, at: element.zxid, history, replay: &replay)
             }
         }
-        for read in reads[nextRead...] { try checkResults(of: read, history, replay: &replay) }
     }
 
     private static func checkResults(
-        of index: Int, at zxid: Zxid = .zero, _ history: History, replay: inout TreeReplay
+        of index: Int, at zxid: Zxid, _ history: History, replay: inout TreeReplay
     ) throws(Violation) {
         let operation = history.operations[index]
         let actions = history.actions[operation.actions]

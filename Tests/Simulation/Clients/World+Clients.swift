@@ -98,9 +98,8 @@ extension World {
     }
 
     private func close(_ index: Int) {
-        let session = clients[index].session
         let step = nextHistoryStep()
-        sessions.update(hash: mixedBits(session.rawValue), matches: { $0 == session }) { $0.closeAsked = step }
+        sessions[clients[index].session]?.closeAsked = step
         clients[index].phase = .closing
         sendToReplica(.close, index)
     }
@@ -223,8 +222,7 @@ extension World {
         history.answer(operation, zxid: zxid, results, at: step)
         forget(operation, index)
         clients[index].lastZxid = max(clients[index].lastZxid, zxid)
-        let session = clients[index].session
-        sessions.update(hash: mixedBits(session.rawValue), matches: { $0 == session }) { $0.lastAnswer = step }
+        sessions[clients[index].session]?.lastAnswer = step
         let request = history.operations[operation]
         if request.isWrite {
             counters.writesAnswered += 1

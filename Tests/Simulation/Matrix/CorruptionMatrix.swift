@@ -43,8 +43,6 @@ package final class CorruptionMatrix {
 /// One test case of the corruption matrix: the workload that fills three disks, the damage done to those disks, and
 /// optionally a replica that starts late.
 struct MatrixCase {
-    var row: MatrixRow
-    var number: Int
     var plan: MatrixHistoryPlan
     var damages: [MatrixDamage] = []
     /// The index of a replica that starts some time after the others.

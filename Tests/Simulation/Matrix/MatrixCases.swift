@@ -26,25 +26,22 @@ final class MatrixCases {
         var generator = SplitMix64(seed: seed ^ mixedBits(row.salt &+ UInt64(number)))
         switch row {
         case .payload:
-            return targeted(row, number, MatrixHistoryPlan()) { group, record in record.bytes.lowerBound + 9 }
-        case .header: return targeted(row, number, MatrixHistoryPlan()) { group, _ in group.header.lowerBound + 30 }
+            return targeted(number, MatrixHistoryPlan()) { group, record in record.bytes.lowerBound + 9 }
+        case .header: return targeted(number, MatrixHistoryPlan()) { group, _ in group.header.lowerBound + 30 }
         case .unmarked:
-            var plan = MatrixHistoryPlan()
-            plan.isMarked = false
-            return targeted(row, number, plan) { group, _ in group.header.lowerBound + 30 }
+            let plan = MatrixHistoryPlan(isMarked: false)
+            return targeted(number, plan) { group, _ in group.header.lowerBound + 30 }
         case .corruption, .errors:
-            var plan = MatrixHistoryPlan()
-            plan.entryCount = 8
-            return random(row, number, plan, &generator)
+            return random(row, MatrixHistoryPlan(entryCount: 8), &generator)
         case .lagging:
             var plan = MatrixHistoryPlan()
             plan.entryCount = 8
             plan.laggingPlace = generator.index(3)
             plan.missedCount = 1 + generator.index(6)
-            var made = random(row, number, plan, &generator)
+            var made = random(row, plan, &generator)
             if generator.oneIn(3) { made.latePlace = generator.index(3) }
             return made
-        case .snapshots: return snapshots(number, &generator)
+        case .snapshots: return snapshots(&generator)
         case .files: return files(number)
         }
     }
@@ -54,11 +51,11 @@ final class MatrixCases {
     /// Builds a test case in which `number` selects the damage. Bit `4 * r + w` of `number` corrupts acknowledged write
     /// `w` in the log of the replica with index `r`. The `offset` closure picks the byte to corrupt.
     private func targeted(
-        _ row: MatrixRow, _ number: Int, _ plan: MatrixHistoryPlan,
+        _ number: Int, _ plan: MatrixHistoryPlan,
         offset: (LogMap.Group, LogMap.Record) -> UInt64
     ) -> MatrixCase {
         let history = history(plan)
-        var made = MatrixCase(row: row, number: number, plan: plan)
+        var made = MatrixCase(plan: plan)
         for (place, disk) in history.disks.enumerated() {
             for (index, entry) in history.entries.enumerated() where number >> (4 * place + index) & 1 == 1 {
                 for group in disk.groups {
@@ -78,11 +75,9 @@ final class MatrixCases {
 
     /// Builds a test case that damages random 4 KiB blocks of the log's groups. Each disk has its own randomly chosen
     /// probability that a block is damaged.
-    private func random(
-        _ row: MatrixRow, _ number: Int, _ plan: MatrixHistoryPlan, _ generator: inout SplitMix64
-    ) -> MatrixCase {
+    private func random(_ row: MatrixRow, _ plan: MatrixHistoryPlan, _ generator: inout SplitMix64) -> MatrixCase {
         let history = history(plan)
-        var made = MatrixCase(row: row, number: number, plan: plan)
+        var made = MatrixCase(plan: plan)
         for (place, disk) in history.disks.enumerated() {
             let sixteenths = [0, 1, 2, 4, 8][generator.index(5)]
             for group in disk.groups {
@@ -101,13 +96,13 @@ final class MatrixCases {
 
     /// Builds a test case with damaged snapshot files. One replica needs a snapshot, because it lacks slots that the
     /// other replicas have already removed from their logs.
-    private func snapshots(_ number: Int, _ generator: inout SplitMix64) -> MatrixCase {
+    private func snapshots(_ generator: inout SplitMix64) -> MatrixCase {
         var plan = MatrixHistoryPlan()
         plan.entryCount = 48
         plan.laggingPlace = generator.index(3)
         plan.missedCount = 44
         plan.recyclesLog = true
-        var made = MatrixCase(row: .snapshots, number: number, plan: plan)
+        var made = MatrixCase(plan: plan)
         for (place, disk) in history(plan).disks.enumerated() {
             for path in disk.image.paths where path.string.hasPrefix("/data/snapshots/") && !generator.oneIn(4) {
                 let byteCount = disk.image.byteCount(of: path) ?? 1
@@ -129,7 +124,7 @@ final class MatrixCases {
     private func files(_ number: Int) -> MatrixCase {
         var plan = MatrixHistoryPlan()
         plan.entryCount = 24
-        var made = MatrixCase(row: .files, number: number, plan: plan)
+        var made = MatrixCase(plan: plan)
         var rest = number
         for (place, disk) in history(plan).disks.enumerated() {
             let fault = MatrixFileFault.allCases[rest % MatrixFileFault.allCases.count]

@@ -38,9 +38,9 @@ struct MatrixHistory {
     /// Runs a cluster according to the plan and captures its disks.
     init(_ plan: MatrixHistoryPlan) {
         let cluster = MatrixCluster(plan)
-        let applied = AppliedProposals()
+        var applied: [Slot: [UInt8]] = [:]
         for replica in cluster.replicas {
-            replica.onApply = { applied.bySlot[$0] = $1 }
+            replica.onApply = { applied[$0] = $1 }
             replica.start()
         }
         var entries: [Entry] = []
@@ -53,7 +53,7 @@ struct MatrixHistory {
         if plan.isMarked { for replica in cluster.replicas { _ = replica.engine?.stepLogMark() } }
         endTick = cluster.now
         self.entries = entries
-        proposals = applied.bySlot
+        proposals = applied
         disks = cluster.replicas.map { Self.disk(of: $0) }
     }
 
@@ -79,11 +79,6 @@ struct MatrixHistory {
         }
         return Disk(image: image, base: replica.base, groups: groups, checkpointSlot: checkpointSlot)
     }
-}
-
-/// Collects the proposals that the replicas apply.
-private final class AppliedProposals {
-    var bySlot: [Slot: [UInt8]] = [:]
 }
 
 /// The workload that a cluster runs before its disks are damaged.

@@ -56,13 +56,9 @@ struct MatrixTrial {
 
     /// Describes the records that recovery will find in the replica's log.
     private func sayLog(of replica: MatrixReplica) {
-        let found: RecoveredLog
-        do throws(LogError) {
-            found = try DurableLog.inspect(
-                fileSystem: replica.disk, directory: "/data/log", policy: .cluster, firstSlotNeeded: .none)
-        } catch {
-            return
-        }
+        let found = try? DurableLog.inspect(
+            fileSystem: replica.disk, directory: "/data/log", policy: .cluster, firstSlotNeeded: .none)
+        guard let found else { return }
         let slots = found.accepted.map {
             "\($0.slot.rawValue) \($0.state) \($0.ballot.round).\($0.ballot.replica.rawValue)"
         }

@@ -44,6 +44,25 @@ struct ExecutedWrites: Sendable {
         }
     }
 
+    /// The commands and the answered reads in zxid order. A read follows the command whose zxid it shows.
+    func mergedWithReads(of history: History) -> [Element] {
+        let reads = history.operations.enumerated().filter { !$1.isWrite && $1.outcome == .answered }
+        // The sort is stable.
+        return (elements + reads.map { Element(zxid: $1.zxid, command: .operation($0)) }).sorted { $0.zxid < $1.zxid }
+    }
+
+    /// Indexed by path: whether the history has a delete of that path whose outcome is unknown.
+    func uncertainDeletes(in history: History) -> [Bool] {
+        var isUncertain = Array(repeating: false, count: history.paths.count)
+        for (index, operation) in history.operations.enumerated() where operation.outcome == .unknown {
+            guard operation.isWrite, zxids[index] == .zero else { continue }
+            for action in history.actions[operation.actions] where action.kind == .delete {
+                isUncertain[action.path.index] = true
+            }
+        }
+        return isUncertain
+    }
+
     private mutating func take(_ executions: [Execution], of history: History) throws(Violation) {
         for execution in executions {
             let known = zxids[execution.operation]

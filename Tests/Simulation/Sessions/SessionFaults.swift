@@ -33,7 +33,7 @@ final class SessionFaults {
         generator = SplitMix64(seed: world.options.seed ^ 0xFA17)
     }
 
-    private var timeout: UInt64 { UInt64(world.plan.sessionTimeoutMilliseconds) * 1_000 }
+    private var timeout: UInt64 { world.timeoutMicroseconds }
 
     func act() {
         guard world.phase == .safety else { return }
@@ -84,7 +84,7 @@ final class SessionFaults {
                 for peer in world.replicas where peer !== replica {
                     world.network.setBlocked(true, from: replica.id, to: peer.id)
                 }
-                world.schedule(.partitionEnds(0), after: outage)
+                world.schedule(.partitionEnds, after: outage)
             } else {
                 isolate(replica, microseconds: outage)
             }
@@ -96,6 +96,6 @@ final class SessionFaults {
 
     private func isolate(_ replica: SimulatedReplica, microseconds: UInt64) {
         world.network.partition([replica.id])
-        world.schedule(.partitionEnds(0), after: microseconds)
+        world.schedule(.partitionEnds, after: microseconds)
     }
 }

@@ -62,10 +62,7 @@ extension World {
         guard !paths.isEmpty, replica.lostStoreSlot == nil else { return }
         let path = paths[generator.index(paths.count)]
         guard let byteCount = image.byteCount(of: path), byteCount > 0 else { return }
-        let flips = drawFlips(0..<byteCount)
-        replica.disk.change { image in
-            for flip in flips { image.damage(path, at: flip.offset, flipping: flip.mask) }
-        }
+        replica.disk.change(drawFlips(0..<byteCount, of: path))
         replica.hasCorruptSnapshot = true
         counters.snapshotsDamaged += 1
     }
@@ -83,9 +80,7 @@ extension World {
         guard !whole.isEmpty else { return }
         let segment = whole[generator.index(whole.count)]
         let start = generator.oneIn(2) ? 0 : segment.byteCount - Self.blockByteCount
-        for flip in drawFlips(start..<(start + 64)) {
-            replica.disk.change { $0.damage(segment.path, at: flip.offset, flipping: flip.mask) }
-        }
+        replica.disk.change(drawFlips(start..<(start + 64), of: segment.path))
         counters.segmentHeadersDamaged += 1
     }
 
@@ -128,19 +123,18 @@ extension World {
             let source = other.bytes.lowerBound + UInt64(generator.index(blockCount)) * Self.blockByteCount
             guard source != start || other.path != path else { return nil }
             return { $0.misdirect(other.path, at: source, to: path, at: start) }
-        default:
-            let flips = drawFlips(site.bytes)
-            return { image in
-                for flip in flips { image.damage(path, at: flip.offset, flipping: flip.mask) }
-            }
+        default: return drawFlips(site.bytes, of: path)
         }
     }
 
     /// Draws bit flips in one to four bytes of the range.
-    private func drawFlips(_ bytes: Range<UInt64>) -> [(offset: UInt64, mask: UInt8)] {
-        (0...generator.index(4)).map { _ in
+    private func drawFlips(_ bytes: Range<UInt64>, of path: FilePath) -> (inout DiskImage) -> Void {
+        let flips: [(offset: UInt64, mask: UInt8)] = (0...generator.index(4)).map { _ in
             let offset = bytes.lowerBound + generator.next() % UInt64(bytes.count)
             return (offset, UInt8(1 + generator.next() % 255))
+        }
+        return { image in
+            for flip in flips { image.damage(path, at: flip.offset, flipping: flip.mask) }
         }
     }
 

@@ -48,8 +48,9 @@ extension World {
             replica.readIndex = replica.readIndex ?? slot
             let reused = Message.readIndexReply(token: token, ballot: ballot, slot: replica.readIndex)
             return [encode(.consensus(reused), payload: payload)]
-        case (.servedUnchecked, .consensus(.learn(let learn))) where learn.value.kind != .noOp:
-            return [changed(learn, payload)]
+        case (.servedUnchecked, .consensus(.learn(var learn))) where learn.value.kind != .noOp:
+            let other = changed(payload, &learn.value)
+            return [encode(.consensus(.learn(learn)), payload: other)]
         case (.holeAsNoOp, .consensus(.learn(var learn))) where generator.oneIn(10):
             learn.value = .noOp
             return [encode(.consensus(.learn(learn)), payload: [])]
@@ -57,8 +58,9 @@ extension World {
             promise.entries.removeAll { !$0.isWhole }
             promise.unknown.removeAll()
             return [encode(.consensus(.promise(promise)), payload: payload)]
-        case (.valueChanged, .consensus(.accept(let accept))) where accept.value.kind != .noOp && generator.oneIn(20):
-            return [changed(accept, payload)]
+        case (.valueChanged, .consensus(.accept(var accept))) where accept.value.kind != .noOp && generator.oneIn(20):
+            let other = changed(payload, &accept.value)
+            return [encode(.consensus(.accept(accept)), payload: other)]
         case (.forwardSwapped, .forward(let count)):
             return [encode(.forward(commandCount: count), payload: swapped(payload))]
         case (.forwardShifted, .forward(let count)) where count > 1 && generator.oneIn(3):
@@ -97,23 +99,13 @@ extension World {
         transmit(encode(.consensus(reply), payload: []), from: replica, to: sender.id)
     }
 
-    /// Encodes the accept message with a different value for the same slot. It changes the proposal's timestamp and
+    /// Returns a payload with a different value for the same slot. It changes the proposal's timestamp and
     /// recomputes the checksum, so that the receiver does not notice.
-    private func changed(_ accept: Accept, _ payload: [UInt8]) -> [UInt8] {
+    private func changed(_ payload: [UInt8], _ value: inout ValueDescriptor) -> [UInt8] {
         var payload = payload
         payload[8] ^= 1
-        var accept = accept
-        accept.value.checksum = UInt64(unsafe crc32c(payload.span.bytes))
-        return encode(.consensus(.accept(accept)), payload: payload)
-    }
-
-    /// Encodes the chosen value with a different timestamp and a matching checksum.
-    private func changed(_ learn: ChosenValue, _ payload: [UInt8]) -> [UInt8] {
-        var payload = payload
-        payload[8] ^= 1
-        var learn = learn
-        learn.value.checksum = UInt64(unsafe crc32c(payload.span.bytes))
-        return encode(.consensus(.learn(learn)), payload: payload)
+        value.checksum = UInt64(unsafe crc32c(payload.span.bytes))
+        return payload
     }
 
     /// Implements the injected bug `promiseForgotten`: accepts a ballot that is lower than the one that the replica
@@ -122,8 +114,7 @@ extension World {
         guard let accept = accept(in: body), let engine = replica.engine,
             accept.ballot < engine.status.log.promised
         else { return }
-        let reply = Message.accepted(ballot: accept.ballot, first: accept.slot, last: accept.slot)
-        transmit(encode(.consensus(reply), payload: []), from: replica, to: sender.id)
+        acceptEarly(body, at: replica, from: sender)
     }
 
     // MARK: Commands

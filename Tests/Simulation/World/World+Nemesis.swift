@@ -67,13 +67,13 @@ extension World {
         if let ailing = hardship.ailing { side = [replicas[ailing].id] }
         guard !side.isEmpty, side.count < replicas.count else { return }
         network.partition(side)
-        schedule(.partitionEnds(0), after: drawDuration())
+        schedule(.partitionEnds, after: drawDuration())
     }
 
     private func blockOneWay(_ replica: SimulatedReplica) {
         counters.oneWays += 1
         network.setBlocked(true, from: replica.id, to: other(than: replica).id)
-        schedule(.partitionEnds(0), after: drawDuration())
+        schedule(.partitionEnds, after: drawDuration())
     }
 
     private func clog(_ replica: SimulatedReplica) {

@@ -66,27 +66,19 @@ extension World {
 
     /// Records the end of a session. Every replica reports it, and only the first report counts.
     private func noteEnd(_ event: SessionEvent) {
-        let hash = mixedBits(event.session.rawValue)
-        var end: SessionEnd?
-        sessions.update(hash: hash, matches: { $0 == event.session }) { known in
-            guard !known.hasEnded else { return }
-            known.hasEnded = true
-            let isExpiry = event.kind == .expired
-            let invoked = isExpiry ? known.lastAnswer : known.closeAsked ?? known.lastAnswer
-            end = SessionEnd(session: event.session, zxid: event.zxid, isExpiry: isExpiry, invoked: invoked)
-        }
-        guard let end else { return }
-        if end.isExpiry { expiries.expired(end.session) }
-        if end.isExpiry { counters.sessionsExpired += 1 } else { counters.sessionsClosed += 1 }
-        history.note(end)
+        guard let known = sessions[event.session], !known.hasEnded else { return }
+        sessions[event.session]?.hasEnded = true
+        let isExpiry = event.kind == .expired
+        let invoked = isExpiry ? known.lastAnswer : known.closeAsked ?? known.lastAnswer
+        if isExpiry { expiries.expired(event.session) }
+        if isExpiry { counters.sessionsExpired += 1 } else { counters.sessionsClosed += 1 }
+        history.note(SessionEnd(session: event.session, zxid: event.zxid, isExpiry: isExpiry, invoked: invoked))
     }
 
     /// Starts tracking a session when the first replica applies the command that opens it. Waiting for the client's own
     /// replica would be too late: it may lag so far that the other replicas apply the session's expiry first.
     private func noteOpening(of session: SessionID) {
-        let hash = mixedBits(session.rawValue)
-        guard sessions.value(hash: hash, matches: { $0 == session }) == nil else { return }
-        sessions.insert(hash: hash, key: session, value: KnownSession(lastAnswer: nextHistoryStep()))
+        if sessions[session] == nil { sessions[session] = KnownSession(lastAnswer: nextHistoryStep()) }
     }
 
     /// Records that the client's replica has opened or attached the session, so the session was alive at the current
@@ -94,6 +86,6 @@ extension World {
     func noteSession(_ session: SessionID) {
         noteOpening(of: session)
         let step = nextHistoryStep()
-        sessions.update(hash: mixedBits(session.rawValue), matches: { $0 == session }) { $0.lastAnswer = step }
+        sessions[session]?.lastAnswer = step
     }
 }

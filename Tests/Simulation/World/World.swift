@@ -65,7 +65,7 @@ package final class World {
     var agreement: SlotAgreement
     /// Limits the damage to a level that the cluster can repair.
     var atlas: Atlas
-    var sessions = HashTable<SessionID, KnownSession>()
+    var sessions: [SessionID: KnownSession] = [:]
     /// The attachments through which the clients have held sessions.
     var attachments: Set<AttachmentID> = []
     var counters = WorldCounters()
@@ -325,10 +325,7 @@ package final class World {
     /// Ends the run with a failure. Only the first failure is kept.
     func fail(_ kind: WorldFailure.Kind, _ text: String) {
         guard failure == nil else { return }
-        var failure = WorldFailure(kind, text)
-        failure.step = stepCount
-        failure.time = now
-        self.failure = failure
+        failure = WorldFailure(kind: kind, text: text, step: stepCount, time: now)
     }
 
     /// Runs a check, and reports a violation as a safety failure.

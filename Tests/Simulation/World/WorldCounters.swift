@@ -1,209 +1,159 @@
 import Gateway
 
 /// Counts of the events in a run. The network has its own counters.
+@dynamicMemberLookup
 package struct WorldCounters: Hashable, Sendable {
-    // MARK: Faults
-
-    package var crashes = 0
-    /// The number of crashes during a log write. The next two counters count crashes between a write and its completion
-    /// notice, and crashes during startup.
-    package var crashesInWrite = 0
-    package var crashesBehindWrite = 0
-    package var crashesInStart = 0
-    package var blackouts = 0
-    package var changesLost = 0
-    package var changesKept = 0
-    package var changesTorn = 0
-    package var pauses = 0
-    package var oneWays = 0
-    package var drifts = 0
-    package var jumps = 0
-    package var slowDisks = 0
-    package var handOvers = 0
-    package var clientDisconnects = 0
-    package var sessionFaults = 0
-    package var wipes = 0
-    package var wipesDenied = 0
-    package var storesFailed = 0
-    package var storesLost = 0
-    package var duplicates = 0
-    package var restoredClusters = 0
-    package var standalonesGrown = 0
-    package var flips = 0
-    package var misdirectedWrites = 0
-    package var unreadableBlocks = 0
-    package var snapshotsDamaged = 0
-    package var piecesTampered = 0
-    package var fullDisks = 0
-    package var diskFailures = 0
-    package var segmentHeadersDamaged = 0
-    /// Runs in which one replica was faulty throughout.
-    package var ailingReplicas = 0
-    package var longSteps = 0
-    package var deferredSlots = 0
-    package var directoriesReturned = 0
-    package var damageDenied = 0
-    package var tearsDenied = 0
-
-    // MARK: What the engines did
-
-    package var starts = 0
-    package var replayedSlots = 0
-    package var torn = 0
-    /// The number of corrupt log regions found at startup. `damagedReads` counts the slots that were unreadable when
-    /// needed.
-    package var damagesFound = 0
-    package var damagedReads = 0
-    /// Promises that reported corrupt slots.
-    package var faultyAnswers = 0
-    /// The number of engines that stopped because of their disk. `startsWithoutRoom` counts the starts that failed
-    /// because the disk was full.
-    package var stops = 0
-    package var startsWithoutRoom = 0
-    package var refusedStarts = 0
-    /// Snapshot installations that were restarted because of corrupt pieces or a disk error.
-    package var failedInstallations = 0
-    package var slotsRepaired = 0
-    package var leaderChanges = 0
-    /// The number of starts from a data directory in which the simulated upgrade's fictitious next command version was
-    /// already active.
-    package var startsUpgraded = 0
-    /// New leaders that re-proposed values from an earlier leader.
-    package var inheritedSuffixes = 0
-    package var gapsRefused = 0
-    package var repeatsSkipped = 0
-    package var segmentsCreated = 0
-    package var segmentsRecycled = 0
-    package var checkpoints = 0
-    package var digestsAgreed = 0
-    package var snapshots = 0
-    package var installations = 0
-    /// Snapshot installations that were interrupted because the process ended.
-    package var installationsCut = 0
-    package var readmissions = 0
-    package var storesRebuilt = 0
-    package var duplicatesRefused = 0
-    package var duplicatesAccepted = 0
-    package var duplicatesBarred = 0
-    package var displacedDirectories = 0
-    package var oldImagesRefused = 0
-    package var quorumTrials = 0
-    package var slots = 0
-
-    // MARK: Clients
-
-    package var sessionsOpened = 0
-    package var sessionsMoved = 0
-    package var sessionsRefused = 0
-    package var sessionsClosed = 0
-    package var sessionsExpired = 0
-    package var writesAnswered = 0
-    package var readsAnswered = 0
-    package var syncedReadsAnswered = 0
-    package var unanswered = 0
-    package var refusals = 0
-    package var events = 0
-    package var feedTransactions = 0
-    package var compactions = 0
-    package var cutOffs = 0
-    package var locksTaken = 0
-    package var withheldMessages = 0
-    package var aclRefusals = 0
-    package var quotaRefusals = 0
-    package var ttlZnodes = 0
-    package var pipelinedCommits = 0
-    package var failedCommits = 0
-    package var oldViewReads = 0
-    package var scans = 0
-    package var readOnlyReads = 0
-    package var wireViewReads = 0
-    package var wireFeedPages = 0
-    var waits: [Wait: Int] = [:]
-
-    private subscript(wait wait: Wait) -> Int {
-        get { waits[wait] ?? 0 }
-        set { waits[wait] = newValue }
+    /// Declares each counter with its unique name, in output order.
+    package final class Names: Sendable {
+        package let crashes = "crashes"
+        /// The number of crashes during a log write. The next two counters count crashes between a write and its
+        /// completion notice, and crashes during startup.
+        package let crashesInWrite = "in a write"
+        package let crashesBehindWrite = "behind a write"
+        package let crashesInStart = "in a start"
+        package let blackouts = "blackouts"
+        package let changesLost = "unsynced changes lost"
+        package let changesKept = "kept"
+        package let changesTorn = "torn"
+        package let pauses = "pauses"
+        package let oneWays = "one-way partitions"
+        package let drifts = "clock drifts"
+        package let jumps = "clock jumps"
+        package let slowDisks = "slow disks"
+        package let handOvers = "hand-overs"
+        package let clientDisconnects = "client disconnects"
+        package let wipes = "directories lost"
+        package let wipesDenied = "not lost, for a copy must be left"
+        package let storesFailed = "stores failed"
+        package let storesLost = "stores lost"
+        package let storesRebuilt = "stores rebuilt from a snapshot"
+        package let duplicates = "duplicate servers"
+        package let duplicatesRefused = "duplicate connections refused"
+        package let duplicatesAccepted = "duplicates accepted"
+        package let duplicatesBarred = "restarts beside a refused duplicate"
+        package let displacedDirectories = "intact directories displaced"
+        package let restoredClusters = "clusters restored at slot 2^40"
+        package let standalonesGrown = "standalone servers grown"
+        package let oldImagesRefused = "old disk images refused"
+        package let aclRefusals = "ACL refusals"
+        package let quotaRefusals = "quota refusals"
+        package let ttlZnodes = "TTL znodes"
+        package let pipelinedCommits = "pipelined commits"
+        package let failedCommits = "failed commits"
+        package let oldViewReads = "reads of old views"
+        package let scans = "large reads"
+        package let quorumTrials = "bare quorums that served"
+        package let flips = "flipped bits in logs"
+        package let misdirectedWrites = "misdirected writes"
+        package let unreadableBlocks = "unreadable blocks"
+        package let snapshotsDamaged = "damaged snapshots"
+        package let piecesTampered = "tampered pieces"
+        /// Snapshot installations that were restarted because of corrupt pieces or a disk error.
+        package let failedInstallations = "pieces or snapshots refused"
+        package let fullDisks = "full disks"
+        package let startsWithoutRoom = "starts without room"
+        package let refusedStarts = "starts refused for a block"
+        package let diskFailures = "failing disks"
+        /// The number of engines that stopped because of their disk. `startsWithoutRoom` counts the starts that failed
+        /// because the disk was full.
+        package let stops = "engines stopped"
+        /// Runs in which one replica was faulty throughout.
+        package let ailingReplicas = "replicas bad for a whole run"
+        package let longSteps = "slots that took long"
+        package let deferredSlots = "slots applied during a large write"
+        package let directoriesReturned = "lost directories that came back"
+        package let segmentHeadersDamaged = "damaged segment headers"
+        package let damageDenied = "damage denied"
+        package let tearsDenied = "tears denied"
+        /// The number of corrupt log regions found at startup. `damagedReads` counts the slots that were unreadable
+        /// when needed.
+        package let damagesFound = "damaged places found"
+        package let damagedReads = "slots unreadable when needed"
+        /// Promises that reported corrupt slots.
+        package let faultyAnswers = "faulty answers"
+        package let slotsRepaired = "slots repaired"
+        package let readmissions = "wiped replica readmitted"
+        package let starts = "starts"
+        package let replayedSlots = "slots replayed"
+        package let torn = "torn groups cut"
+        package let leaderChanges = "leader changes"
+        /// The number of starts from a data directory in which the simulated upgrade's fictitious next command version
+        /// was already active.
+        package let startsUpgraded = "starts behind an upgrade"
+        /// New leaders that re-proposed values from an earlier leader.
+        package let inheritedSuffixes = "with an inherited suffix"
+        package let gapsRefused = "gaps refused"
+        package let repeatsSkipped = "repeats skipped"
+        package let segmentsCreated = "segments created"
+        package let segmentsRecycled = "segments recycled"
+        package let checkpoints = "checkpoints"
+        package let digestsAgreed = "digests agreed"
+        package let slots = "slots"
+        package let snapshots = "snapshots"
+        package let installations = "snapshots installed"
+        /// Snapshot installations that were interrupted because the process ended.
+        package let installationsCut = "installations cut"
+        package let compactions = "compactions"
+        package let sessionsOpened = "sessions opened"
+        package let sessionsMoved = "attached again"
+        package let sessionsRefused = "refused"
+        package let sessionsClosed = "closed"
+        package let sessionsExpired = "expired"
+        package let writesAnswered = "writes answered"
+        package let readsAnswered = "reads answered"
+        package let syncedReadsAnswered = "synced reads answered"
+        package let unanswered = "unanswered"
+        package let refusals = "refused requests"
+        package let events = "watch events"
+        package let cutOffs = "connections cut off"
+        package let withheldMessages = "messages that waited for a confirmation"
+        package let locksTaken = "locks taken"
+        package let sessionFaults = "faults as long as a session timeout"
+        package let feedTransactions = "transactions in the change feed"
+        package let changesAsked = "changes of servers asked for"
+        package let votersChanged = "changes of voters"
+        package let leasedReads = "reads by a lease"
+        package let readOnlyReads = "reads in read-only mode"
+        package let wireViewReads = "view reads through the gateway"
+        package let wireFeedPages = "feed pages through the gateway"
     }
 
-    // MARK: Reconfiguration
-
-    package var changesAsked = 0
-    package var votersChanged = 0
-    package var leasedReads = 0
+    private static let names = Names()
+    /// The nonzero counters by name.
+    private var counts: [String: Int] = [:]
+    var waits: [Wait: Int] = [:]
 
     package init() {}
 
-    /// Adds the counters of another run.
-    package mutating func add(_ other: WorldCounters) {
-        for (path, _) in Self.rows { self[keyPath: path] += other[keyPath: path] }
+    package subscript(dynamicMember counter: KeyPath<Names, String>) -> Int {
+        get { counts[Self.names[keyPath: counter]] ?? 0 }
+        set { counts[Self.names[keyPath: counter]] = newValue == 0 ? nil : newValue }
     }
 
-    private static var rows: [(WritableKeyPath<WorldCounters, Int>, String)] {
-        [
-            (\.crashes, "crashes"), (\.crashesInWrite, "in a write"), (\.crashesBehindWrite, "behind a write"),
-            (\.crashesInStart, "in a start"), (\.blackouts, "blackouts"), (\.changesLost, "unsynced changes lost"),
-            (\.changesKept, "kept"), (\.changesTorn, "torn"), (\.pauses, "pauses"), (\.oneWays, "one-way partitions"),
-            (\.drifts, "clock drifts"), (\.jumps, "clock jumps"), (\.slowDisks, "slow disks"),
-            (\.handOvers, "hand-overs"), (\.clientDisconnects, "client disconnects"),
-            (\.wipes, "directories lost"), (\.wipesDenied, "not lost, for a copy must be left"),
-            (\.storesFailed, "stores failed"), (\.storesLost, "stores lost"),
-            (\.storesRebuilt, "stores rebuilt from a snapshot"), (\.duplicates, "duplicate servers"),
-            (\.duplicatesRefused, "duplicate connections refused"), (\.duplicatesAccepted, "duplicates accepted"),
-            (\.duplicatesBarred, "restarts beside a refused duplicate"),
-            (\.displacedDirectories, "intact directories displaced"),
-            (\.restoredClusters, "clusters restored at slot 2^40"), (\.standalonesGrown, "standalone servers grown"),
-            (\.oldImagesRefused, "old disk images refused"), (\.aclRefusals, "ACL refusals"),
-            (\.quotaRefusals, "quota refusals"), (\.ttlZnodes, "TTL znodes"),
-            (\.pipelinedCommits, "pipelined commits"), (\.failedCommits, "failed commits"),
-            (\.oldViewReads, "reads of old views"), (\.scans, "large reads"),
-            (\.quorumTrials, "bare quorums that served"),
-            (\.flips, "flipped bits in logs"), (\.misdirectedWrites, "misdirected writes"),
-            (\.unreadableBlocks, "unreadable blocks"), (\.snapshotsDamaged, "damaged snapshots"),
-            (\.piecesTampered, "tampered pieces"), (\.failedInstallations, "pieces or snapshots refused"),
-            (\.fullDisks, "full disks"), (\.startsWithoutRoom, "starts without room"),
-            (\.refusedStarts, "starts refused for a block"), (\.diskFailures, "failing disks"),
-            (\.stops, "engines stopped"), (\.ailingReplicas, "replicas bad for a whole run"),
-            (\.longSteps, "slots that took long"), (\.deferredSlots, "slots applied during a large write"),
-            (\.directoriesReturned, "lost directories that came back"),
-            (\.segmentHeadersDamaged, "damaged segment headers"),
-            (\.damageDenied, "damage denied"), (\.tearsDenied, "tears denied"),
-            (\.damagesFound, "damaged places found"), (\.damagedReads, "slots unreadable when needed"),
-            (\.faultyAnswers, "faulty answers"), (\.slotsRepaired, "slots repaired"),
-            (\.readmissions, "wiped replica readmitted"), (\.starts, "starts"), (\.replayedSlots, "slots replayed"),
-            (\.torn, "torn groups cut"), (\.leaderChanges, "leader changes"),
-            (\.startsUpgraded, "starts behind an upgrade"),
-            (\.inheritedSuffixes, "with an inherited suffix"),
-            (\.gapsRefused, "gaps refused"), (\.repeatsSkipped, "repeats skipped"),
-            (\.segmentsCreated, "segments created"), (\.segmentsRecycled, "segments recycled"),
-            (\.checkpoints, "checkpoints"), (\.digestsAgreed, "digests agreed"), (\.slots, "slots"),
-            (\.snapshots, "snapshots"), (\.installations, "snapshots installed"),
-            (\.installationsCut, "installations cut"), (\.compactions, "compactions"),
-            (\.sessionsOpened, "sessions opened"), (\.sessionsMoved, "attached again"),
-            (\.sessionsRefused, "refused"), (\.sessionsClosed, "closed"), (\.sessionsExpired, "expired"),
-            (\.writesAnswered, "writes answered"), (\.readsAnswered, "reads answered"),
-            (\.syncedReadsAnswered, "synced reads answered"), (\.unanswered, "unanswered"),
-            (\.refusals, "refused requests"), (\.events, "watch events"), (\.cutOffs, "connections cut off"),
-            (\.withheldMessages, "messages that waited for a confirmation"),
-            (\.locksTaken, "locks taken"), (\.sessionFaults, "faults as long as a session timeout"),
-            (\.feedTransactions, "transactions in the change feed"),
-            (\.changesAsked, "changes of servers asked for"), (\.votersChanged, "changes of voters"),
-            (\.leasedReads, "reads by a lease"), (\.readOnlyReads, "reads in read-only mode"),
-            (\.wireViewReads, "view reads through the gateway"), (\.wireFeedPages, "feed pages through the gateway"),
-        ] + Wait.allCases.map { (\.[wait: $0], "waits: \($0.rawValue)") }
+    /// Adds the counters of another run.
+    package mutating func add(_ other: WorldCounters) {
+        counts.merge(other.counts, uniquingKeysWith: +)
+        waits.merge(other.waits, uniquingKeysWith: +)
     }
 
     /// The names of the counters that are still zero although their events could have occurred with these options. They
     /// point to behavior that the simulation did not exercise.
     package func missing(isChanging: Bool, runsTransactions: Bool = false) -> [String] {
-        let impossible: [WritableKeyPath<WorldCounters, Int>] =
+        let impossible: [KeyPath<Names, String>] =
             isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]
         var optional = impossible + [\.refusedStarts, \.standalonesGrown]
         if !runsTransactions {
-            optional += [\.pipelinedCommits, \.failedCommits, \.oldViewReads, \.wireViewReads, \.[wait: .priority]]
+            optional += [\.pipelinedCommits, \.failedCommits, \.oldViewReads, \.wireViewReads]
         }
-        return Self.rows.filter { self[keyPath: $0.0] == 0 && !optional.contains($0.0) }.map(\.1)
+        let excused = optional.map { Self.names[keyPath: $0] } + (runsTransactions ? [] : [Self.name(of: .priority)])
+        return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
     }
 
     /// The counters with their names, in output order.
-    package var named: [(name: String, count: Int)] { Self.rows.map { ($0.1, self[keyPath: $0.0]) } }
+    package var named: [(name: String, count: Int)] {
+        let names = Mirror(reflecting: Self.names).children.compactMap { $0.value as? String }
+        return names.map { ($0, counts[$0] ?? 0) } + Wait.allCases.map { (Self.name(of: $0), waits[$0] ?? 0) }
+    }
+
+    private static func name(of wait: Wait) -> String { "waits: \(wait.rawValue)" }
 }

@@ -29,7 +29,7 @@ enum WorldEvent {
     case resume(Int, pause: Int)
     case restart(Int)
     case reconnect(Int, Int)
-    case partitionEnds(Int)
+    case partitionEnds
     case diskRecovers(Int)
     case diskSpaceFreed(Int)
     case exit(Int, runCount: Int)

@@ -48,11 +48,6 @@ package struct WorldFailure: Error, Equatable, Sendable, CustomStringConvertible
     package var step: UInt64 = 0
     package var time = SimulatedTime.zero
 
-    init(_ kind: Kind, _ text: String) {
-        self.kind = kind
-        self.text = text
-    }
-
     package var description: String {
         "\(kind.rawValue), at step \(step), \(time.rawValue) us: \(text)"
     }

@@ -77,28 +77,20 @@ final class MemoryFile: File {
         }
     }
 
-    func resize(to byteCount: UInt64) throws(FileError) {
-        let call = RecordedCall(operation: .resize, path: path)
+    func resize(to byteCount: UInt64) throws(FileError) { try resize(to: byteCount, by: .resize) }
+
+    func allocate(byteCount: UInt64) throws(FileError) { try resize(to: byteCount, by: .allocate) }
+
+    private func resize(to byteCount: UInt64, by operation: FileOperation) throws(FileError) {
+        let call = RecordedCall(operation: operation, path: path)
         try refuseAfterFailure(call)
         try change(call) { [number] state, fault throws(Errno) in
             if let fault { throw fault.errno }
             let size = state.image.files[number]?.liveByteCount ?? 0
+            guard byteCount > size || operation == .resize else { return }
             if byteCount > size, state.image.usedByteCount + (byteCount - size) > state.capacityByteCount {
                 throw Errno.noSpace
             }
-            state.image.files[number]?.resize(to: byteCount, sequence: &state.image.sequence)
-            state.observer?(call, state.image)
-        }
-    }
-
-    func allocate(byteCount: UInt64) throws(FileError) {
-        let call = RecordedCall(operation: .allocate, path: path)
-        try refuseAfterFailure(call)
-        try change(call) { [number] state, fault throws(Errno) in
-            if let fault { throw fault.errno }
-            let size = state.image.files[number]?.liveByteCount ?? 0
-            guard byteCount > size else { return }
-            if state.image.usedByteCount + (byteCount - size) > state.capacityByteCount { throw Errno.noSpace }
             state.image.files[number]?.resize(to: byteCount, sequence: &state.image.sequence)
             state.observer?(call, state.image)
         }

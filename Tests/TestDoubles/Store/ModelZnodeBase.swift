@@ -7,28 +7,16 @@ import ZooKeeperWire
 /// A checkpoint builds a new state from the old state and the delta, so a reader keeps its state until it is renewed.
 // Only one thread at a time, that of the test or the simulator, uses the base and its readers.
 package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
-    /// An immutable set of rows, sorted by key.
-    final class State {
-        let rows: [Row]
-        let systemRows: [Row]
+    /// A set of rows, sorted by key.
+    struct State {
+        var rows: [Row]
+        var systemRows: [Row]
         /// Large data by node id, sorted.
         let largeData: [(node: NodeID, bytes: [UInt8])]
 
-        init(rows: [Row], systemRows: [Row], largeData: [(node: NodeID, bytes: [UInt8])]) {
-            self.rows = rows
-            self.systemRows = systemRows
-            self.largeData = largeData
-        }
-
         /// The index of the first row whose key is not less than `key`.
         func lowerBound(_ rows: [Row], _ key: [UInt8]) -> Int {
-            var low = 0
-            var high = rows.count
-            while low < high {
-                let middle = (low + high) / 2
-                if rows[middle].key.lexicographicallyPrecedes(key) { low = middle + 1 } else { high = middle }
-            }
-            return low
+            rows.sortedSuffix { !$0.key.lexicographicallyPrecedes(key) }.startIndex
         }
     }
 
@@ -90,22 +78,17 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
 
     /// Flips a bit in a row's value, to test that corruption is detected.
     package func damage(rowAt index: Int, flippingBitOf offset: Int) {
-        var rows = state.rows
-        rows[index].value[offset] ^= 1
-        state = State(rows: rows, systemRows: state.systemRows, largeData: state.largeData)
+        state.rows[index].value[offset] ^= 1
     }
 
     /// Removes a row, to test that a listing of children detects the loss.
     package func removeRow(at index: Int) {
-        var rows = state.rows
-        rows.remove(at: index)
-        state = State(rows: rows, systemRows: state.systemRows, largeData: state.largeData)
+        state.rows.remove(at: index)
     }
 
     /// Removes a system row, to test that the loss is detected.
     package func removeSystemRow(_ key: [UInt8]) {
-        state = State(
-            rows: state.rows, systemRows: state.systemRows.filter { $0.key != key }, largeData: state.largeData)
+        state.systemRows.removeAll { $0.key == key }
     }
 
     /// Writes a frozen delta to the base atomically.
@@ -161,5 +144,17 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
         }
         merged.append(contentsOf: rows[next...])
         return merged
+    }
+}
+
+extension Array {
+    /// Finds the matching elements by binary search. They must follow all elements that do not match.
+    package func sortedSuffix(where matches: (Element) -> Bool) -> ArraySlice<Element> {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            if matches(self[middle]) { high = middle } else { low = middle + 1 }
+        }
+        return self[low...]
     }
 }

@@ -50,7 +50,8 @@ struct LinearizationSearch {
     private var optionals: [Int]
     private var isPlaced: [Bool]
     private var placedFingerprint: UInt128 = 0
-    private var seen = FingerprintSet()
+    /// Assumed to be collision-free. Among a hundred million hashes, the probability of a collision is about 10⁻²³.
+    private var seen: Set<UInt128> = []
     private var frames: [Frame] = []
     private var answeredLeft = 0
     private(set) var placementCount = 0
@@ -122,15 +123,13 @@ struct LinearizationSearch {
 
     private mutating func placeOptional(from first: Int, before response: Int) -> Bool {
         let step = partition.operations[owners[response]].responded
-        var index = first
-        while index < optionals.count {
+        for index in optionals.indices.dropFirst(first) {
             let operation = optionals[index]
             if !isPlaced[operation], partition.operations[operation].invoked < step,
                 place(operation, response: response, optional: index)
             {
                 return true
             }
-            index += 1
         }
         return false
     }
@@ -148,7 +147,7 @@ struct LinearizationSearch {
         guard wanted.isOptional ? state.mayExecute(actions) : state.executes(actions) else { return false }
         let mark = LinearizationSearch.fingerprint(of: operation)
         let hasChanged = state.undoCount > frame.undoCount
-        if hasChanged, !seen.insert((placedFingerprint ^ mark) &+ state.fingerprint) {
+        if hasChanged, !seen.insert((placedFingerprint ^ mark) &+ state.fingerprint).inserted {
             state.undo(to: frame.undoCount, fingerprint: frame.state)
             return false
         }

@@ -166,38 +166,3 @@ struct SearchZnode: Hashable, Sendable {
         return UInt128(mixedBits(first ^ second)) << 64 | UInt128(mixedBits(second &+ 0x5851_F42D_4C95_7F2D &+ first))
     }
 }
-
-/// A set of 128-bit hashes, assumed to be collision-free. Among a hundred million hashes, the probability of a
-/// collision is about 10⁻²³.
-struct FingerprintSet: Sendable {
-    /// The buckets of an open-addressing hash table, in which zero marks a free bucket. Invariant: the size is a power
-    /// of two, and at most half of the buckets are used.
-    private var slots: [UInt128] = Array(repeating: 0, count: 64)
-    private(set) var count = 0
-
-    /// Adds a hash. Returns false if it was already present.
-    mutating func insert(_ fingerprint: UInt128) -> Bool {
-        let key = fingerprint == 0 ? 1 : fingerprint
-        guard place(key) else { return false }
-        count += 1
-        if count * 2 > slots.count { grow() }
-        return true
-    }
-
-    private mutating func place(_ key: UInt128) -> Bool {
-        let mask = slots.count - 1
-        var index = Int(truncatingIfNeeded: key) & mask
-        while slots[index] != 0 {
-            if slots[index] == key { return false }
-            index = (index + 1) & mask
-        }
-        slots[index] = key
-        return true
-    }
-
-    private mutating func grow() {
-        let former = slots
-        slots = Array(repeating: 0, count: former.count * 2)
-        for key in former where key != 0 { _ = place(key) }
-    }
-}
