@@ -45,8 +45,7 @@ struct DiscardTornWritesCommand: AsyncParsableCommand {
         if json { printError(plan) } else { print(plan) }
         if !dryRun {
             guard yes || isatty(STDIN_FILENO) == 1 else {
-                printError("aviaryctl: nothing was changed: there is no terminal to confirm on; pass --yes")
-                throw ExitCode(1)
+                throw ExitCode(1).printing("nothing was changed: there is no terminal to confirm on; pass --yes")
             }
             if !yes { try confirm() }
             _ = try await ask(ControlMessage(command + torn.fields.map { ($0.name, $0.value) }), directory)
@@ -64,8 +63,8 @@ struct DiscardTornWritesCommand: AsyncParsableCommand {
         let deadline = ContinuousClock.now + .seconds(wait)
         while wait > 0, let reason = try await ask(ControlMessage(("command", "cluster")), directory)["not_ready"] {
             guard ContinuousClock.now < deadline else {
-                printError("aviaryctl: the request was accepted, but the server does not serve yet: \(reason)")
-                throw ExitCode.unavailable
+                throw ExitCode.unavailable.printing(
+                    "the request was accepted, but the server does not serve yet: \(reason)")
             }
             try await Task.sleep(for: .milliseconds(50))
         }

@@ -76,7 +76,7 @@ struct EditCommand: AsyncParsableCommand {
     /// its cluster. Opening a directory that was never started would bootstrap a new cluster, and editing one replica
     /// of a larger cluster would make it diverge from its peers.
     private static func requireSoleVoter(_ place: DirectoryOptions) throws -> Incarnation {
-        do throws(EngineError) {
+        try exitingOnEngineError {
             let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
             if directory.hasLog, directory.state.isSoleVoter { return directory.state.identity.incarnation }
             let reason =
@@ -87,9 +87,6 @@ struct EditCommand: AsyncParsableCommand {
                 """
                 : "the directory was never started; start the server once first"
             throw EngineError(.directoryNotUsable, "\(place.directory): \(reason)")
-        } catch {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(error)
         }
     }
 

@@ -32,7 +32,7 @@ struct ImportCommand: ParsableCommand {
     var logDirectory: String?
 
     func run() throws {
-        do throws(EngineError) {
+        try exitingOnEngineError {
             var (count, ephemeralCount, progress) = (0, 0, ProgressReporter())
             let now = WallClockTime(rawValue: Int64(Date().timeIntervalSince1970 * 1_000))
             let new = NewDirectory(directory, logDirectory: logDirectory)
@@ -57,9 +57,6 @@ struct ImportCommand: ParsableCommand {
             }
             if ephemeralCount > 0 { print("skipped \(ephemeralCount) ephemeral znodes") }
             print("\(directory): imported \(count) znodes; ready to start; base \(base.text)")
-        } catch {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(error)
         }
     }
 }

@@ -61,7 +61,6 @@ struct LiveImport {
     private struct Known {
         var path: String
         var node: MirroredTree.Node?
-        var childCount: Int
     }
 
     /// Scans the whole tree once.
@@ -73,7 +72,7 @@ struct LiveImport {
             var batch: [Known] = []
             while batch.count < Self.requestCountMax, let path = waiting.popLast() {
                 let node = try mirror.znode(at: Array(path.utf8))
-                batch.append(Known(path: path, node: node, childCount: Int(node?.childCount ?? 0)))
+                batch.append(Known(path: path, node: node))
             }
             let client = client
             let questions = batch

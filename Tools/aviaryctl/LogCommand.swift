@@ -71,16 +71,13 @@ struct LogCommand: ParsableCommand {
             _ filter: CommandHistory.Filter, withResults: Bool = true,
             _ body: (CommandHistory) throws(EngineError) -> Void
         ) throws {
-            let history: CommandHistory
-            do throws(EngineError) {
+            let history = try exitingOnEngineError {
                 let directory = try StoppedDirectory.history(
                     at: place.directory, logDirectory: place.logDirectory, archive: past.archive,
                     scratch: scratch.prefix)
-                history = try CommandHistory(directory, filter, withResults: withResults, scratch: scratch.prefix)
+                let history = try CommandHistory(directory, filter, withResults: withResults, scratch: scratch.prefix)
                 try body(history)
-            } catch {
-                printError("aviaryctl: \(error)")
-                throw ExitCode(error)
+                return history
             }
             let period = history.period.map { "from \($0.lowerBound.utcText) to \($0.upperBound.utcText)" }
             printError(period.map { "searched the log \($0)" } ?? "the log has no commands in the selected range")
@@ -256,11 +253,9 @@ extension LoggedCommand {
 struct GroupStatistics {
     private(set) var count: UInt64 = 0
     private(set) var byteCount: UInt64 = 0
-    private(set) var recordCount: UInt64 = 0
     private var last: UInt64?
 
     mutating func add(_ record: StoppedLog.WrittenRecord) {
-        recordCount += 1
         guard record.group != last else { return }
         last = record.group
         count += 1

@@ -1,5 +1,7 @@
+import ArgumentParser
 import CoreTypes
 import Glibc
+import ReplicaEngine
 import ToolOutput
 
 /// Escapes control characters in user data, so that it prints safely on one terminal line.
@@ -57,5 +59,22 @@ struct LineBuffer {
             }
         }
         bytes.removeAll(keepingCapacity: true)
+    }
+}
+
+extension ExitCode {
+    /// Prints an error message, and returns this exit code for the caller to throw.
+    func printing(_ message: String) -> ExitCode {
+        printError("aviaryctl: \(message)")
+        return self
+    }
+}
+
+/// Runs `body`. If it throws an engine error, prints that error and throws its exit code.
+func exitingOnEngineError<Value>(_ body: () throws -> Value) throws -> Value {
+    do {
+        return try body()
+    } catch let error as EngineError {
+        throw ExitCode(error).printing("\(error)")
     }
 }

@@ -49,9 +49,7 @@ struct RepairCommand: ParsableCommand {
     }
 
     func run() throws {
-        var isWhole = true
-        var isBeyondRepair = false
-        do throws(EngineError) {
+        try exitingOnEngineError {
             var others: [StoppedDirectory] = []
             for (index, path) in from.enumerated() {
                 let log = fromLogDirectories.isEmpty ? nil : fromLogDirectories[index]
@@ -65,14 +63,9 @@ struct RepairCommand: ParsableCommand {
             let isWanted = !isDryRun && !plan.steps.isEmpty && agrees(plan)
             if isWanted { for step in plan.steps { done.append(try repair.run(step)) } }
             report(plan, done, isWanted: isWanted)
-            isBeyondRepair = !plan.obstacles.isEmpty
-            isWhole = plan.obstacles.isEmpty && (plan.steps.isEmpty || isWanted)
-        } catch {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(error)
+            if !plan.obstacles.isEmpty { throw ExitCode.lossy }
+            if !plan.steps.isEmpty, !isWanted { throw ExitCode.damaged }
         }
-        if isBeyondRepair { throw ExitCode.lossy }
-        if !isWhole { throw ExitCode.damaged }
     }
 
     /// Asks for confirmation. Returns true without asking if `--yes` was given or standard input is not a terminal.

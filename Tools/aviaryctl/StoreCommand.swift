@@ -33,7 +33,7 @@ struct StoreCommand: ParsableCommand {
     static func run(_ place: SourceOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void)
         throws
     {
-        do {
+        try exitingOnEngineError {
             var source = place.znodes
             source.mustBeFinal = !allowsEarlierState
             let (tree, isWhole) = try source.openAvailable()
@@ -48,9 +48,6 @@ struct StoreCommand: ParsableCommand {
             }
             try body(tree)
             if !isWhole { throw ExitCode.damaged }
-        } catch let error as EngineError {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(error)
         }
     }
 
@@ -81,8 +78,7 @@ struct StoreCommand: ParsableCommand {
     }
 
     static func missing(_ path: String) -> ExitCode {
-        printError("aviaryctl: \(shown(path.utf8)): the znode does not exist")
-        return ExitCode(66)
+        ExitCode(66).printing("\(shown(path.utf8)): the znode does not exist")
     }
 
     struct Tree: ParsableCommand {

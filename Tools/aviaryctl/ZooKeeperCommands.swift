@@ -68,16 +68,13 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
 
     func run() async throws {
         if live { return try await copyLive() }
-        do throws(EngineError) {
+        try exitingOnEngineError {
             let report = try ZooKeeperImport(from: source, logSource: logSource, scratch: scratch.path)
                 .run(into: NewDirectory(directory, logDirectory: logDirectory)) { printError($0) }
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
             if report.digest == .differs {
                 throw EngineError(.damaged, "the imported tree does not match ZooKeeper's digest; do not use it")
             }
-        } catch {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(error)
         }
     }
 
@@ -126,8 +123,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             if let warning { print("warning: \(warning)") }
             print("\(directory): imported; start the server and point the clients at it; base \(base.text)")
         } catch let error as EngineError {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(error)
+            throw ExitCode(error).printing("\(error)")
         } catch let error as AviaryError {
             printError("aviaryctl: \(error.message)")
             switch error.code {

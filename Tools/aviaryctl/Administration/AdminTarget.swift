@@ -58,8 +58,7 @@ struct AdminTarget: ParsableArguments {
                 or --tls, or give the data directory on the server's machine
                 """
         }
-        printError("aviaryctl: \(server.servers): \(shown(reason.utf8))")
-        throw ExitCode(1)
+        throw ExitCode(1).printing("\(server.servers): \(shown(reason.utf8))")
     }
 }
 

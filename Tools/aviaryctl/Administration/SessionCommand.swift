@@ -46,7 +46,7 @@ struct SessionCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Print a session and its first 100 ephemeral znodes.",
             discussion: "The znodes are omitted if there are more than 10,000.\n\n\(scope)")
-        @Argument(help: "The session ID, in decimal or with 0x.") var id: SessionArgument
+        @Argument(help: "The session ID, in decimal or with 0x.") var id: SessionNumber
         @OptionGroup var target: AdminTarget
         @Flag(help: "Print one JSON object.") var json = false
 
@@ -73,13 +73,13 @@ struct SessionCommand: AsyncParsableCommand {
 
                 \(AdminTarget.discussion)
                 """)
-        @Argument(help: "The session ID, in decimal or with 0x.") var id: SessionArgument
+        @Argument(help: "The session ID, in decimal or with 0x.") var id: SessionNumber
         @OptionGroup var target: AdminTarget
         @Flag(help: "Print one JSON object.") var json = false
 
         func run() async throws {
             try await target.withOne { send in
-                let (request, name) = (id.request("expire-session"), hexadecimal(id.value))
+                let (request, name) = (id.request("expire-session"), hexadecimal(id.rawValue))
                 guard try await send(request)["session"] != nil else { throw id.reportMissing() }
                 let deadline = ContinuousClock.now + .seconds(target.server.timeout)
                 repeat {
@@ -100,22 +100,11 @@ struct SessionCommand: AsyncParsableCommand {
     }
 }
 
-/// A session ID on the command line.
-struct SessionArgument: ExpressibleByArgument {
-    let value: UInt64
-
-    init?(argument: String) {
-        guard let value = argument.hasPrefix("0x") ? UInt64(argument.dropFirst(2), radix: 16) : UInt64(argument) else {
-            return nil
-        }
-        self.value = value
-    }
-
-    func request(_ command: String) -> ControlMessage { ControlMessage(("command", command), ("id", "\(value)")) }
+extension SessionNumber {
+    func request(_ command: String) -> ControlMessage { ControlMessage(("command", command), ("id", "\(rawValue)")) }
 
     func reportMissing() -> ExitCode {
-        printError("aviaryctl: session \(hexadecimal(value)) does not exist; see aviaryctl session list")
-        return ExitCode(66)
+        ExitCode(66).printing("session \(hexadecimal(rawValue)) does not exist; see aviaryctl session list")
     }
 }
 
@@ -130,7 +119,7 @@ private struct SessionRecords {
         var rest = response.fields[...]
         while let start = rest.lastIndex(where: { $0.name == "session" }) {
             let record = ControlMessage(rest[start...].map { ($0.name, $0.value) })
-            if let id = SessionArgument(argument: rest[start].value)?.value, records[id]?["client"] == nil {
+            if let id = SessionNumber(argument: rest[start].value)?.rawValue, records[id]?["client"] == nil {
                 records[id] = record
             }
             rest = rest[..<start]

@@ -40,7 +40,6 @@ struct SecretFile {
     }
 
     func failure(_ reason: String, status: Int32 = 73) -> ExitCode {
-        printError("aviaryctl: \(path): \(reason)")
-        return ExitCode(status)
+        ExitCode(status).printing("\(path): \(reason)")
     }
 }

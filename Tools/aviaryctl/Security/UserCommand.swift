@@ -83,8 +83,7 @@ struct UserCommand: ParsableCommand {
         do throws(LoginError) {
             return (text, try UserFile(parsing: text, file: path))
         } catch {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(65)
+            throw ExitCode(65).printing("\(error)")
         }
     }
 

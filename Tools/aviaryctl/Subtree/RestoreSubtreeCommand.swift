@@ -69,8 +69,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
                 if !dryRun { report(try await restore(saved, client, total: plan.all)) }
             }
         } catch let error as EngineError {
-            printError("aviaryctl: \(error)")
-            throw ExitCode(error)
+            throw ExitCode(error).printing("\(error)")
         }
     }
 
@@ -91,9 +90,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             progress.note("comparing", totals.all, of: nil, "znodes")
         }
         guard totals.all > 0 else {
-            printError(
-                "aviaryctl: \(shown(path.utf8)) is not in the source; choose a point in time before its deletion")
-            throw ExitCode(66)
+            throw ExitCode(66).printing(
+                "\(shown(path.utf8)) is not in the source; choose a point in time before its deletion")
         }
         return totals
     }
@@ -119,10 +117,9 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
 
     private func refuseConflicts(_ totals: Totals, _ state: String) throws {
         guard onConflict == .fail, totals.conflicts > 0 else { return }
-        printError(
-            "aviaryctl: \(totals.conflicts) znodes differ from the source; \(state); pass --on-conflict keep or "
+        throw ExitCode(1).printing(
+            "\(totals.conflicts) znodes differ from the source; \(state); pass --on-conflict keep or "
                 + "overwrite, or restore --into another path")
-        throw ExitCode(1)
     }
 
     /// Describes a conflict, and in a dry run also a missing znode, in the format of `snapshot diff`.
