@@ -102,10 +102,8 @@ package final class MirroredTree {
         try tree.writeCheckpoint()
         return try directory.make { path throws(EngineError) in
             try EngineError.ofStore { () throws(StoreError) in try tree.store.copy(to: path) { _ in true } }
-            do throws(FileError) {
+            try EngineError.ofFiles("cannot sync the new store") { () throws(FileError) in
                 try RealFileSystem().syncDirectory(path)
-            } catch {
-                throw EngineError(file: error, purpose: "cannot sync the new store")
             }
             let made = try StoppedTree(nil, try StoppedTree.openStore(in: path, isReadOnly: false), isScratch: true)
             made.tree.endImport(slot: Slot(rawValue: 1), lastZxid: lastZxid, lastTime: lastTime)

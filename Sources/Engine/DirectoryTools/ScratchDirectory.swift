@@ -26,10 +26,8 @@ package final class ScratchDirectory: Sendable {
 
     /// Unlinks the directory's files. Open files stay usable, and leave nothing behind if the process is killed.
     package func empty() throws(EngineError) {
-        do throws(FileError) {
+        try EngineError.ofFiles("cannot remove the temporary files") { () throws(FileError) in
             try fileSystem.removeContents(of: path)
-        } catch {
-            throw EngineError(file: error, purpose: "cannot remove the temporary files")
         }
     }
 }

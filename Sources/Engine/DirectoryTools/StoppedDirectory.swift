@@ -147,14 +147,12 @@ package final class StoppedDirectory {
     private static func onlyFolder(_ place: FilePath) throws(EngineError) -> FilePath {
         let fileSystem = RealFileSystem()
         var found: [FilePath] = []
-        do throws(FileError) {
+        try EngineError.ofFiles("\(place) cannot be read") { () throws(FileError) in
             // Skip entries that cannot be listed, because they may be unrelated.
             for folder in [place] + (try fileSystem.list(place).map { place.appending($0) }) {
                 let names = (try? fileSystem.list(folder)) ?? []
                 if names.contains(where: isArchived) { found.append(folder) }
             }
-        } catch {
-            throw EngineError(file: error, purpose: "\(place) cannot be read")
         }
         guard let folder = found.first else {
             throw EngineError(
@@ -263,6 +261,16 @@ package final class StoppedDirectory {
 }
 
 extension EngineError {
+    /// Runs file operations, and converts their error.
+    static func ofFiles<Result>(_ purpose: String, _ body: () throws(FileError) -> Result) throws(EngineError) -> Result
+    {
+        do throws(FileError) {
+            return try body()
+        } catch {
+            throw EngineError(file: error, purpose: purpose)
+        }
+    }
+
     /// Runs `body`, and converts its `SnapshotError`.
     static func ofSnapshots<Result>(_ body: () throws(SnapshotError) -> Result) throws(EngineError) -> Result {
         do throws(SnapshotError) {

@@ -149,10 +149,8 @@ package struct DirectoryRepair {
         {
             return true
         }
-        do throws(FileError) {
+        try EngineError.ofFiles("cannot remove the files of an earlier repair") { () throws(FileError) in
             try fileSystem.removeAll(made)
-        } catch {
-            throw EngineError(file: error, purpose: "cannot remove the files of an earlier repair")
         }
         return false
     }
@@ -404,7 +402,7 @@ package struct DirectoryRepair {
     /// Moves files into a new folder, oldest first, so that the log never has a gap.
     private func setAside(_ files: [FilePath], in place: FilePath) throws(EngineError) -> String {
         var (folder, number) = (place.appending("damaged"), 1)
-        do throws(FileError) {
+        try EngineError.ofFiles("cannot move the corrupt files aside") { () throws(FileError) in
             while try fileSystem.exists(folder) {
                 number += 1
                 folder = place.appending("damaged-\(number)")
@@ -415,8 +413,6 @@ package struct DirectoryRepair {
                 try fileSystem.syncDirectory(folder)
                 try fileSystem.syncDirectory(file.removingLastComponent())
             }
-        } catch {
-            throw EngineError(file: error, purpose: "cannot move the corrupt files aside")
         }
         return "\(files.count) corrupt or obsolete files were moved to \(folder)"
     }

@@ -61,11 +61,9 @@ extension StoppedDirectory {
 
     /// The files of the log that precede a segment, oldest first.
     func segments(before first: FilePath) throws(EngineError) -> [FilePath] {
-        do throws(FileError) {
+        try EngineError.ofFiles("cannot read the transaction log") { () throws(FileError) in
             let names = try directory.fileSystem.list(directory.logPath).filter { $0.hasPrefix("log-") }
             return names.map { directory.logPath.appending($0) }.filter { $0.string < first.string }
-        } catch {
-            throw EngineError(file: error, purpose: "cannot read the transaction log")
         }
     }
 }

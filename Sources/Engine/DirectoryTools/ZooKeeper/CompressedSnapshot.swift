@@ -97,10 +97,6 @@ struct CompressedSnapshot {
     }
 
     private func file<Value>(_ body: () throws(FileError) -> Value) throws(EngineError) -> Value {
-        do throws(FileError) {
-            return try body()
-        } catch {
-            throw EngineError(file: error, purpose: "cannot decompress a snapshot")
-        }
+        try EngineError.ofFiles("cannot decompress a snapshot", body)
     }
 }

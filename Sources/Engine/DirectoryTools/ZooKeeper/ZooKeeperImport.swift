@@ -202,8 +202,8 @@ package struct ZooKeeperImport {
 
     /// Returns the files whose names are `prefix` followed by a zxid, sorted by zxid.
     func files(_ prefix: String, in directory: FilePath) throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
-        do throws(FileError) {
-            return try fileSystem.list(directory).compactMap { name in
+        try EngineError.ofFiles("ZooKeeper's files cannot be listed") { () throws(FileError) in
+            try fileSystem.list(directory).compactMap { name in
                 // Ignore the extension of a compressed file.
                 let number = name.dropFirst(prefix.count).prefix { $0 != "." }
                 guard name.hasPrefix(prefix), let zxid = UInt64(number, radix: 16),
@@ -211,8 +211,6 @@ package struct ZooKeeperImport {
                 else { return nil }
                 return (directory.appending(name), zxid)
             }.sorted { $0.zxid < $1.zxid }
-        } catch {
-            throw EngineError(file: error, purpose: "ZooKeeper's files cannot be listed")
         }
     }
 }
