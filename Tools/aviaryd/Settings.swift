@@ -15,7 +15,6 @@ struct Settings {
     /// The server and the peer secret, if the configuration has exactly one `server.N` line. Otherwise nil.
     var onlyServer: (member: ConfiguredServer, secret: PeerSecret?)?
     var engine: EngineOptions
-    var isUnsafe: Bool
     /// The cluster settings, or nil for a standalone server.
     var cluster: ClusterSettings?
     var warnings: [ConfigurationNote] = []
@@ -42,7 +41,6 @@ struct Settings {
             server.administration = nil
         }
         engine = EngineOptions()
-        self.isUnsafe = isUnsafe
         warnings = file?.warnings ?? []
         try Settings.apply(clients, to: &server)
         try readCluster(options, clients: clients, file: file)
@@ -207,12 +205,7 @@ struct Settings {
         if let count = try number(options.maxClientConnections, 0...1_000_000, "max-client-connections") {
             server.connectionsPerAddressMax = count
         }
-        if let bytes = try number(
-            options.maxFrameBytes,
-            ServerConfiguration.frameByteCountRange
-                .lowerBound...ServerConfiguration
-                .frameByteCountRange.upperBound, "max-frame-bytes")
-        {
+        if let bytes = try number(options.maxFrameBytes, ServerConfiguration.frameByteCountRange, "max-frame-bytes") {
             server.frameByteCountMax = bytes
         }
         if let port = try number(options.adminPort, 0...65_535, "admin-port") {

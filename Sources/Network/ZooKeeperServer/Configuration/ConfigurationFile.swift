@@ -42,8 +42,6 @@ package struct ConfigurationFile: Equatable, Sendable {
     package internal(set) var servers: [ServerEntry] = []
     /// `aviary.peerSecretFile`.
     package internal(set) var peerSecretFile: String?
-    /// The line number of `aviary.peerSecretFile`, for error messages; 0 if it is not set.
-    package internal(set) var peerSecretLine = 0
     /// `quorumListenOnAllIPs`.
     package internal(set) var listensForPeersEverywhere = false
     /// `electionPortBindRetry`; 0 for no limit.

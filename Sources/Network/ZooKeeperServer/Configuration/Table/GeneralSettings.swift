@@ -117,12 +117,7 @@ enum GeneralSettings {
             .entry { $0.peerListenRetryCount = Int($1.value).flatMap { count in count >= 0 ? count : nil } }.orProperty,
             note:
                 "The seconds for which a start waits for the server's own host name. The default is 60; 0 is no limit."),
-        .own(
-            "aviary.peerSecretFile",
-            .entry { file, entry in
-                file.peerSecretFile = file.text(entry, "the path of the peer secret file")
-                file.peerSecretLine = entry.line
-            }),
+        .own("aviary.peerSecretFile", .text("the path of the peer secret file") { $0.peerSecretFile = $1 }),
         .own(
             "\(ClusterPolicy.groupPrefix)* \(ClusterPolicy.leadersKey) \(ClusterPolicy.neverLeadKey) "
                 + ClusterPolicy.leaseKey, .entry(takePolicy).orDynamicFile),
