@@ -18,20 +18,12 @@ final class KeyedLock: Sendable {
 
     func take(_ name: String) async throws(AviaryError) -> Guard {
         let turn = Guard(owner: self, name: name)
-        if takeAtOnce(name) { return turn }
+        if take(name, orQueue: nil) { return turn }
         let result = await LimitedCall.run { (late: Guard) in
             late.end()
         } _: { [self] in
             await withUnsafeContinuation { continuation in
-                let isFree = waiting.withLock { waiting in
-                    if waiting[name] == nil {
-                        waiting[name] = []
-                        return true
-                    }
-                    waiting[name]?.append(continuation)
-                    return false
-                }
-                if isFree { continuation.resume() }
+                if take(name, orQueue: continuation) { continuation.resume() }
             }
             return turn
         }
@@ -39,8 +31,9 @@ final class KeyedLock: Sendable {
         return result
     }
 
-    private func takeAtOnce(_ name: String) -> Bool {
+    private func take(_ name: String, orQueue continuation: UnsafeContinuation<Void, Never>?) -> Bool {
         waiting.withLock { waiting in
+            if let continuation { waiting[name]?.append(continuation) }
             guard waiting[name] == nil else { return false }
             waiting[name] = []
             return true
