@@ -49,11 +49,7 @@ struct BystanderCommand: ParsableCommand {
         try check(rounds, in: 1...10_000, "--rounds")
         try check(seconds, in: 0.01...300, "--seconds")
         _ = try benchmark()
-        try validating {
-            for recipe in try choice.managedZnodeServers(servers) where recipe.tls != nil {
-                throw BenchmarkError("\(recipe.name) is not supported by this command; use a server without TLS")
-            }
-        }
+        try validating { try choice.plaintextZnodeServers(servers) }
     }
 
     private func benchmark() throws -> BystanderBenchmark {

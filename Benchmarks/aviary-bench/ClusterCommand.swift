@@ -13,20 +13,7 @@ struct ClusterCommand: ParsableCommand {
             --directory, and stops them after the run. All processes and the load generator share this machine's \
             CPUs and disk. The results therefore show the cost of a write, not the performance of three machines.
 
-            Servers:
-              aviaryd           the aviaryd in this tool's directory
-              zookeeper         Debian's package with default settings
-              zookeeper-tuned   ZooKeeper tuned for this load (see --json);
-                                writes are still synced
-              etcd              Debian's etcd-server with default settings;
-                                supports set, get, mixed and zipf; reads are
-                                linearizable
-              etcd-tuned        etcd with local reads and less garbage
-                                collection
-              floor             a minimal baseline; see 'help floor-server'
-              NAME=PATH         another aviaryd, such as an earlier build
-              NAME=HOST:PORT,HOST:PORT,...
-                                a cluster that is already running
+            \(ComparisonHelp.servers)
 
             --connect selects the replicas that clients connect to. "spread" uses all replicas round-robin, starting \
             with the leader, so a single connection goes to the leader. "leader" and "followers" use only those \
@@ -70,29 +57,21 @@ struct ClusterCommand: ParsableCommand {
         name: .customLong("require-fresh"),
         help: "Exit with 2 if reads are stale more often than with the best ZooKeeper.")
     var mustBeFresh = false
-    @OptionGroup var options: ComparisonOptions
-    @OptionGroup var bounds: RequireOptions
-    @OptionGroup var delays: DelayOptions
-    @OptionGroup var choice: ServerChoice
-    @OptionGroup var common: CommonOptions
+    @OptionGroup var comparison: ComparisonRun
 
     func validate() throws {
         guard freshReadCount >= 0, !mustBeFresh || freshReadCount > 0 else {
             throw ValidationError("--fresh-reads must not be negative, and must be at least 1 with --require-fresh")
         }
         guard replicas >= 2 else { throw ValidationError("--replicas must be at least 2") }
-        try validating(comparison)
+        try validating {
+            try comparison.options.workloads(workloads, for: comparison.recipes(servers, replicaCount: replicas))
+        }
     }
 
-    private func comparison() throws -> ComparisonRun {
-        let recipes = try choice.recipes(
-            servers, replicaCount: replicas, valueByteCount: options.valueByteCount)
-        return ComparisonRun(
-            title: "cluster", recipes: try delays.added(to: recipes),
-            workloads: try options.workloads(workloads, for: recipes),
-            placement: connect, options: options, bounds: bounds,
-            common: common, replicaCount: replicas, freshReadCount: freshReadCount, mustBeFresh: mustBeFresh)
+    func run() throws {
+        try comparison.run(
+            "cluster", comparison.recipes(servers, replicaCount: replicas), workloads, placement: connect,
+            freshReadCount: freshReadCount, mustBeFresh: mustBeFresh)
     }
-
-    func run() throws { try comparison().run() }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
 import CoreTypes
+import Glibc
 import ToolOutput
 
 /// The options shared by the measuring subcommands.
@@ -57,10 +58,19 @@ struct CommonOptions: ParsableArguments {
     }
 
     /// Prints findings as tables, and publishes them.
-    func show(_ title: String, _ findings: Findings) throws {
+    ///
+    /// - Parameter requiresGoals: whether to exit with 2 if a goal is missed.
+    func show(_ title: String, _ findings: Findings, requiresGoals: Bool = false) throws {
         let machine = MachineDescription(directory: try ScratchDirectory.absolute(directory))
         print(machine.lines + [""] + findings.lines)
         try publish(title, findings, machine)
+        if requiresGoals && !findings.goals.allSatisfy(\.holds) { throw ExitCode(2) }
+    }
+
+    /// Prints whether a bound is met, and returns `holds`.
+    func verdict(_ holds: Bool, _ bound: String) -> Bool {
+        print(["\(holds ? "met" : "MISSED"): \(bound)"])
+        return holds
     }
 
     /// Prints human-readable lines, unless `--json` is set.
@@ -70,3 +80,6 @@ struct CommonOptions: ParsableArguments {
         flushOutput()
     }
 }
+
+/// Flushes standard output, which is buffered when it is a pipe.
+func flushOutput() { fflush(nil) }

@@ -1,5 +1,25 @@
 /// Help text shared by the comparison commands.
 enum ComparisonHelp {
+    static let servers = """
+        Servers:
+          aviaryd           the aviaryd in this tool's directory
+          zookeeper         Debian's package with default settings
+          zookeeper-tuned   ZooKeeper tuned for this load (see --json)
+          aviaryd-tls, zookeeper-tls, zookeeper-tuned-tls, NAME-tls=PATH
+                            the same servers with mutual TLS, all using one
+                            version and one cipher
+          floor             a minimal baseline; see 'help floor-server'
+          etcd              Debian's etcd-server with default settings;
+                            supports set, get, mixed and zipf; reads are
+                            linearizable
+          etcd-tuned        etcd with local reads and less garbage
+                            collection
+          NAME=PATH         another aviaryd, such as an earlier build
+          NAME=HOST:PORT[,HOST:PORT...]
+                            a running server or cluster; connections
+                            are spread over the addresses
+        """
+
     static let workloads = """
         A workload is KIND/CONNECTIONSxOUTSTANDING[/BYTES][@RATE]. set/16x8 keeps 8 sets in flight on each of 16 \
         connections, and set/16x8/1024 uses 1024-byte values. set/16x64@20000 is an open loop: it schedules \

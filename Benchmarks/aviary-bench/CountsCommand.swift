@@ -34,8 +34,6 @@ struct CountsCommand: ParsableCommand {
         let bounds = try limits.map(Experiment.countLimits) ?? []
         var experiment = try Experiment([choice.recipe("aviaryd")], .init(), directory: common.prepareDirectory())
         experiment.options.roundCount = rounds
-        let findings = try experiment.counts(requestCount: requests, limits: bounds)
-        try common.show("counts", findings)
-        if !findings.goals.allSatisfy(\.holds) { throw ExitCode(2) }
+        try common.show("counts", experiment.counts(requestCount: requests, limits: bounds), requiresGoals: true)
     }
 }

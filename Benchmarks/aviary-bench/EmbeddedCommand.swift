@@ -1,8 +1,6 @@
 import ArgumentParser
-import Aviary
 import BenchmarkSupport
 import CoreTypes
-import ToolOutput
 
 /// Compares the embedded library with its disk and LMDB baselines.
 struct EmbeddedCommand: AsyncParsableCommand {
@@ -65,15 +63,10 @@ struct EmbeddedCommand: AsyncParsableCommand {
     func validate() throws {
         try check(seconds, in: 0.001...86_400, "--seconds")
         if let feedSlices { try check(feedSlices, in: 2...100_000, "--feed-slices") }
-        guard 1000...10_000_000 ~= keys, rounds >= 1, writers >= 1, 1...keys ~= deltaKeyCount,
-            8...1_000_000 ~= valueByteCount
-        else {
-            throw ValidationError(
-                """
-                --keys must be 1000 to 10,000,000, --delta-keys 1 to --keys, --value-bytes 8 to 1,000,000, and --rounds \
-                and --writers at least 1
-                """)
-        }
+        try check(keys, in: 1000...10_000_000, "--keys")
+        try check(deltaKeyCount, in: 1...keys, "--delta-keys")
+        try check(valueByteCount, in: 8...1_000_000, "--value-bytes")
+        guard rounds >= 1, writers >= 1 else { throw ValidationError("--rounds and --writers must be at least 1") }
         guard rows == 0 || 100...10_000_000 ~= rows else {
             throw ValidationError("--rows must be 0, or 100 to 10,000,000")
         }
@@ -88,14 +81,17 @@ struct EmbeddedCommand: AsyncParsableCommand {
         common.print(machine.lines)
         let comparison = try await compareWithSQLite(in: directory)
         common.print(["\(keys) znodes of \(valueByteCount) bytes at depth 3, \(rounds) rounds", ""])
-        try report(await measure(in: directory), comparison, machine)
+        let measurement = try EmbeddedMeasurement(
+            directory: directory, keyCount: keys, valueByteCount: valueByteCount, nanoseconds: UInt64(seconds * 1e9),
+            writerCount: writers)
+        try report(await measurement.run(roundCount: rounds, deltaKeyCount: deltaKeyCount), comparison, machine)
     }
 
     private func compareWithSQLite(in directory: String) async throws -> [(String, JSONValue)] {
         guard rows > 0 else { return [("sqlite", .object([])), ("feed", .list([]))] }
         var work = SQLiteComparison(
             directory: "\(directory)/sqlite-comparison", keys: (0..<rows).map { "/rows/\(10_000_000 + $0)" },
-            valueByteCount: 100, writerCount: writers, nanoseconds: UInt64(seconds * 1e9))
+            writerCount: writers, nanoseconds: UInt64(seconds * 1e9))
         let results = try await work.run(roundCount: rounds)
         common.print(["\(rows) rows of 100 bytes, \(writers) concurrent writers, \(rounds) rounds", results.text, ""])
         work.nanoseconds /= 4
@@ -104,111 +100,20 @@ struct EmbeddedCommand: AsyncParsableCommand {
         return [("sqlite", results.json), ("feed", feed.json)]
     }
 
-    func measure(in directory: String) async throws -> EmbeddedRounds {
-        var options = StoreOptions()
-        options.checkpointIntervalSeconds = 3600
-        let measurement = try EmbeddedMeasurement(
-            directory: directory, keyCount: keys, valueByteCount: valueByteCount,
-            nanoseconds: UInt64(seconds * 1e9), options: options)
-        ProgressReporter.step("creating \(keys) znodes")
-        try await measurement.prepare()
-        let scratch = "\(directory)/lmdb-floor"
-        defer {
-            ScratchDirectory.remove(scratch)
-            ScratchDirectory.remove(measurement.storeDirectory)
-        }
-        let lmdb = try LMDBBaseline(.path, directory: scratch, keyCount: keys, rowByteCount: valueByteCount + 40)
-        _ = try lmdb.load()
-        var figures = EmbeddedRounds()
-        for round in 0..<rounds { try await self.round(round, measurement, lmdb, directory, &figures) }
-        return figures
-    }
-
-    private func round(
-        _ round: Int, _ measurement: EmbeddedMeasurement, _ lmdb: LMDBBaseline, _ directory: String,
-        _ figures: inout EmbeddedRounds
-    ) async throws {
-        let seed = UInt64(round) * 1000
-        let (machine, own, startedAt) = (ProcessorUse.now, ProcessUsage.own, monotonicNanoseconds())
-        let store = try await MetadataStore.open(measurement.storeDirectory, options: measurement.options)
-        figures.rawGets.append(try lmdb.get(paths: measurement.paths, nanoseconds: measurement.nanoseconds).rate)
-        figures.storeGets.append(try measurement.gets(store, keyCount: keys, seed: seed))
-        figures.bareWrite.append(
-            try DiskBaseline.measure(
-                .directSynchronous, byteCount: 4096, directory: directory, nanoseconds: measurement.nanoseconds))
-        let bare = MinimalStore(directory: directory, lmdb: lmdb)
-        figures.bareStoreWriter.append(try bare.oneWriter(nanoseconds: measurement.nanoseconds))
-        figures.oneWriter.append(try await measurement.oneWriter(store, keys: 0..<keys, seed: seed + 1))
-        figures.emptyCode.append(try CodeBaseline.measure(directory: directory, nanoseconds: measurement.nanoseconds))
-        let group = try DiskBaseline.measure(
-            .directSynchronous, byteCount: groupByteCount, directory: directory, nanoseconds: measurement.nanoseconds)
-        figures.bareGroups.append(32e9 / group.mean)
-        figures.bareStoreWriters.append(
-            try await bare.manyWriters(
-                count: writers, setByteCount: setByteCount,
-                nanoseconds: measurement.nanoseconds))
-        let syncsBefore = try await store.status().syncCount
-        let many = try await measurement.manyWriters(store, count: writers, isOwn: false, seed: seed + 2)
-        let syncs = try await store.status().syncCount - syncsBefore
-        figures.manyWriters.append(many.rate)
-        figures.manyLatencies.append(many.latencies)
-        figures.syncsPerWrite.append(Double(syncs) / Double(max(1, many.writeCount)))
-        let alone = try await measurement.manyWriters(store, count: writers, isOwn: true, seed: seed + 4)
-        figures.ownWriters.append(alone.rate)
-        figures.ownLatencies.append(alone.latencies)
-        for key in 0..<deltaKeyCount { try await fill(store, measurement, key) }
-        figures.deltaGets.append(try measurement.gets(store, keyCount: deltaKeyCount, seed: seed + 3))
-        try await store.close()
-        let busy = Double(ProcessorUse.now.busyNanoseconds - machine.busyNanoseconds)
-        let used = Double(ProcessUsage.own.since(own).processorNanoseconds)
-        figures.othersCPU.append(max(0, busy - used) / Double(monotonicNanoseconds() - startedAt))
-        ProgressReporter.step(
-            "round \(round + 1)/\(rounds): 1 writer \(time(figures.oneWriter)) (raw \(time(figures.bareWrite))),"
-                + " \(writers) writers \(rate(figures.ownWriters)) (own znodes), \(rate(figures.manyWriters)) (all)"
-                + " against raw \(rate(figures.bareGroups)), gets"
-                + " \(rate(figures.storeGets)), delta \(rate(figures.deltaGets)), raw \(rate(figures.rawGets))")
-    }
-
-    /// Writes the keys that will be read from the delta. Each multiple of 1000 writes one concurrent batch; other keys
-    /// do nothing.
-    private func fill(_ store: MetadataStore, _ measurement: EmbeddedMeasurement, _ key: Int) async throws {
-        guard key % 1000 == 0 else { return }
-        let value = LoadPlan.value(byteCount: valueByteCount)
-        let paths = measurement.paths
-        let end = min(key + 1000, deltaKeyCount)
-        try await withThrowingTaskGroup { group in
-            for number in key..<end { group.addTask { try await store.set(paths[number], value) } }
-            try await group.waitForAll()
-        }
-    }
-
-    /// The size of a set in the transaction log: 60 bytes of headers, the path and the value.
-    private var setByteCount: Int { 60 + 23 + valueByteCount }
-
-    /// The size of 32 sets, rounded up to whole blocks.
-    private var groupByteCount: Int { (32 * setByteCount + 4095) & ~4095 }
-
-    private func time(_ series: [LatencyHistogram]) -> String {
-        Format.time(Double(series.last?.percentile(0.5) ?? 0))
-    }
-
-    private func rate(_ series: [Double]) -> String { Format.rate(series.last ?? 0) }
-
     private func report(_ figures: EmbeddedRounds, _ comparison: [(String, JSONValue)], _ machine: MachineDescription)
         throws
     {
-        common.print(figures.lines(writerCount: writers) + [""])
+        common.print(figures.lines + [""])
         var isKept = true
         var verdicts: [JSONValue] = []
         for bound in try bounds() {
             let figure = figures.spread(bound.name).median
-            let holds = bound.holds(figure)
+            let holds = common.verdict(bound.limit.holds(figure), "\(bound) (\(Format.ratio(figure)))")
             isKept = isKept && holds
-            common.print(["\(holds ? "met" : "MISSED"): \(bound) (\(Format.ratio(figure)))"])
             verdicts.append(.object([("requirement", .text(bound.description)), ("holds", .flag(holds))]))
         }
         try common.publish(
-            "embedded", figures.findings(writerCount: writers), machine,
+            "embedded", figures.findings, machine,
             [
                 ("rounds", figures.json),
                 ("ratios", .object(Self.names.map { ($0, .rounded(figures.spread($0).median)) })),

@@ -1,6 +1,7 @@
 import Aviary
 import BenchmarkSupport
 import CoreTypes
+import ToolOutput
 
 /// Measures the embedded library in this process, in rounds that alternate with the baselines.
 struct EmbeddedMeasurement {
@@ -8,16 +9,16 @@ struct EmbeddedMeasurement {
     let keySpace: KeySpace
     let valueByteCount: Int
     let nanoseconds: UInt64
-    let options: StoreOptions
+    let writerCount: Int
     /// Precomputed, so that lookups in neither the store nor raw LMDB pay for building a string.
     let paths: [String]
     let composer: PathComposer
 
-    init(directory: String, keyCount: Int, valueByteCount: Int, nanoseconds: UInt64, options: StoreOptions) throws {
+    init(directory: String, keyCount: Int, valueByteCount: Int, nanoseconds: UInt64, writerCount: Int) throws {
         self.directory = directory
         self.valueByteCount = valueByteCount
         self.nanoseconds = nanoseconds
-        self.options = options
+        self.writerCount = writerCount
         let keySpace = try KeySpace(keyCount: keyCount)
         self.keySpace = keySpace
         composer = PathComposer(keySpace)
@@ -26,15 +27,90 @@ struct EmbeddedMeasurement {
 
     var storeDirectory: String { "\(directory)/embedded" }
 
+    private func open() async throws -> MetadataStore {
+        var options = StoreOptions()
+        options.checkpointIntervalSeconds = 3600
+        return try await MetadataStore.open(storeDirectory, options: options)
+    }
+
+    func run(roundCount: Int, deltaKeyCount: Int) async throws -> EmbeddedRounds {
+        ProgressReporter.step("creating \(paths.count) znodes")
+        defer { ScratchDirectory.remove(storeDirectory) }
+        try await prepare()
+        let minimal = try MinimalStore(directory: directory, keyCount: paths.count, valueByteCount: valueByteCount)
+        var figures = EmbeddedRounds(writerCount: writerCount)
+        func last(_ series: EmbeddedRounds.Series) -> String { series.unit.text(figures.values[series]?.last ?? 0) }
+        for number in 0..<roundCount {
+            try await round(seed: UInt64(number) * 1000, minimal, deltaKeyCount, &figures)
+            ProgressReporter.step(
+                "round \(number + 1)/\(roundCount): 1 writer \(last(.oneWriterP50)) (raw \(last(.bareWriteP50))),"
+                    + " \(writerCount) writers \(last(.ownWritersRate)) (own znodes), \(last(.manyWritersRate)) (all)"
+                    + " against raw \(last(.bareGroupsRate)), gets"
+                    + " \(last(.storeGetsRate)), delta \(last(.deltaGetsRate)), raw \(last(.rawGetsRate))")
+        }
+        return figures
+    }
+
+    private func round(seed: UInt64, _ minimal: MinimalStore, _ deltaKeyCount: Int, _ figures: inout EmbeddedRounds)
+        async throws
+    {
+        func add(_ series: EmbeddedRounds.Series, _ value: Double) { figures.values[series, default: []].append(value) }
+        func add(p50: EmbeddedRounds.Series? = nil, p99: EmbeddedRounds.Series, _ latencies: LatencyHistogram) {
+            if let p50 { add(p50, Double(latencies.percentile(0.5))) }
+            add(p99, Double(latencies.percentile(0.99)))
+        }
+        func rawWrites(_ size: Int) throws -> LatencyHistogram {
+            try DiskBaseline.measure(
+                .directSynchronous, byteCount: size, directory: directory, nanoseconds: nanoseconds)
+        }
+        // A set in the transaction log has 60 bytes of headers, the path and the value.
+        let setByteCount = 60 + 23 + valueByteCount
+        let (machine, own, startedAt) = (ProcessorUse.now, ProcessUsage.own, monotonicNanoseconds())
+        let store = try await open()
+        add(.rawGetsRate, try minimal.lmdb.get(paths: paths, nanoseconds: nanoseconds))
+        add(.storeGetsRate, try gets(store, keyCount: paths.count, seed: seed))
+        add(p50: .bareWriteP50, p99: .bareWriteP99, try rawWrites(4096))
+        add(p50: .minimalWriterP50, p99: .minimalWriterP99, try minimal.oneWriter(nanoseconds: nanoseconds))
+        add(p50: .oneWriterP50, p99: .oneWriterP99, try await oneWriter(store, keys: paths.indices, seed: seed + 1))
+        figures.emptyCode.append(try CodeBaseline.measure(directory: directory, nanoseconds: nanoseconds))
+        // Groups of 32 sets, rounded up to whole blocks.
+        add(.bareGroupsRate, try 32e9 / rawWrites((32 * setByteCount + 4095) & ~4095).mean)
+        add(
+            .minimalWritersRate,
+            try await minimal.manyWriters(count: writerCount, setByteCount: setByteCount, nanoseconds: nanoseconds))
+        let syncsBefore = try await store.status().syncCount
+        let many = try await manyWriters(store, isOwn: false, seed: seed + 2)
+        let syncs = try await store.status().syncCount - syncsBefore
+        add(.manyWritersRate, many.rate)
+        add(p99: .manyWritersP99, many.latencies)
+        add(.syncsPerWrite, Double(syncs) / Double(max(1, many.writeCount)))
+        let separate = try await manyWriters(store, isOwn: true, seed: seed + 4)
+        add(.ownWritersRate, separate.rate)
+        add(p99: .ownWritersP99, separate.latencies)
+        // Write the keys that will be read from the delta, in concurrent batches.
+        let value = LoadPlan.value(byteCount: valueByteCount)
+        for first in stride(from: 0, to: deltaKeyCount, by: 1000) {
+            try await withThrowingDiscardingTaskGroup { group in
+                for path in paths[first..<deltaKeyCount].prefix(1000) {
+                    group.addTask { _ = try await store.set(path, value) }
+                }
+            }
+        }
+        add(.deltaGetsRate, try gets(store, keyCount: deltaKeyCount, seed: seed + 3))
+        try await store.close()
+        let busy = Double(ProcessorUse.now.busyNanoseconds - machine.busyNanoseconds)
+        let used = Double(ProcessUsage.own.since(own).processorNanoseconds)
+        add(.othersCPU, max(0, busy - used) / Double(monotonicNanoseconds() - startedAt))
+    }
+
     /// Creates a store that contains all keys.
     func prepare() async throws {
         ScratchDirectory.remove(storeDirectory)
-        let store = try await MetadataStore.open(storeDirectory, options: options)
+        let store = try await open()
         for path in keySpace.ancestors { try await store.create(path) }
         for number in 0..<keySpace.directoryCount { try await store.create(keySpace.directoryPath(number)) }
         let value = LoadPlan.value(byteCount: valueByteCount)
-        let paths = self.paths
-        try await withThrowingTaskGroup { group in
+        try await withThrowingDiscardingTaskGroup { group in
             for first in 0..<256 {
                 group.addTask {
                     for key in stride(from: first, to: paths.count, by: 256) {
@@ -42,20 +118,26 @@ struct EmbeddedMeasurement {
                     }
                 }
             }
-            try await group.waitForAll()
         }
         try await store.close()
     }
 
     /// Returns the latencies of a single writer that sets random keys in `keys`, one at a time.
-    func oneWriter(_ store: MetadataStore, keys: Range<Int>, seed: UInt64) async throws -> LatencyHistogram {
+    ///
+    /// - Parameter sampling: the number of writes for each one that is timed.
+    func oneWriter(_ store: MetadataStore, keys: Range<Int>, seed: UInt64, sampling: Int = 1) async throws
+        -> LatencyHistogram
+    {
         var histogram = LatencyHistogram()
         var generator = SplitMix64(seed: seed)
         let value = LoadPlan.value(byteCount: valueByteCount)
         let end = monotonicNanoseconds() + nanoseconds
         var before = monotonicNanoseconds()
         while before < end {
-            try await store.set(composer.path(Int.random(in: keys, using: &generator)), value)
+            for number in 1...sampling {
+                if number == sampling, number > 1 { before = monotonicNanoseconds() }
+                try await store.set(composer.path(Int.random(in: keys, using: &generator)), value)
+            }
             let after = monotonicNanoseconds()
             histogram.record(after - before)
             before = after
@@ -63,54 +145,25 @@ struct EmbeddedMeasurement {
         return histogram
     }
 
-    /// The combined results of concurrent writers.
-    struct ManyWriters {
-        var writeCount = 0
-        var nanoseconds: UInt64 = 0
-        /// The latencies of a sample of the writes.
-        var latencies = LatencyHistogram()
-
-        var rate: Double { Double(writeCount) * 1e9 / Double(max(nanoseconds, 1)) }
-    }
-
-    /// Runs `count` concurrent writers, each with one set in flight.
+    /// Runs concurrent writers, each with one set in flight, and returns the latencies of a sample of their writes.
     ///
     /// - Parameter isOwn: if true, each writer sets its own znode. Otherwise all writers set random znodes.
-    func manyWriters(_ store: MetadataStore, count: Int, isOwn: Bool, seed: UInt64) async throws -> ManyWriters {
+    func manyWriters(_ store: MetadataStore, isOwn: Bool, seed: UInt64) async throws -> (
+        writeCount: Int, rate: Double, latencies: LatencyHistogram
+    ) {
         let start = monotonicNanoseconds()
-        return try await withThrowingTaskGroup(of: ManyWriters.self) { group in
-            for writer in 0..<count {
-                let own = writer * paths.count / count
+        let latencies = try await withThrowingTaskGroup(of: LatencyHistogram.self) { group in
+            for writer in 0..<writerCount {
+                let own = writer * paths.count / writerCount
                 let keys = isOwn ? own..<own + 1 : 0..<paths.count
-                group.addTask { try await oneOfMany(store, keys: keys, seed: seed &+ UInt64(writer)) }
+                group.addTask {
+                    try await oneWriter(store, keys: keys, seed: seed &+ UInt64(writer), sampling: Self.writesPerSample)
+                }
             }
-            var all = ManyWriters()
-            for try await writer in group {
-                all.writeCount += writer.writeCount
-                all.latencies.merge(writer.latencies)
-            }
-            all.nanoseconds = monotonicNanoseconds() - start
-            return all
+            return try await group.reduce(into: LatencyHistogram()) { $0.merge($1) }
         }
-    }
-
-    /// Sets random keys in `keys`, one at a time, until the duration ends.
-    private func oneOfMany(_ store: MetadataStore, keys: Range<Int>, seed: UInt64) async throws -> ManyWriters {
-        var done = ManyWriters()
-        var generator = SplitMix64(seed: seed)
-        let value = LoadPlan.value(byteCount: valueByteCount)
-        let end = monotonicNanoseconds() + nanoseconds
-        var before = monotonicNanoseconds()
-        while before < end {
-            for _ in 1..<Self.writesPerSample {
-                try await store.set(composer.path(Int.random(in: keys, using: &generator)), value)
-            }
-            before = monotonicNanoseconds()
-            try await store.set(composer.path(Int.random(in: keys, using: &generator)), value)
-            done.latencies.record(monotonicNanoseconds() - before)
-            done.writeCount += Self.writesPerSample
-        }
-        return done
+        let writeCount = Int(latencies.count) * Self.writesPerSample
+        return (writeCount, perSecond(writeCount, since: start), latencies)
     }
 
     /// Concurrent writers time only one write in this many. Timing every write would account for a seventh of the

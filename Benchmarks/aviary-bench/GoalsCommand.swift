@@ -65,8 +65,7 @@ struct GoalsCommand: AsyncParsableCommand {
             findings.add(found)
         }
         if rounds.count < 5 { findings.notes.append("fewer than five rounds are not enough to confirm a goal") }
-        try common.show((["goals"] + parts.map(\.rawValue)).joined(separator: " "), findings)
-        if requireAll && !findings.goals.allSatisfy(\.holds) { throw ExitCode(2) }
+        try common.show((["goals"] + parts.map(\.rawValue)).joined(separator: " "), findings, requiresGoals: requireAll)
     }
 
     /// Measures one part. It must not suspend while a server runs, because the server is killed when the thread that
@@ -80,18 +79,17 @@ struct GoalsCommand: AsyncParsableCommand {
         case .reattach: try experiment.goalOfReattaching(connectionCount: connections)
         case .embedded: try await embedded(in: experiment.directory)
         case .slowDisk:
-            try disks.measure(Experiment([experiment.recipes[0]], experiment.options, directory: experiment.directory))
+            try disks.measure(experiment.on([experiment.recipes[0]]))
         }
     }
 
     private func embedded(in directory: String) async throws -> Findings {
-        var command = try EmbeddedCommand.parse([])
-        command.keys = max(1000, znodes / 100)
-        command.deltaKeyCount = command.keys / 10
-        command.rounds = rounds.count
-        command.seconds = rounds.seconds
-        let figures = try await command.measure(in: directory)
-        var findings = figures.findings(writerCount: command.writers)
+        let keyCount = max(1000, znodes / 100)
+        let measurement = try EmbeddedMeasurement(
+            directory: directory, keyCount: keyCount, valueByteCount: 100, nanoseconds: rounds.options.roundNanoseconds,
+            writerCount: 64)
+        let figures = try await measurement.run(roundCount: rounds.count, deltaKeyCount: keyCount / 10)
+        var findings = figures.findings
         findings.goals = [
             Goal(
                 "embedded, 1 writer: p50 / floor", figures.spread("write1"), .atMost(1.1),

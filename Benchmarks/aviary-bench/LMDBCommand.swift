@@ -25,9 +25,8 @@ struct LMDBCommand: ParsableCommand {
 
     func validate() throws {
         try check(seconds, in: 0.001...86_400, "--seconds")
-        guard 1...50_000_000 ~= keys, 1...2000 ~= rowByteCount else {
-            throw ValidationError("--keys must be 1 to 50,000,000, and --row-bytes 1 to 2000")
-        }
+        try check(keys, in: 1...50_000_000, "--keys")
+        try check(rowByteCount, in: 1...2000, "--row-bytes")
     }
 
     func run() throws {
@@ -40,23 +39,20 @@ struct LMDBCommand: ParsableCommand {
         var rows: [JSONValue] = []
         for style in LMDBBaseline.KeyStyle.allCases {
             ProgressReporter.step("measuring key layout \(style.rawValue)")
-            let scratch = "\(directory)/lmdb-floor"
-            defer { ScratchDirectory.remove(scratch) }
-            let floor = try LMDBBaseline(style, directory: scratch, keyCount: keys, rowByteCount: rowByteCount)
-            var figures = [try floor.load()]
-            figures.append(try floor.get(nanoseconds: nanoseconds))
-            figures.append(try floor.renewAndGet(nanoseconds: nanoseconds))
-            for count in [1, 100, 10_000] {
-                figures.append(try floor.put(perTransaction: count, nanoseconds: nanoseconds))
-            }
-            for figure in figures {
-                table.add([style.rawValue, figure.name, Format.rate(figure.rate)])
-                findings.add(figure.name, style.rawValue, "rate", .perSecond, [figure.rate])
+            func add(_ name: String, _ rate: Double) {
+                table.add([style.rawValue, name, Format.rate(rate)])
+                findings.add(name, style.rawValue, "rate", .perSecond, [rate])
                 rows.append(
-                    .object([
-                        ("keys", .text(style.rawValue)), ("operation", .text(figure.name)),
-                        ("rate", .rounded(figure.rate)),
-                    ]))
+                    .object([("keys", .text(style.rawValue)), ("operation", .text(name)), ("rate", .rounded(rate))]))
+            }
+            let floor = try LMDBBaseline(style, in: directory, keyCount: keys, rowByteCount: rowByteCount)
+            add("load in key order, 10,000 a commit", try floor.load())
+            add("get, random keys", try floor.get(nanoseconds: nanoseconds))
+            add("renew the transaction and get", try floor.renewAndGet(nanoseconds: nanoseconds))
+            for count in [1, 100, 10_000] {
+                add(
+                    "put, random keys, \(count) a commit",
+                    try floor.put(perTransaction: count, nanoseconds: nanoseconds))
             }
         }
         common.print([table.text])

@@ -53,38 +53,29 @@ struct ReadsCommand: ParsableCommand {
     var connect = Placement.spread
     @Option(help: "Lease duration for the lease server, in milliseconds.")
     var leaseMilliseconds = 250
-    @OptionGroup var options: ComparisonOptions
-    @OptionGroup var bounds: RequireOptions
-    @OptionGroup var delays: DelayOptions
-    @OptionGroup var choice: ServerChoice
-    @OptionGroup var common: CommonOptions
+    @OptionGroup var comparison: ComparisonRun
 
     func validate() throws {
         guard leaseMilliseconds >= 1 else { throw ValidationError("--lease-milliseconds must be at least 1") }
-        try validating(comparison)
+        try validating(recipes)
     }
 
-    private func comparison() throws -> ComparisonRun {
+    private func recipes() throws -> [ServerRecipe] {
         let names = servers.split(separator: ",").map(String.init)
         guard !names.isEmpty, Set(names).count == names.count else {
             throw BenchmarkError("--servers must list at least one server, without duplicates")
         }
         let recipes = try (names.filter { $0 == "local" } + names.filter { $0 != "local" }).map(recipe)
-        let workloads = try options.workloads(workloads, for: recipes)
+        let workloads = try comparison.options.workloads(workloads, for: recipes)
         guard !workloads.isEmpty, workloads.allSatisfy({ $0.kind == .get || $0.kind == .mixed }) else {
             throw BenchmarkError(
                 "--workloads must list get or mixed workloads; use 'aviary-bench cluster' to compare writes")
         }
-        return ComparisonRun(
-            title: "reads", recipes: try delays.added(to: recipes), workloads: workloads, placement: connect,
-            options: options,
-            bounds: bounds,
-            common: common, replicaCount: Self.replicaCount, freshReadCount: 600 * options.rounds.count,
-            comparesReads: true)
+        return try comparison.delays.added(to: recipes)
     }
 
     private func recipe(_ name: String) throws -> ServerRecipe {
-        var recipe = try choice.recipe("aviaryd")
+        var recipe = try comparison.choice.recipe("aviaryd")
         recipe.name = name
         recipe.replicaCount = Self.replicaCount
         let linearizable = ("aviary.linearizableReads", "true")
@@ -93,9 +84,9 @@ struct ReadsCommand: ParsableCommand {
         case "read-index": recipe.settings = [linearizable]
         case "lease": recipe.settings = [linearizable, ("aviary.leaseMilliseconds", "\(leaseMilliseconds)")]
         case "zookeeper", "zookeeper-tuned":
-            recipe.program = try choice.recipe(name).program
+            recipe.program = try comparison.choice.recipe(name).program
             recipe.syncsBeforeReads = true
-        case "etcd": recipe.program = .etcd(path: choice.etcd)
+        case "etcd": recipe.program = .etcd(path: comparison.choice.etcd)
         default:
             throw BenchmarkError(
                 "'\(name)' is not a server: use local, read-index, lease, zookeeper, zookeeper-tuned or etcd")
@@ -103,5 +94,9 @@ struct ReadsCommand: ParsableCommand {
         return recipe
     }
 
-    func run() throws { try comparison().run() }
+    func run() throws {
+        try comparison.run(
+            "reads", recipes(), workloads, placement: connect, freshReadCount: 600 * comparison.options.rounds.count,
+            comparesReads: true)
+    }
 }

@@ -53,14 +53,7 @@ struct RecoveryCommand: ParsableCommand {
         guard 1000...KeySpace.keyCountMax ~= znodes, rounds >= 1 else {
             throw ValidationError("--znodes must be 1000 to \(KeySpace.keyCountMax), and --rounds at least 1")
         }
-        try validating(recipes)
-    }
-
-    private func recipes() throws -> [ServerRecipe] {
-        try choice.managedZnodeServers(servers).map { recipe in
-            if recipe.tls != nil { throw BenchmarkError("recovery does not support TLS; use servers without -tls") }
-            return recipe
-        }
+        try validating { try choice.plaintextZnodeServers(servers) }
     }
 
     func run() throws {
@@ -70,107 +63,40 @@ struct RecoveryCommand: ParsableCommand {
         var documents: [JSONValue] = []
         var isKept = true
         var findings = Findings()
-        for recipe in try recipes() {
+        for recipe in try choice.plaintextZnodeServers(servers) {
+            let measurement = try RecoveryMeasurement(
+                recipe, directory: directory, znodeCount: znodes, valueByteCount: valueByteCount)
+            common.print([try measurement.load()])
             do {
-                let (document, kept) = try measure(recipe, directory: directory, &findings)
-                documents.append(document)
-                isKept = isKept && kept
+                for number in 1...rounds { try measurement.round(number, nanoseconds: UInt64(seconds * 1e9)) }
             } catch let error as LostData {
                 ProgressReporter.step("\(recipe.name): \(error)")
                 throw ExitCode(3)
             }
+            isKept = report(measurement) && isKept
+            findings.add(measurement.findings)
+            documents.append(measurement.json)
         }
         try common.publish(
             "recovery", findings, machine, [("znodes", .integer(znodes)), ("servers", .list(documents))])
         if !isKept { throw ExitCode(2) }
     }
 
-    private func measure(_ recipe: ServerRecipe, directory: String, _ findings: inout Findings) throws -> (
-        JSONValue, Bool
-    ) {
-        var options = RecoveryMeasurement.Options()
-        options.znodeCount = znodes
-        options.valueByteCount = valueByteCount
-        options.roundCount = rounds
-        options.loadNanoseconds = UInt64(seconds * 1e9)
-        let measurement = try RecoveryMeasurement(options, recipe: recipe, directory: directory)
-        ProgressReporter.step("\(recipe.name): loading \(znodes) znodes")
-        try measurement.load()
+    /// Prints one server's results, and returns whether they meet the bounds.
+    private func report(_ measurement: RecoveryMeasurement) -> Bool {
+        let spread = Spread(measurement.firstReadSeconds)
         common.print([
-            "\(recipe.name): loaded at \(Format.rate(measurement.loadRate)); memory after the load:"
-                + " \(memory(measurement.memoryAfterLoad))"
-        ])
-        var table = TextTable([
-            "round", "first read", "acknowledged sets", "rate", "RSS before kill", "after restart", "after verifying",
-            "idle",
-        ])
-        var documents: [JSONValue] = []
-        var times: [Double] = []
-        var resident = [measurement.memoryAfterLoad.residentBytes]
-        for number in 0..<rounds {
-            let round = try measurement.round(seed: UInt64(number + 1))
-            ProgressReporter.step(
-                "\(recipe.name): restarted, first read after \(Format.time(Double(round.firstReadNanoseconds)))")
-            times.append(Double(round.firstReadNanoseconds) / 1e9)
-            resident += [round.memoryAfterRestart.residentBytes, round.memoryWhenIdle.residentBytes]
-            table.add([
-                "\(number + 1)", Format.time(Double(round.firstReadNanoseconds)), "\(round.acknowledgedCount)",
-                Format.rate(round.rateBeforeKill), memory(round.memoryBeforeKill), memory(round.memoryAfterRestart),
-                memory(round.memoryAfterReading), memory(round.memoryWhenIdle),
-            ])
-            findings.add(
-                "\(znodes) znodes", recipe.name, "first read", .nanoseconds, [Double(round.firstReadNanoseconds)])
-            findings.add(
-                "\(znodes) znodes", recipe.name, "memory", .bytes, [Double(round.memoryAfterRestart.residentBytes)])
-            documents.append(document(round))
-        }
-        let spread = Spread(times)
-        common.print([
-            table.text,
+            measurement.table.text,
             "first read: median \(Format.decimal(spread.median, 3)) s, worst \(Format.decimal(spread.highest, 3)) s;"
                 + " all acknowledged sets on \(znodes) znodes survived every restart", "",
         ])
-        let mebibytes = Double(resident.max() ?? 0) / 1_048_576
-        var isKept = true
-        if let most = firstReadSecondsMax { isKept = evaluate("first read", spread.highest, most, "s") && isKept }
-        if let most = residentMebibytesMax { isKept = evaluate("VmRSS", mebibytes, most, "MiB") && isKept }
-        return (
-            .object([
-                ("name", .text(recipe.name)), ("loadRate", .rounded(measurement.loadRate)),
-                ("afterLoad", json(measurement.memoryAfterLoad)), ("rounds", .list(documents)),
-            ]), isKept
-        )
-    }
-
-    private func evaluate(_ what: String, _ figure: Double, _ most: Double, _ unit: String) -> Bool {
-        let holds = figure <= most
-        common.print([
-            "\(holds ? "met" : "MISSED"): \(what) at most \(most) \(unit) (\(Format.decimal(figure, 3)) \(unit))"
-        ])
-        return holds
-    }
-
-    private func memory(_ usage: ProcessUsage) -> String {
-        "\(Format.decimal(Double(usage.residentBytes) / 1_048_576, 0)) MiB"
-            + " (anon \(Format.decimal(Double(usage.anonymousBytes) / 1_048_576, 0)),"
-            + " file \(Format.decimal(Double(usage.fileBytes) / 1_048_576, 0)))"
-    }
-
-    private func json(_ usage: ProcessUsage) -> JSONValue {
-        .object([
-            ("VmRSS", .integer(usage.residentBytes)), ("RssAnon", .integer(usage.anonymousBytes)),
-            ("RssFile", .integer(usage.fileBytes)),
-        ])
-    }
-
-    private func document(_ round: RecoveryMeasurement.Round) -> JSONValue {
-        .object([
-            ("firstReadNanoseconds", .integer(round.firstReadNanoseconds)),
-            ("acknowledgedSets", .integer(round.acknowledgedCount)), ("rateBeforeKill", .rounded(round.rateBeforeKill)),
-            ("verified", .integer(round.verifiedCount)), ("beforeKill", json(round.memoryBeforeKill)),
-            ("afterRestart", json(round.memoryAfterRestart)), ("afterReading", json(round.memoryAfterReading)),
-            ("idle", json(round.memoryWhenIdle)),
-            ("counters", .object(round.counters.sorted { $0.key < $1.key }.map { ($0.key, .rounded($0.value)) })),
-        ])
+        func holds(_ name: String, _ figure: Double, _ most: Double?, _ unit: String) -> Bool {
+            guard let most else { return true }
+            return common.verdict(
+                figure <= most, "\(name) at most \(most) \(unit) (\(Format.decimal(figure, 3)) \(unit))")
+        }
+        let mebibytes = Double(measurement.residentByteCounts.max() ?? 0) / 1_048_576
+        let isFast = holds("first read", spread.highest, firstReadSecondsMax, "s")
+        return holds("VmRSS", mebibytes, residentMebibytesMax, "MiB") && isFast
     }
 }

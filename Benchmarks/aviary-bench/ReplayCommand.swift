@@ -58,9 +58,8 @@ struct ReplayCommand: ParsableCommand {
 
     private func recipes() throws -> [ServerRecipe] {
         let recipes = try choice.recipes(servers, replicaCount: replicas, valueByteCount: 0)
-        for recipe in recipes where !recipe.isManagedZnodeServer && !recipe.isExternal {
-            throw BenchmarkError("\(recipe.name) is not supported, because it has no tree; remove it from --servers")
-        }
+        try recipes.require(
+            { $0.isManagedZnodeServer || $0.isExternal }, "because it has no tree; remove it from --servers")
         return try delays.added(to: recipes)
     }
 

@@ -104,9 +104,8 @@ struct ScaleCommand: ParsableCommand {
 
     private func parsed(_ part: StoragePart) throws -> ([ServerRecipe], Workload) {
         let recipes = try choice.managedZnodeServers(servers ?? (part == .largeTree ? "aviaryd,zookeeper" : "aviaryd"))
-        for recipe in recipes where part != .largeTree && (!recipe.isAviary || recipe.tls != nil) {
-            throw BenchmarkError("\(recipe.name) is not supported by \(part.rawValue); remove it from --servers")
-        }
+        try recipes.require(
+            { part == .largeTree || $0.isAviary && $0.tls == nil }, "by \(part.rawValue); remove it from --servers")
         guard part == .space || workload == nil else {
             throw BenchmarkError("\(part.rawValue) has its own workloads; remove --workload")
         }
@@ -120,11 +119,9 @@ struct ScaleCommand: ParsableCommand {
     private func parsed(_ growth: Growth) throws -> ([ServerRecipe], Workload) {
         let recipes = try choice.recipes(
             servers ?? "aviaryd,zookeeper", replicaCount: 1, valueByteCount: options.valueByteCount)
-        for recipe in recipes
-        where !recipe.isManagedZnodeServer && !(recipe.isEtcd && [.znodes, .bytes].contains(growth)) {
-            throw BenchmarkError(
-                "\(recipe.name) is not supported for scaling \(growth.rawValue); remove it from --servers")
-        }
+        try recipes.require(
+            { $0.isManagedZnodeServer || $0.isEtcd && [.znodes, .bytes].contains(growth) },
+            "for scaling \(growth.rawValue); remove it from --servers")
         let workload = try Workload(parsing: workload ?? "mixed/16x8")
         guard workload.valueByteCount == nil, workload.childCount == nil, workload.file == nil else {
             throw BenchmarkError(

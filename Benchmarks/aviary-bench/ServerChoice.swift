@@ -46,13 +46,15 @@ struct ServerChoice: ParsableArguments {
     /// ZooKeeper that this tool starts.
     func managedZnodeServers(_ list: String, replicaCount: Int = 1) throws -> [ServerRecipe] {
         let recipes = try recipes(list, replicaCount: replicaCount, valueByteCount: 0)
-        for recipe in recipes where !recipe.isManagedZnodeServer {
-            throw BenchmarkError(
-                """
-                \(recipe.name) is not supported by this command; use an aviaryd or ZooKeeper that this tool \
-                starts
-                """)
-        }
+        try recipes.require(
+            \.isManagedZnodeServer, "by this command; use an aviaryd or ZooKeeper that this tool starts")
+        return recipes
+    }
+
+    /// Like `managedZnodeServers`, for commands that do not support TLS.
+    func plaintextZnodeServers(_ list: String) throws -> [ServerRecipe] {
+        let recipes = try managedZnodeServers(list)
+        try recipes.require({ $0.tls == nil }, "by this command; use a server without TLS")
         return recipes
     }
 
@@ -67,13 +69,14 @@ struct ServerChoice: ParsableArguments {
 
     /// The recipe for one name.
     func recipe(_ text: String) throws -> ServerRecipe {
-        var recipe = try bareRecipe(text)
+        var recipe = ServerRecipe(name: String(text.prefix { $0 != "=" }), program: try program(text))
         recipe.wrapper = wrapper?.split(separator: " ").map(String.init) ?? []
         recipe.classPath = classPath
+        if recipe.name.hasSuffix("-tls") { recipe.tls = tlsVersion }
         return recipe
     }
 
-    private func bareRecipe(_ text: String) throws -> ServerRecipe {
+    private func program(_ text: String) throws -> ServerRecipe.Program {
         if let equals = text.firstIndex(of: "=") {
             let (name, place) = (String(text[..<equals]), String(text[text.index(after: equals)...]))
             // The name is also used for a directory that gets emptied, so it must not be a path.
@@ -84,36 +87,34 @@ struct ServerChoice: ParsableArguments {
                     leading dot
                     """)
             }
-            if place.contains("/") {
-                var recipe = ServerRecipe(name: name, program: .aviaryd(path: place, arguments: aviarydArguments))
-                if name.hasSuffix("-tls") { recipe.tls = tlsVersion }
-                return recipe
-            }
+            if place.contains("/") { return .aviaryd(path: place, arguments: aviarydArguments) }
             guard !name.hasSuffix("-tls") else {
                 throw BenchmarkError("TLS is supported only for servers that this tool starts")
             }
-            let addresses = try place.split(separator: ",").map { try ServerAddress(parsing: String($0)) }
-            return ServerRecipe(name: name, program: .running(addresses))
+            return .running(try place.split(separator: ",").map { try ServerAddress(parsing: String($0)) })
         }
         switch text {
-        case "zookeeper": return ServerRecipe(name: text, program: .zooKeeper(isTuned: false))
-        case "zookeeper-tuned": return ServerRecipe(name: text, program: .zooKeeper(isTuned: true))
-        case "aviaryd-tls", "zookeeper-tls", "zookeeper-tuned-tls":
-            var secure = ServerRecipe(name: text, program: try recipe(String(text.dropLast("-tls".count))).program)
-            secure.tls = tlsVersion
-            return secure
-        case "etcd", "etcd-tuned": return ServerRecipe(name: text, program: .etcd(path: etcd, isTuned: text != "etcd"))
-        case "floor": return ServerRecipe(name: text, program: .floor)
-        case "aviaryd":
-            let path = aviaryd ?? ScratchDirectory.sibling("aviaryd")
-            return ServerRecipe(name: text, program: .aviaryd(path: path, arguments: aviarydArguments))
+        case "zookeeper", "zookeeper-tls": return .zooKeeper(isTuned: false)
+        case "zookeeper-tuned", "zookeeper-tuned-tls": return .zooKeeper(isTuned: true)
+        case "etcd", "etcd-tuned": return .etcd(path: etcd, isTuned: text != "etcd")
+        case "floor": return .floor
+        case "aviaryd", "aviaryd-tls":
+            return .aviaryd(path: aviaryd ?? ScratchDirectory.sibling("aviaryd"), arguments: aviarydArguments)
         default:
             throw BenchmarkError(
                 """
                 '\(text)' is not a server: use aviaryd, zookeeper, zookeeper-tuned (each also with -tls), etcd, \
-                etcd-tuned, floor,
-                """
-                    + " NAME=PATH or NAME=HOST:PORT")
+                etcd-tuned, floor, NAME=PATH or NAME=HOST:PORT
+                """)
+        }
+    }
+}
+
+extension [ServerRecipe] {
+    /// Throws for the first unsupported server. `reason` completes the sentence "NAME is not supported".
+    func require(_ isSupported: (ServerRecipe) -> Bool, _ reason: String) throws {
+        for recipe in self where !isSupported(recipe) {
+            throw BenchmarkError("\(recipe.name) is not supported \(reason)")
         }
     }
 }

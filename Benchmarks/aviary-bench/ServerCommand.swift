@@ -7,23 +7,7 @@ struct ServerCommand: ParsableCommand {
         commandName: "server",
         abstract: "Compare standalone servers: aviaryd, Apache ZooKeeper, etcd, a baseline or any address.",
         discussion: """
-            Servers:
-              aviaryd           the aviaryd in this tool's directory
-              zookeeper         Debian's package with default settings
-              zookeeper-tuned   ZooKeeper tuned for this load (see --json)
-              aviaryd-tls, zookeeper-tls, zookeeper-tuned-tls, NAME-tls=PATH
-                                the same servers with mutual TLS, all using one
-                                version and one cipher
-              floor             a minimal baseline; see 'help floor-server'
-              etcd              Debian's etcd-server with default settings;
-                                supports set, get, mixed and zipf; reads are
-                                linearizable
-              etcd-tuned        etcd with local reads and less garbage
-                                collection
-              NAME=PATH         another aviaryd, such as an earlier build
-              NAME=HOST:PORT[,HOST:PORT...]
-                                a server that is already running; connections
-                                are spread over the addresses
+            \(ComparisonHelp.servers)
 
             \(ComparisonHelp.workloads)
 
@@ -60,24 +44,13 @@ struct ServerCommand: ParsableCommand {
     var servers = "aviaryd,zookeeper,floor"
     @Option(help: "Comma-separated workloads to run.")
     var workloads = Workload.canonical.map(\.description).joined(separator: ",")
-    @OptionGroup var options: ComparisonOptions
-    @OptionGroup var bounds: RequireOptions
-    @OptionGroup var delays: DelayOptions
-    @OptionGroup var choice: ServerChoice
-    @OptionGroup var common: CommonOptions
+    @OptionGroup var comparison: ComparisonRun
 
     func validate() throws {
-        try validating(comparison)
+        try validating {
+            try comparison.options.workloads(workloads, for: comparison.recipes(servers, replicaCount: 1))
+        }
     }
 
-    private func comparison() throws -> ComparisonRun {
-        let recipes = try choice.recipes(servers, replicaCount: 1, valueByteCount: options.valueByteCount)
-        let workloads = try options.workloads(workloads, for: recipes)
-        return ComparisonRun(
-            title: "server", recipes: try delays.added(to: recipes), workloads: workloads, placement: nil,
-            options: options, bounds: bounds,
-            common: common, replicaCount: 1)
-    }
-
-    func run() throws { try comparison().run() }
+    func run() throws { try comparison.run("server", comparison.recipes(servers, replicaCount: 1), workloads) }
 }

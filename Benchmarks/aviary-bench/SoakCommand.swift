@@ -53,7 +53,6 @@ struct SoakCommand: ParsableCommand {
         let recipes = try delays.added(to: choice.managedZnodeServers("aviaryd", replicaCount: 3))
         let experiment = Experiment(recipes, options, directory: try common.prepareDirectory())
         let findings = try Soak(experiment, workload: Workload(parsing: workload), eventInterval: eventSamples).run()
-        try common.show("soak", findings)
-        if requireAll && !findings.goals.allSatisfy(\.holds) { throw ExitCode(2) }
+        try common.show("soak", findings, requiresGoals: requireAll)
     }
 }

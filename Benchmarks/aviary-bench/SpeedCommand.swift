@@ -49,7 +49,6 @@ struct SpeedCommand: ParsableCommand {
             for goal in found.goals { ProgressReporter.step(goal.line) }
             findings.add(found)
         }
-        try common.show((["speed"] + parts.map(\.rawValue)).joined(separator: " "), findings)
-        if requireAll && !findings.goals.allSatisfy(\.holds) { throw ExitCode(2) }
+        try common.show((["speed"] + parts.map(\.rawValue)).joined(separator: " "), findings, requiresGoals: requireAll)
     }
 }

@@ -136,13 +136,13 @@ struct ComparisonTests {
 
     @Test("each value size has one tree")
     func sizes() throws {
-        var options = ServerComparison.Options()
-        options.workloads = [
+        let options = ServerComparison.Options()
+        let workloads = [
             Workload(.set, 1, 1, valueByteCount: 1024), Workload(.set, 1, 1),
             Workload(.get, 1, 1, valueByteCount: 1024),
             Workload(.get, 1, 1, valueByteCount: 100),
         ]
-        let roots = try options.workloads.map { try TreeShape($0, on: Self.recipes(["aviaryd"])[0], options).keys.root }
+        let roots = try workloads.map { try TreeShape($0, on: Self.recipes(["aviaryd"])[0], options).keys.root }
         #expect(roots.distinct == ["bench-1024", "bench"])
     }
 }

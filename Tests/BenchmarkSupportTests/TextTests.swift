@@ -86,9 +86,9 @@ struct TextTests {
         let rate = try Requirement(parsing: "set/16x8:rate >= 3")
         #expect(rate.workload == Workload(.set, 16, 8))
         #expect(rate.subject == .ratio(.rate) && rate.reference == nil)
-        #expect(rate.holds(3) && !rate.holds(2.99))
+        #expect(rate.limit.holds(3) && !rate.limit.holds(2.99))
         let latency = try Requirement(parsing: "set/1x1:p50@floor<=1.2")
-        #expect(latency.reference == "floor" && latency.holds(1.2) && !latency.holds(1.3))
+        #expect(latency.reference == "floor" && latency.limit.holds(1.2) && !latency.limit.holds(1.3))
         #expect(try Requirement(parsing: "get/1x1:counter(a_count)>=3").subject == .counter("a_count"))
         let cost = try Requirement(parsing: "set/16x8/1024:cpu-per-write<=0.5")
         #expect(cost.workload.valueByteCount == 1024 && cost.subject == .ratio(.timePerWrite))
@@ -137,8 +137,8 @@ extension TextTests {
     @Test("a bound must name a known result, and is inclusive")
     func bounds() throws {
         let most = try Bound(parsing: "write1 <= 1.3", names: ["write1"])
-        #expect(most.holds(1.3) && !most.holds(1.31))
-        #expect(try Bound(parsing: "a>=2", names: ["a"]).holds(2))
+        #expect(most.limit.holds(1.3) && !most.limit.holds(1.31))
+        #expect(try Bound(parsing: "a>=2", names: ["a"]).limit.holds(2))
         for text in ["b>=2", "a>2", "a=2", "a>=", "a", ""] {
             #expect(throws: BenchmarkError.self, "\(text)") { try Bound(parsing: text, names: ["a"]) }
         }

@@ -23,15 +23,12 @@ package struct BystanderBenchmark {
                 recipe.settings.append(("maxSessionTimeout", "\(LargeOperations.sessionTimeoutMilliseconds)"))
                 // ZooKeeper replicates the end of a session as one packet that lists all of its ephemerals.
                 if !recipe.isAviary { recipe.wrapper.insert("JAVA_TOOL_OPTIONS=-Djute.maxbuffer=\(1 << 29)", at: 0) }
-                ProgressReporter.step("starting \(recipe.name)")
-                let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
-                defer { server.stop() }
-                try server.labelingErrors { try measure(server, into: &findings) }
+                try MeasuredServer.with(recipe, in: directory) { try measure($0, into: &findings) }
             }
         }
         findings.labelRemaining(tree: "\(Format.count(size)) children, one hot key")
         for place in places {
-            for row in rows { BystanderGoals(recipes)?.evaluate(row, at: place, &findings) }
+            for row in rows { evaluate(row, at: place, recipes, &findings) }
         }
         return findings
     }
@@ -62,7 +59,7 @@ package struct BystanderBenchmark {
         let duration = try peak.watch(memory) { Result { try timed(operation) } }
         if row != .nothing, row != .saturate { usleep(UInt32(nanoseconds / 1000)) }
         let (getter, setter) = (try gets.value(), try sets.value())
-        guard server.isRunning else { throw BenchmarkError("a process exited in \(subject):\n\(server.outputTail)") }
+        try server.checkRunning(during: subject)
         let changeCount = zip(try leaderTerms(of: server), terms).map { $0 - $1 }.max() ?? 0
         var times = [
             ("longest get", getter.latencies.maximum), ("longest set", setter.latencies.maximum),
@@ -92,11 +89,40 @@ package struct BystanderBenchmark {
         _ = try server.place(.leader)
         return try server.addresses.indices.map { index in
             let epoch = TextFile.read("\(server.dataDirectory(index))/version-2/currentEpoch").flatMap { Double($0) }
-            let counters = MeasuredServer.parseCounters(try SimpleClient.ask(server.addresses[index], word: "mntr"))
+            let counters = try server.counters(at: server.addresses[index])
             guard let term = counters["zk_leader_changes"] ?? epoch else {
                 throw BenchmarkError("cannot count elections: the server has neither leader_changes nor an epoch")
             }
             return term
         }
+    }
+
+    /// Compares the first aviaryd's waits with those of an idle server, the second aviaryd and ZooKeeper. A goal is omitted
+    /// if the run lacks the rows that it needs.
+    private func evaluate(
+        _ row: BystanderRow, at place: BystanderPlace, _ recipes: [ServerRecipe], _ findings: inout Findings
+    ) {
+        let builds = recipes.filter(\.isAviary).map(\.name)
+        guard let name = builds.first, row != .nothing else { return }
+        let (earlier, zookeepers) = (builds.dropFirst().first, recipes.filter(\.isZooKeeper).map(\.name))
+        let (subject, idle) = ("\(place.rawValue), \(row.rawValue)", "\(place.rawValue), nothing")
+        func compare(_ figure: String, with reference: String, _ divisors: [Double], atMost limit: Double) {
+            let own = findings.rounds(subject, name, figure)
+            guard !own.isEmpty, divisors.count == own.count else { return }
+            findings.evaluate("\(subject), \(name): \(figure) / \(reference)", of: own, to: divisors, .atMost(limit))
+        }
+        func before(_ figure: String) -> [Double] { earlier.map { findings.rounds(subject, $0, figure) } ?? [] }
+        guard row != .saturate else {
+            for figure in ["p99 get", "p99 set"] {
+                compare(figure, with: "idle", findings.rounds(idle, name, figure), atMost: 3)
+            }
+            return
+        }
+        for figure in ["longest get", "longest set"] {
+            let allowed = zip(findings.rounds(idle, name, figure), before(figure)).map { max(10 * $0, $1 / 20) }
+            compare(figure, with: "max(10 x idle, \(earlier ?? "") / 20)", allowed, atMost: 1)
+            for other in zookeepers { compare(figure, with: other, findings.rounds(subject, other, figure), atMost: 1) }
+        }
+        compare("duration", with: earlier ?? "", before("duration"), atMost: 1.5)
     }
 }

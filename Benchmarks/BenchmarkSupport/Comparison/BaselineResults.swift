@@ -24,24 +24,14 @@ package struct BaselineResults: Sendable {
     }
 
     package var lines: [String] {
-        var lines = Self.modes.indices.map { index in
-            let p50 = Spread(writes[index])
-            return "synced 4 KiB write, \(Self.modes[index].rawValue): p50 \(Format.time(p50.median))"
-                + " [\(Format.time(p50.lowest)) .. \(Format.time(p50.highest))],"
-                + " p99 \(Format.time(Spread(writesP99[index]).median))"
-        }
-        let trip = Spread(loopback)
-        lines.append(
-            "loopback TCP round trip between two threads: p50 \(Format.time(trip.median))"
-                + " [\(Format.time(trip.lowest)) .. \(Format.time(trip.highest))]")
-        return lines
+        Self.modes.indices.map { index in
+            let (p50, p99) = (Spread(writes[index]).text(Format.time), Format.time(Spread(writesP99[index]).median))
+            return "synced 4 KiB write, \(Self.modes[index].rawValue): p50 \(p50), p99 \(p99)"
+        } + ["loopback TCP round trip between two threads: p50 \(Spread(loopback).text(Format.time))"]
     }
 
     package var json: JSONValue {
-        func series(_ values: [Double]) -> JSONValue { .list(values.map { .rounded($0) }) }
-        return .object(
-            Self.modes.indices.map { ("write4KiB \(Self.modes[$0].rawValue) p50 ns", series(writes[$0])) } + [
-                ("loopback p50 ns", series(loopback))
-            ])
+        let syncs = zip(Self.modes, writes).map { ("write4KiB \($0.rawValue) p50 ns", JSONValue.rounded($1)) }
+        return .object(syncs + [("loopback p50 ns", .rounded(loopback))])
     }
 }

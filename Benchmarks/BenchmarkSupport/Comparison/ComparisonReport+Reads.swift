@@ -14,10 +14,9 @@ extension ComparisonReport {
         for outcome in outcomes {
             for (index, rounds) in outcome.rounds.enumerated() {
                 let cells = Self.readMetrics.flatMap { metric in
-                    let (median, share) = (Self.median(metric, rounds), outcome.ratio(metric, of: index, to: primary))
+                    let (median, share) = (rounds.median(metric), outcome.ratio(metric, of: index, to: primary))
                     guard metric == .readRate else { return [Format.time(median), Format.ratio(share.median)] }
-                    let range = "\(percent(share.lowest)) .. \(percent(share.highest)) %"
-                    return [Format.rate(median), "\(percent(share.median)) %", range]
+                    return [Format.rate(median), "\(percent(share.median)) %", "\(share.range(percent)) %"]
                 }
                 table.add([index == 0 ? outcome.workload.description : "", names[index]] + cells)
             }
@@ -36,7 +35,7 @@ extension ComparisonReport {
             ("shareOf", .text(names[primary])),
         ]
         for metric in Self.readMetrics {
-            let median = Self.median(metric, outcome.rounds[server])
+            let median = outcome.rounds[server].median(metric)
             let share = outcome.ratio(metric, of: server, to: primary).median
             members.append((metric.rawValue, .object([("median", .rounded(median)), ("share", .rounded(share))])))
         }

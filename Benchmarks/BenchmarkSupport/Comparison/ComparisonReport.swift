@@ -29,19 +29,17 @@ package struct ComparisonReport {
             "generator CPU", "other CPU", "RSS",
         ])
         for (index, rounds) in outcome.rounds.enumerated() {
-            func spread(_ metric: RoundResult.Metric) -> Spread { Spread(rounds.map { $0.value(metric) }) }
-            let usage = rounds.compactMap(\.server)
-            table.add([
-                names[index], Format.rate(spread(.rate).median),
-                "\(Format.decimal(spread(.rate).relativeHalfWidth * 100, 0)) %", Format.time(spread(.p50).median),
-                Format.time(spread(.p99).median), Format.time(spread(.p999).median),
-                Format.time(spread(.max).median),
-                Format.rate(spread(.slowest).median),
-                usage.isEmpty ? "-" : Format.decimal(spread(.serverCPU).median, 2),
-                Format.decimal(spread(.generatorCPU).median, 2),
-                Format.decimal(spread(.othersCPU).median + spread(.stolenCPU).median, 2),
+            let (rate, usage) = (rounds.spread(.rate), rounds.compactMap(\.server))
+            var row = [names[index], Format.rate(rate.median), "\(Format.decimal(rate.relativeHalfWidth * 100, 0)) %"]
+            row += [.p50, .p99, .p999, .max].map { Format.time(rounds.median($0)) }
+            row += [
+                Format.rate(rounds.median(.slowest)),
+                usage.isEmpty ? "-" : Format.decimal(rounds.median(.serverCPU), 2),
+                Format.decimal(rounds.median(.generatorCPU), 2),
+                Format.decimal(rounds.median(.othersCPU) + rounds.median(.stolenCPU), 2),
                 usage.last.map { Format.bytes(Double($0.residentBytes)) } ?? "-",
-            ])
+            ]
+            table.add(row)
         }
         return
             ([table.text, "  tree: \(outcome.tree)"] + ratioLines(outcome) + costLines(outcome) + counterLines(outcome))
@@ -50,18 +48,16 @@ package struct ComparisonReport {
 
     private func ratioLines(_ outcome: ServerComparison.Outcome) -> [String] {
         var lines: [String] = []
-        let highest = outcome.rounds.map { Spread($0.map { $0.value(.rate) }).median }.max() ?? 0
+        let highest = outcome.rounds.map { $0.median(.rate) }.max() ?? 0
         let width = names.map(\.count).max() ?? 0
         for (index, rounds) in outcome.rounds.enumerated() {
-            let rate = Spread(rounds.map { $0.value(.rate) }).median
+            let rate = rounds.median(.rate)
             let name = names[index] + String(repeating: " ", count: width - names[index].count)
             lines.append("  \(name) \(Format.bar(rate, of: highest, width: 50)) \(Format.rate(rate))")
         }
         for (server, index) in pairs {
             let parts = [RoundResult.Metric.rate, .p50, .p99].map { metric in
-                let ratio = outcome.ratio(metric, of: server, to: index)
-                return "\(metric.rawValue) \(Format.ratio(ratio.median))"
-                    + " [\(Format.ratio(ratio.lowest)) .. \(Format.ratio(ratio.highest))]"
+                "\(metric.rawValue) \(outcome.ratio(metric, of: server, to: index).text(Format.ratio))"
             }
             lines.append("  \(names[server]) / \(names[index]): \(parts.joined(separator: ", "))")
         }
@@ -114,29 +110,21 @@ package struct ComparisonReport {
         }
     }
 
-    /// Returns every round of every workload as JSON.
-    package func json(_ outcomes: [ServerComparison.Outcome]) -> JSONValue {
-        .list(
-            outcomes.map { outcome in
-                .object([
-                    ("workload", .text(outcome.workload.description)), ("tree", .text(outcome.tree)),
-                    (
-                        "servers",
-                        .list(
-                            names.indices.map { index in
-                                .object([
-                                    ("name", .text(names[index])),
-                                    ("warmUpSeconds", .rounded(outcome.warmUps[index].seconds)),
-                                    ("isSteady", .flag(outcome.warmUps[index].isSteady)),
-                                    ("repeatedRounds", .integer(outcome.repeatCounts[index])),
-                                    ("stalledRuns", .integer(outcome.stallCounts[index])),
-                                    ("rounds", .list(outcome.rounds[index].map(json))),
-                                ])
-                            })
-                    ),
-                    ("ratios", ratios(outcome)),
-                ])
-            })
+    /// Returns every round of a workload as JSON.
+    package func json(of outcome: ServerComparison.Outcome) -> JSONValue {
+        let servers = names.indices.map { index in
+            JSONValue.object([
+                ("name", .text(names[index])), ("warmUpSeconds", .rounded(outcome.warmUps[index].seconds)),
+                ("isSteady", .flag(outcome.warmUps[index].isSteady)),
+                ("repeatedRounds", .integer(outcome.repeatCounts[index])),
+                ("stalledRuns", .integer(outcome.stallCounts[index])),
+                ("rounds", .list(outcome.rounds[index].map(json))),
+            ])
+        }
+        return .object([
+            ("workload", .text(outcome.workload.description)), ("tree", .text(outcome.tree)),
+            ("servers", .list(servers)), ("ratios", .list(pairs.map { ratios(outcome, of: $0, to: $1) })),
+        ])
     }
 
     private func json(_ round: RoundResult) -> JSONValue {
@@ -162,27 +150,17 @@ package struct ComparisonReport {
                 ("serverAnonymousBytes", .integer(server.anonymousBytes)),
             ]
         }
-        let counters = round.counters.sorted { $0.key < $1.key }
-        members.append(("counters", .object(counters.map { ($0.key, .rounded($0.value)) })))
-        return .object(members)
+        return .object(members + [("counters", .rounded(round.counters))])
     }
 
-    private func ratios(_ outcome: ServerComparison.Outcome) -> JSONValue {
-        .list(
-            pairs.map { server, index in
-                .object(
-                    [("of", .text(names[server])), ("to", .text(names[index]))]
-                        + ([.rate, .p50, .p99, .p999] + RoundResult.Metric.costs).map { metric in
-                            let ratio = outcome.ratio(metric, of: server, to: index)
-                            return (
-                                metric.rawValue,
-                                .object([
-                                    ("median", .rounded(ratio.median)), ("lowest", .rounded(ratio.lowest)),
-                                    ("highest", .rounded(ratio.highest)),
-                                ])
-                            )
-                        })
-            })
+    private func ratios(_ outcome: ServerComparison.Outcome, of server: Int, to reference: Int) -> JSONValue {
+        var members: [(String, JSONValue)] = [("of", .text(names[server])), ("to", .text(names[reference]))]
+        for metric in [.rate, .p50, .p99, .p999] + RoundResult.Metric.costs {
+            let ratio = outcome.ratio(metric, of: server, to: reference)
+            let parts = [("median", ratio.median), ("lowest", ratio.lowest), ("highest", ratio.highest)]
+            members.append((metric.rawValue, .object(parts.map { ($0, .rounded($1)) })))
+        }
+        return .object(members)
     }
 }
 
@@ -202,16 +180,13 @@ extension ComparisonReport {
         let costs = RoundResult.Metric.costs
         var table = TextTable(
             ["per \(request)\(others)"] + costs.map { Self.titles[$0] ?? $0.rawValue } + ["\(request)s per log sync"])
-        var isEmpty = true
         for (index, rounds) in outcome.rounds.enumerated() where rounds.contains(where: { $0.server != nil }) {
-            let figures = costs.map { metric in (metric, Spread(rounds.map { $0.value(metric) }).median) }
             let batches = rounds.filter { $0.syncCount > 0 }.map { $0.costDivisor / $0.syncCount }
             table.add(
-                [names[index]] + figures.map { Self.text($0.0, $0.1) }
+                [names[index]] + costs.map { Self.text($0, rounds.median($0)) }
                     + [batches.isEmpty ? "-" : Format.decimal(Spread(batches).median, 1)])
-            isEmpty = false
         }
-        return isEmpty ? [] : ["", table.text]
+        return table.rows.isEmpty ? [] : ["", table.text]
     }
 
     private static func text(_ metric: RoundResult.Metric, _ value: Double) -> String {
@@ -238,8 +213,8 @@ extension ComparisonReport {
             ["workload"] + metrics.flatMap { ["\(names[primary]) \($0.rawValue)", title, "ratio"] })
         for outcome in outcomes {
             let cells = metrics.flatMap { metric in
-                let own = Self.median(metric, outcome.rounds[primary])
-                let best = references.map { Self.median(metric, outcome.rounds[$0]) }
+                let own = outcome.rounds[primary].median(metric)
+                let best = references.map { outcome.rounds[$0].median(metric) }
                 let reference = (metric.isSmallerBetter ? best.min() : best.max()) ?? 0
                 let ratio = outcome.worstRatio(metric, of: primary, to: references) ?? 0
                 return [Self.text(metric, own), Self.text(metric, reference), Format.ratio(ratio)]
@@ -247,9 +222,5 @@ extension ComparisonReport {
             table.add([outcome.workload.description] + cells)
         }
         return table.text
-    }
-
-    static func median(_ metric: RoundResult.Metric, _ rounds: [RoundResult]) -> Double {
-        Spread(rounds.map { $0.value(metric) }).median
     }
 }

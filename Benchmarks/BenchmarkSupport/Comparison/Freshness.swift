@@ -10,8 +10,6 @@ package struct Freshness: Sendable {
     /// For each stale read, the nanoseconds from its start until a read returned the new value.
     package private(set) var delays: [Double] = []
 
-    package init() {}
-
     package var staleCount: Int { delays.count }
     /// The fraction of reads that were stale, from 0 to 1.
     package var staleShare: Double { readCount == 0 ? 0 : Double(staleCount) / Double(readCount) }
@@ -21,15 +19,11 @@ package struct Freshness: Sendable {
         guard server.addresses.count > 1 else { return }
         let path = "/bench-freshness"
         if server.recipe.isEtcd {
-            var key: [UInt8] = []
-            ProtobufMessage.append(field: 1, path.utf8, to: &key)
+            let get = EtcdMessages.request(path.utf8) + (server.recipe.isTunedEtcd ? EtcdMessages.serializable : [])
             return try measure(server.addresses.map { try EtcdConnection($0) }, readsPerPair) { writer, value in
-                var message = key
-                ProtobufMessage.append(field: 2, value, to: &message)
-                _ = try writer.call(EtcdMessages.put, message)
+                _ = try writer.call(EtcdMessages.put, EtcdMessages.request(path.utf8, value: value[...]))
             } read: { reader in
-                try reader.call(EtcdMessages.range, key + (server.recipe.isTunedEtcd ? EtcdMessages.serializable : []))
-                    .part(2).part(5).bytes
+                try reader.call(EtcdMessages.range, get).part(2).part(5).bytes
             }
         }
         let clients = try server.place(nil).map { try SimpleClient($0) }

@@ -23,10 +23,6 @@ package enum Placement: String, Sendable, CaseIterable {
 
     /// Extracts the replica's state from `mntr` output: `leader`, `follower`, or another value while it has no role.
     package static func state(inMonitor text: String) -> String? {
-        for line in text.split(separator: "\n") {
-            let parts = line.split(separator: "\t")
-            if parts.count == 2, parts[0] == "zk_server_state" { return String(parts[1]) }
-        }
-        return nil
+        TextFile.value("zk_server_state\t", in: text).map(String.init)
     }
 }

@@ -5,19 +5,17 @@
 ///
 /// `counter(NAME)` is not a ratio. It is the counter's smallest increase in any round, or 0 if the counter does not
 /// exist. The `zk_` prefix of the name is optional.
-package struct Requirement: Sendable, CustomStringConvertible {
+package struct Requirement: Sendable {
     package enum Subject: Sendable, Equatable {
         case ratio(RoundResult.Metric)
         case counter(String)
     }
 
-    package let description: String
     package let workload: Workload
     package let subject: Subject
     /// The name of the reference server. Nil selects every server whose name starts with `zookeeper`.
     package let reference: String?
-    package let isMinimum: Bool
-    package let bound: Double
+    package let limit: Goal.Limit
 
     package init(parsing text: String) throws {
         func wrong(_ what: String) -> BenchmarkError {
@@ -28,12 +26,10 @@ package struct Requirement: Sendable, CustomStringConvertible {
         let compact = text.filter { $0 != " " }
         guard let colon = compact.firstIndex(of: ":") else { throw wrong("no colon after the workload") }
         workload = try Workload(parsing: String(compact[..<colon]))
-        let rest = compact[compact.index(after: colon)...]
-        guard let sign = rest.firstIndex(where: { $0 == ">" || $0 == "<" }) else { throw wrong("no >= or <=") }
-        guard rest[sign...].dropFirst().first == "=", let bound = Double(rest[sign...].dropFirst(2)) else {
-            throw wrong("no number after >= or <=")
+        guard let parsed = Goal.Limit.parse(compact[colon...].dropFirst()) else {
+            throw wrong("no >= or <= with a number")
         }
-        let parts = rest[..<sign].split(separator: "@", omittingEmptySubsequences: false)
+        let parts = parsed.name.split(separator: "@", omittingEmptySubsequences: false)
         guard let name = parts.first, parts.count <= 2 else { throw wrong("no metric") }
         reference = parts.count == 2 ? String(parts[1]) : nil
         if name.hasPrefix("counter("), name.hasSuffix(")") {
@@ -43,13 +39,8 @@ package struct Requirement: Sendable, CustomStringConvertible {
         } else {
             throw wrong("valid metrics are \(RoundResult.Metric.allCases.map(\.rawValue).joined(separator: ", "))")
         }
-        self.bound = bound
-        isMinimum = rest[sign] == ">"
-        description = text
+        limit = parsed.limit
     }
-
-    /// Returns true if `value` satisfies the bound.
-    package func holds(_ value: Double) -> Bool { isMinimum ? value >= bound : value <= bound }
 
     /// Returns the measured value, or nil if the run did not measure it.
     package func figure(in outcomes: [ServerComparison.Outcome], names: [String], primary: Int) -> Double? {

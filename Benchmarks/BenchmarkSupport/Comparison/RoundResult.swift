@@ -41,13 +41,7 @@ package struct RoundResult: Sendable {
 
         /// True for latencies and costs, where lower is better.
         package var isSmallerBetter: Bool {
-            switch self {
-            case .p50, .p99, .p999, .max, .readP50, .readP99: true
-            case .rate, .readRate, .slowest, .serverCPU, .generatorCPU, .othersCPU, .stolenCPU: false
-            case .timePerWrite, .switchesPerWrite, .readCallsPerWrite, .writeCallsPerWrite, .bytesPerWrite,
-                .diskBytesPerWrite, .syncsPerWrite:
-                true
-            }
+            (Self.costs + [.p50, .p99, .p999, .max, .readP50, .readP99]).contains(self)
         }
     }
 
@@ -108,4 +102,9 @@ package struct RoundResult: Sendable {
         case .syncsPerWrite: syncCount / costDivisor
         }
     }
+}
+
+extension [RoundResult] {
+    func spread(_ metric: RoundResult.Metric) -> Spread { Spread(map { $0.value(metric) }) }
+    func median(_ metric: RoundResult.Metric) -> Double { spread(metric).median }
 }

@@ -11,7 +11,6 @@ package final class ServerComparison {
     package struct Options: Sendable {
         package static let representativeKeyCount = 1_000_000
 
-        package var workloads = Workload.canonical
         package var roundCount = 5
         package var roundNanoseconds: UInt64 = 5_000_000_000
         /// A workload whose rounds last longer than the others', so that they include a snapshot.
@@ -77,28 +76,12 @@ package final class ServerComparison {
     /// The server that received load last. It may still be doing background work.
     private weak var lastLoaded: MeasuredServer?
 
-    /// - Parameter directory: an absolute path on a real disk, for the servers' data and the baseline files.
-    package init(_ options: Options, directory: String) {
-        self.options = options
-        self.directory = directory
-    }
-
-    /// States the size of a workload's tree and the distribution of its keys.
-    func label(_ workload: Workload) throws -> String {
-        try servers.map { try TreeShape(workload, on: $0.recipe, options).label(workload) }.distinct.joined(
-            separator: "; ")
-    }
-
-    /// The versions of the servers, their TLS parameters, and any added delays.
-    package var notes: [String] { servers.flatMap(\.notes).distinct }
-
-    deinit { stop() }
-
-    /// Starts the servers and creates the keys on each.
-    package func prepare(_ recipes: [ServerRecipe]) throws {
-        let workloads: [Workload?] = options.workloads.isEmpty ? [nil] : options.workloads
-        for recipe in recipes { try recipe.checkInstalled() }
-        for var recipe in recipes {
+    /// Starts the servers, and creates the znodes that the workloads need.
+    package init(_ experiment: Experiment, workloads: [Workload]) throws {
+        (options, directory) = (experiment.options, experiment.directory)
+        let workloads: [Workload?] = workloads.isEmpty ? [nil] : workloads
+        for recipe in experiment.recipes { try recipe.checkInstalled() }
+        for var recipe in experiment.recipes {
             var trees: [TreeShape] = []
             for workload in workloads {
                 let tree = try TreeShape(workload, on: recipe, options)
@@ -112,6 +95,17 @@ package final class ServerComparison {
             for tree in trees { try server.labelingErrors { try TreePreparation.create(tree, on: server) } }
         }
     }
+
+    /// States the size of a workload's tree and the distribution of its keys.
+    func label(_ workload: Workload) throws -> String {
+        try servers.map { try TreeShape(workload, on: $0.recipe, options).label(workload) }.distinct.joined(
+            separator: "; ")
+    }
+
+    /// The versions of the servers, their TLS parameters, and any added delays.
+    package var notes: [String] { servers.flatMap(\.notes).distinct }
+
+    deinit { stop() }
 
     /// Stops the servers that this tool started and removes their data.
     package func stop() {
@@ -192,7 +186,8 @@ package final class ServerComparison {
     func undisturbed(
         _ server: MeasuredServer, _ workload: Workload, round: Int, repeatCount: inout Int
     ) throws -> RoundResult {
-        for attempt in 0... {
+        let countMax = repeatCount + options.repeatCountMax
+        while true {
             let figures = try again(server) {
                 try measure(server, workload, seed: options.seed &+ UInt64(round))
             }
@@ -203,10 +198,9 @@ package final class ServerComparison {
                     + " \(Format.rate(figures.value(.rate))), p50 \(Format.time(figures.value(.p50))),"
                     + " p99 \(Format.time(figures.value(.p99)))"
                     + (isDisturbed ? ", disturbed: other load used \(Format.decimal(others, 2)) cores" : ""))
-            if !isDisturbed || attempt >= options.repeatCountMax { return figures }
+            if !isDisturbed || repeatCount >= countMax { return figures }
             repeatCount += 1
         }
-        throw BenchmarkError("unreachable: the retry loop exits only by returning")
     }
 
     func warmUp(_ server: MeasuredServer, _ workload: Workload) throws -> (seconds: Double, isSteady: Bool) {

@@ -24,13 +24,11 @@ enum EtcdLoader {
         }
         for key in 0..<tree.keys.keyCount {
             let request = tree.creation(of: key)
-            var (put, operation) = ([UInt8](), [UInt8]())
-            ProtobufMessage.append(field: 1, content.path(request), to: &put)
+            var operation: [UInt8] = []
             let value =
                 request.valueByteCount < 8
                 ? LoadPlan.value(byteCount: request.valueByteCount)[...] : content.value(request)
-            ProtobufMessage.append(field: 2, value, to: &put)
-            ProtobufMessage.append(field: 2, put, to: &operation)
+            ProtobufMessage.append(field: 2, EtcdMessages.request(content.path(request), value: value), to: &operation)
             if putCount == putCountMax || message.count + operation.count > byteCountMax {
                 try send(leaving: 8)
                 progress.note("creating on \(server.name)", UInt64(key), of: UInt64(tree.keys.keyCount), "keys")
@@ -44,15 +42,13 @@ enum EtcdLoader {
         // etcd 3.4 copies its read buffer for every read, and never shrinks it. The transactions have enlarged the
         // buffer, so reads would stay several times slower until a restart. First let the last batch commit.
         try PreciseTimer().wait(until: monotonicNanoseconds() + 1_000_000_000)
-        server.kill()
-        try server.launch()
-        try server.waitUntilReady()
+        try server.restart()
         try synchronize(tree, on: server)
     }
 
     /// A linearizable read waits until its member has applied all writes.
     private static func synchronize(_ tree: TreeShape, on server: MeasuredServer) throws {
-        let read = EtcdMessages(tree.keys, valueByteCount: 0).request(key: 0, isRead: true)
+        let read = EtcdMessages.request(tree.keys.path(0).utf8)
         for address in server.addresses { _ = try EtcdConnection(address).call(EtcdMessages.range, read) }
     }
 }

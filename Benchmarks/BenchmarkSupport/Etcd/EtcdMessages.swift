@@ -20,10 +20,15 @@ struct EtcdMessages {
 
     /// Returns a single-key range request, which is linearizable by default, or a put request.
     func request(key: Int, isRead: Bool) -> [UInt8] {
+        Self.request(paths.path(key).utf8, value: isRead ? nil : value(key)[...])
+    }
+
+    /// Returns a put request, or without a value the range or delete request for one key.
+    static func request(_ key: some Collection<UInt8>, value: ArraySlice<UInt8>? = nil) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(64)
-        ProtobufMessage.append(field: 1, paths.path(key).utf8, to: &bytes)
-        if !isRead { ProtobufMessage.append(field: 2, value(key), to: &bytes) }
+        ProtobufMessage.append(field: 1, key, to: &bytes)
+        if let value { ProtobufMessage.append(field: 2, value, to: &bytes) }
         return bytes
     }
 

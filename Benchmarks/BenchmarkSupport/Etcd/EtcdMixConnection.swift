@@ -21,8 +21,7 @@ final class EtcdMixConnection: MixConnection {
     func close() {}
 
     func enqueue(_ request: MixRequest, from source: inout MixSource) throws {
-        var message: [UInt8] = []
-        ProtobufMessage.append(field: 1, content.path(request), to: &message)
+        var message = EtcdMessages.request(content.path(request))
         let method: String
         switch request.operation {
         case .get:

@@ -7,21 +7,14 @@ extension Experiment {
     package func cores(loopCounts: [Int], workloads: [Workload]) throws -> Findings {
         let processors = MachineDescription.allowedProcessors
         guard processors.count > 1 else { throw BenchmarkError("this benchmark needs at least two CPUs") }
-        let variants = loopCounts.map { count in
-            var recipe = recipes[0]
-            recipe.name = "loops-\(count)"
-            recipe.settings.append(("aviary.clientLoops", "\(count)"))
-            return recipe
-        }
-        return try Experiment(variants, options, directory: directory).withServers(for: workloads) {
-            comparison, findings in
+        let variants = loopCounts.map { recipes[0].setting("aviary.clientLoops", to: $0, named: "loops-\($0)") }
+        return try on(variants).withServers(for: workloads) { comparison, findings in
             let engines = try comparison.servers.map { try EngineThread(of: $0, pinnedAmong: processors) }
             for workload in workloads {
                 for server in comparison.servers { _ = try comparison.warmUp(server, workload) }
                 for (round, index) in turns(of: variants.count, roundCount: options.roundCount) {
                     let server = comparison.servers[index]
-                    var plan = try comparison.plan(server, workload, at: server.place(nil))
-                    plan.durationNanoseconds = options.roundNanoseconds
+                    let plan = try comparison.plan(server, workload, at: server.place(nil))
                     var (before, after): ([Double], [Double]) = ([], [])
                     let result = try server.labelingErrors {
                         try server.run(
@@ -54,7 +47,7 @@ private struct EngineThread {
     init(of server: MeasuredServer, pinnedAmong processors: [Int]) throws {
         let process = "/proc/\(server.processes[0])"
         // The kernel lists threads in creation order.
-        let thread = ProcessUsage.threads(of: process).first {
+        let thread = ScratchDirectory.names(in: "\(process)/task").first {
             TextFile.read("\(process)/task/\($0)/comm")?.hasPrefix("NIO-ELT") == true
         }
         guard let thread else { throw BenchmarkError("\(server.name) has no event loop thread") }
@@ -70,13 +63,10 @@ private struct EngineThread {
 
     /// Returns the running totals, in the order of `figures`.
     func look() -> [Double] {
-        var usage = ProcessUsage()
-        usage.readTransfers(TextFile.read("\(folder)/io") ?? "")
-        let ticks = TextFile.read("\(folder)/stat").flatMap(ProcessUsage.processorTicks) ?? 0
-        let wakeUps = TextFile.number("voluntary_ctxt_switches", in: TextFile.read("\(folder)/status") ?? "") ?? 0
+        let usage = ProcessUsage(folder: folder) ?? ProcessUsage()
         return [
-            Double(server.usage().processorNanoseconds), Double(ticks) * 1e9 / Double(sysconf(Int32(_SC_CLK_TCK))),
-            Double(usage.readCallCount + usage.writeCallCount), Double(wakeUps),
+            Double(server.usage().processorNanoseconds), Double(usage.processorNanoseconds),
+            Double(usage.readCallCount + usage.writeCallCount), Double(usage.wakeUpCount),
             server.counters()["zk_client_loop_crossings"] ?? 0,
         ]
     }

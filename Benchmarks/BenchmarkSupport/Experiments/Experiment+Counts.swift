@@ -47,9 +47,9 @@ extension Experiment {
                 }
                 return [("system-calls", Double(count))]
             })
-        findings.goals = limits.map { limit in
-            let figure = findings.figures.first { "\($0.subject):\($0.name)" == limit.name }
-            return Goal(limit.name, figure?.spread, limit.isMinimum ? .atLeast(limit.value) : .atMost(limit.value))
+        findings.goals = limits.map { bound in
+            let figure = findings.figures.first { "\($0.subject):\($0.name)" == bound.name }
+            return Goal(bound.name, figure?.spread, bound.limit)
         }
         return findings
     }
@@ -58,7 +58,7 @@ extension Experiment {
     private func count(
         on recipe: ServerRecipe, _ requestCount: Int, look: (MeasuredServer) throws -> [(String, Double)]
     ) throws -> Findings {
-        try Experiment([recipe], options, directory: directory).withServers(for: []) { comparison, findings in
+        try on([recipe]).withServers(for: []) { comparison, findings in
             let server = comparison.servers[0]
             let keys = try KeySpace(root: "count", keyCount: requestCount)
             try TreePreparation.makeDirectories(keys, count: keys.directoryCount, on: server)

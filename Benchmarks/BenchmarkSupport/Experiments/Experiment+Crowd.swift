@@ -51,12 +51,8 @@ extension Experiment {
         let crowd = try Crowd(count, at: server.place(nil)[0])
         server.kill()
         crowd.disconnect()
-        let startedAt = monotonicNanoseconds()
-        try server.launch()
-        try server.waitUntilReady()
-        let start = monotonicNanoseconds() - startedAt
-        try crowd.reattach()
-        let all = monotonicNanoseconds() - startedAt
+        let start = try timed(server.restart)
+        let all = try start + timed(crowd.reattach)
         try crowd.close()
         return [("re-attach", all), ("of it, the start", start)]
     }

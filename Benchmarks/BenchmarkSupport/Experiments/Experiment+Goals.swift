@@ -37,7 +37,7 @@ extension Experiment {
     /// full size, because the baseline server's log is preallocated.
     package func goalsOfOneServer() throws -> Findings {
         let floor = [ServerRecipe(name: "floor", program: .floor)]
-        return try Experiment(recipes + floor, options, directory: directory).evaluate(
+        return try on(recipes + floor).evaluate(
             "one server",
             [
                 (Workload(.set, 16, 8), "rate", floor, .atLeast(0.85)),
@@ -70,7 +70,7 @@ extension Experiment {
     }
 
     package func goalOfSnapshots(znodeCount: Int) throws -> Findings {
-        var alone = Experiment([recipes[0]], options, directory: directory)
+        var alone = on([recipes[0]])
         alone.options.keyCount = znodeCount
         var findings = try alone.snapshots()
         let tails = [recipes[0].name, "floor"].map { server in
@@ -91,7 +91,7 @@ extension Experiment {
             (recipe.name, recipe.keyCount) = (name, count)
             return recipe
         }
-        return try Experiment(sized, options, directory: directory).evaluate(
+        return try on(sized).evaluate(
             "\(znodeCount) and 10000 znodes", [(Workload(.mixed, 16, 8), "rate", [sized[1]], .atLeast(0.8))])
     }
 

@@ -10,12 +10,9 @@ extension Experiment {
             let interposer = try Interposer.slowDisk(microseconds: delay, directory: directory)
             defer { interposer.remove() }
             let fixed = waitPercents.map { percent in
-                var recipe = recipes[0]
-                recipe.name = "wait-\(percent)%"
-                recipe.settings.append(("aviary.groupWaitMicroseconds", "\(delay * percent / 100)"))
-                return recipe
+                recipes[0].setting("aviary.groupWaitMicroseconds", to: delay * percent / 100, named: "wait-\(percent)%")
             }
-            let slow = Experiment((recipes + fixed).map(interposer.loaded), options, directory: directory)
+            let slow = on((recipes + fixed).map(interposer.loaded))
             let disk = "disk +\(Double(delay) / 1000) ms"
             let places = writerCounts.map { (subject: "\(disk), \(Workload(.set, $0, 1))", x: $0) }
             let found = try slow.withServers(for: []) { comparison, findings in

@@ -12,12 +12,8 @@ extension Experiment {
     func snapshots() throws -> Findings {
         let ratePerSecond = 1000
         let workload = Workload(.set, 16, 8).at(ratePerSecond)
-        let scratch = "\(directory)/lmdb-floor"
-        defer { ScratchDirectory.remove(scratch) }
-        let lmdb = try LMDBBaseline(
-            .path, directory: scratch, keyCount: options.keyCount, rowByteCount: options.valueByteCount + 40)
-        _ = try lmdb.load()
-        let bare = MinimalStore(directory: directory, lmdb: lmdb)
+        let bare = try MinimalStore(
+            directory: directory, keyCount: options.keyCount, valueByteCount: options.valueByteCount)
         return try withServers(for: [workload]) { comparison, findings in
             let server = comparison.servers[0]
             _ = try comparison.warmUp(server, workload)

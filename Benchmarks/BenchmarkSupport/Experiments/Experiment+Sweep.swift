@@ -7,7 +7,7 @@ extension Experiment {
             let closed = try comparison.run(workload)
             findings.add(closed, of: recipes, as: "\(workload)")
             var searches = closed.rounds.map {
-                RateSearch(capacityPerSecond: Int(ComparisonReport.median(.rate, $0)), stepCount: stepCount)
+                RateSearch(capacityPerSecond: Int($0.median(.rate)), stepCount: stepCount)
             }
             var points: [[Int: [RoundResult]]] = recipes.map { _ in [:] }
             var repeatCount = 0
@@ -22,9 +22,9 @@ extension Experiment {
                     guard let rate = searches[index].next, let rounds = points[index][rate] else { continue }
                     // Also check throughput. With a generous bound, a short round would hide a queue that grows without
                     // limit.
-                    let keepsUp = ComparisonReport.median(.rate, rounds) >= 0.98 * Double(rate)
+                    let keepsUp = rounds.median(.rate) >= 0.98 * Double(rate)
                     searches[index].tried.append(
-                        (rate, keepsUp && ComparisonReport.median(.p99, rounds) <= p99Nanoseconds))
+                        (rate, keepsUp && rounds.median(.p99) <= p99Nanoseconds))
                 }
             }
             let subject = "\(workload), p99 within \(Format.time(p99Nanoseconds))"
@@ -62,7 +62,7 @@ extension Experiment {
             y: Chart.Axis(metric.rawValue, .nanoseconds, isLogarithmic: true))
         for (recipe, own) in zip(recipes, points) {
             for (rate, rounds) in own.sorted(by: { $0.key < $1.key }) {
-                chart.add(recipe.name, x: Double(rate), y: ComparisonReport.median(metric, rounds))
+                chart.add(recipe.name, x: Double(rate), y: rounds.median(metric))
             }
         }
         return chart

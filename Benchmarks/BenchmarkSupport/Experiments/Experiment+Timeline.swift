@@ -8,7 +8,7 @@ extension Experiment {
     package func timeline(_ workload: Workload) throws -> Findings {
         var all = Findings()
         for (round, index) in turns(of: recipes.count, roundCount: options.roundCount) {
-            var alone = Experiment([recipes[index]], options, directory: directory)
+            var alone = on([recipes[index]])
             alone.options.roundCount = 1
             let found = try alone.withServers(for: [workload]) { comparison, findings in
                 let server = comparison.servers[0]
@@ -81,7 +81,7 @@ extension Experiment {
         }
         watch(until: plan.durationNanoseconds / 3)
         if isCluster {
-            try server.killLeader()
+            try server.kill(server.leaderIndex())
             marks.append(Chart.Mark(name: "leader killed", x: Double(elapsed)))
         } else if server.recipe.isAviary {
             marks.append(Chart.Mark(name: "snapshot, from and to", x: Double(elapsed)))

@@ -15,11 +15,8 @@ package struct Experiment {
     func withServers(for workloads: [Workload], _ body: (ServerComparison, inout Findings) throws -> Void) throws
         -> Findings
     {
-        var options = options
-        options.workloads = workloads
-        let comparison = ServerComparison(options, directory: directory)
+        let comparison = try ServerComparison(self, workloads: workloads)
         defer { comparison.stop() }
-        try comparison.prepare(recipes)
         var findings = Findings()
         findings.notes = comparison.notes
         try body(comparison, &findings)
@@ -56,10 +53,11 @@ package struct Experiment {
         return cluster
     }
 
+    /// Returns a copy with other servers.
+    package func on(_ recipes: [ServerRecipe]) -> Experiment { Experiment(recipes, options, directory: directory) }
+
     /// Returns a copy with only some of the servers.
-    func keeping(_ isKept: (ServerRecipe) -> Bool) -> Experiment {
-        Experiment(recipes.filter(isKept), options, directory: directory)
-    }
+    func keeping(_ isKept: (ServerRecipe) -> Bool) -> Experiment { on(recipes.filter(isKept)) }
 
     /// Returns a copy whose servers have additional `zoo.cfg` settings.
     func configured(_ settings: [(key: String, value: String)]) -> Experiment {

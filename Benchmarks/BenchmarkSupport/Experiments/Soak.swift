@@ -138,7 +138,7 @@ package struct Soak {
     private func settledCounters(_ server: MeasuredServer, znodeCount: Double? = nil) throws -> [[String: Double]] {
         try server.synchronize()
         return try server.addresses.enumerated().map { index, address in
-            let counters = MeasuredServer.parseCounters(try SimpleClient.ask(address, word: "mntr"))
+            let counters = try server.counters(at: address)
             let expectations = [
                 ("zk_znode_count", znodeCount), ("zk_scrub_findings", 0), ("zk_snapshot_error_count", 0),
                 ("zk_store_repairs", 0),

@@ -9,7 +9,7 @@ package struct SpeedTargets {
         var floor = ServerRecipe(name: "floor", program: .floor)
         floor.valueByteCount = experiment.options.valueByteCount
         floor.wrapper = experiment.recipes[0].wrapper
-        cluster = Experiment(experiment.recipes + [floor], experiment.options, directory: experiment.directory)
+        cluster = experiment.on(experiment.recipes + [floor])
             .replicated(3)
     }
 

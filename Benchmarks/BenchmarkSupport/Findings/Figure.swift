@@ -5,7 +5,7 @@ package struct Figure: Codable, Sendable {
         /// A percentile as a number of nines: 2 is p99.
         case nines
 
-        func text(_ value: Double) -> String {
+        package func text(_ value: Double) -> String {
             switch self {
             case .perSecond: Format.rate(value)
             case .nanoseconds: Format.time(value)

@@ -63,6 +63,11 @@ package struct Findings: Codable, Sendable {
         goals.append(Goal(name, Spread.knownRatio(of: dividends, to: divisors), limit, bare: bare))
     }
 
+    /// Adds a goal for a result itself, in multiples of `unit`.
+    mutating func evaluate(_ name: String, of values: [Double], in unit: Double, _ limit: Goal.Limit) {
+        evaluate(name, of: values, to: values.map { _ in unit }, limit)
+    }
+
     /// Returns the per-round values of a result, or an empty array if it does not exist.
     package func rounds(_ subject: String, _ server: String, _ name: String) -> [Double] {
         index(subject, server, name).map { figures[$0].rounds } ?? []

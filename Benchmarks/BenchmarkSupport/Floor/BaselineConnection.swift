@@ -60,5 +60,4 @@ struct BaselineConnection {
         olderEnd = max(0, olderEnd - sent)
         return true
     }
-
 }

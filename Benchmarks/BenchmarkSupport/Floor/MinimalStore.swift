@@ -5,12 +5,13 @@ import Synchronization
 /// idle-priority thread later puts it into LMDB. There is no tree, checksum, consensus or result.
 package final class MinimalStore {
     private let directory: String
-    private let lmdb: LMDBBaseline
+    package let lmdb: LMDBBaseline
 
-    /// - Parameter lmdb: a database that is already loaded.
-    package init(directory: String, lmdb: LMDBBaseline) {
+    /// Loads a database whose rows have the size of the store's.
+    package init(directory: String, keyCount: Int, valueByteCount: Int) throws {
         self.directory = directory
-        self.lmdb = lmdb
+        lmdb = try LMDBBaseline(.path, in: directory, keyCount: keyCount, rowByteCount: valueByteCount + 40)
+        _ = try lmdb.load()
     }
 
     private var logPath: String { "\(directory)/bare-log" }

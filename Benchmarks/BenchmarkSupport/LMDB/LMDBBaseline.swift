@@ -1,7 +1,6 @@
 import CoreTypes
-import Glibc
 
-/// Measures raw LMDB with keys and rows like those of a znode tree.
+/// Measures raw LMDB with keys and rows like those of a znode tree. Rates are in operations per second.
 package final class LMDBBaseline {
     /// The key layout used to find a znode.
     package enum KeyStyle: String, Sendable, CaseIterable {
@@ -12,37 +11,24 @@ package final class LMDBBaseline {
         case parentAndName
     }
 
-    /// A named rate, in operations per second.
-    package struct Figure: Sendable {
-        package var name: String
-        package var rate: Double
-    }
-
     private let style: KeyStyle
     private let lmdb: RawLMDB
     private let keyCount: Int
     private let key: UnsafeMutableRawBufferPointer
     private let value: UnsafeMutableRawBufferPointer
-    private let keySpace: KeySpace
     private var generator = SplitMix64(seed: 1)
 
-    /// - Parameter directory: a directory that is emptied first. The data file grows to about 250 bytes per key.
-    package init(_ style: KeyStyle, directory: String, keyCount: Int, rowByteCount: Int) throws {
-        ScratchDirectory.remove(directory)
-        try ScratchDirectory.make(directory)
+    /// - Parameter directory: the parent of the temporary database, which grows to about 250 bytes per key.
+    package init(_ style: KeyStyle, in directory: String, keyCount: Int, rowByteCount: Int) throws {
         self.style = style
         self.keyCount = keyCount
-        keySpace = try KeySpace(keyCount: keyCount)
-        lmdb = try RawLMDB(directory: directory, mapByteCount: max(1 << 30, keyCount * rowByteCount * 8))
+        lmdb = try RawLMDB(
+            directory: "\(directory)/lmdb-floor", mapByteCount: max(1 << 30, keyCount * rowByteCount * 8))
         key = .allocate(byteCount: style == .path ? 23 : 17, alignment: 8)
         value = .allocate(byteCount: rowByteCount, alignment: 8)
         value.copyBytes(from: LoadPlan.value(byteCount: rowByteCount))
-        let path = Array(keySpace.path(0).utf8)
-        if style == .path {
-            key.copyBytes(from: path)
-        } else {
-            key.copyBytes(from: [0, 0, 0, 0, 0, 0, 0, 0] + path.suffix(9))
-        }
+        let path = try Array(KeySpace(keyCount: keyCount).path(0).utf8)
+        key.copyBytes(from: style == .path ? path : [UInt8](repeating: 0, count: 8) + path.suffix(9))
     }
 
     deinit {
@@ -68,27 +54,22 @@ package final class LMDBBaseline {
     }
 
     /// Loads all keys in order, in transactions of 10,000.
-    package func load() throws -> Figure {
+    package func load() throws -> Double {
         let startedAt = monotonicNanoseconds()
-        var next = 0
-        while next < keyCount {
-            let transaction = try lmdb.begin(readOnly: false)
-            let end = min(next + 10_000, keyCount)
-            while next < end {
-                aim(next)
-                try lmdb.put(transaction, key: key, value: value, isAppend: true)
-                next += 1
+        for first in stride(from: 0, to: keyCount, by: 10_000) {
+            try lmdb.write { transaction in
+                for number in first..<min(first + 10_000, keyCount) {
+                    aim(number)
+                    try lmdb.put(transaction, key: key, value: value, isAppend: true)
+                }
             }
-            try lmdb.commit(transaction)
         }
-        return figure("load in key order, 10,000 a commit", keyCount, since: startedAt)
+        return perSecond(keyCount, since: startedAt)
     }
 
     /// Looks up random keys within one read transaction.
-    package func get(nanoseconds: UInt64) throws -> Figure {
-        let transaction = try lmdb.begin(readOnly: true)
-        defer { lmdb.abort(transaction) }
-        return try repeated("get, random keys", nanoseconds) {
+    package func get(nanoseconds: UInt64) throws -> Double {
+        try readRate(nanoseconds) { transaction in
             aim(anyKey())
             return try lmdb.get(transaction, key: key)
         }
@@ -96,21 +77,19 @@ package final class LMDBBaseline {
 
     /// Looks up a random key before each `step`, within one read transaction. Returns the combined latencies.
     func timesOfGet(nanoseconds: UInt64, then step: () throws -> Void) throws -> LatencyHistogram {
-        let transaction = try lmdb.begin(readOnly: true)
-        defer { lmdb.abort(transaction) }
-        return try LatencyHistogram(for: nanoseconds) {
-            aim(anyKey())
-            _ = try lmdb.get(transaction, key: key)
-            try step()
+        try lmdb.read { transaction in
+            try LatencyHistogram(for: nanoseconds) {
+                aim(anyKey())
+                _ = try lmdb.get(transaction, key: key)
+                try step()
+            }
         }
     }
 
     /// Looks up random keys from an array of strings, as the embedded benchmark does. Both sides of the comparison then
     /// pay the same cost for loading a string from memory.
-    package func get(paths: [String], nanoseconds: UInt64) throws -> Figure {
-        let transaction = try lmdb.begin(readOnly: true)
-        defer { lmdb.abort(transaction) }
-        return try repeated("get, random paths", nanoseconds) {
+    package func get(paths: [String], nanoseconds: UInt64) throws -> Double {
+        try readRate(nanoseconds) { transaction in
             let path = paths[anyKey()]
             let isCopied: Void? = path.utf8.withContiguousStorageIfAvailable { key.copyBytes(from: $0) }
             guard isCopied != nil else { throw BenchmarkError("a path is not stored as contiguous UTF-8") }
@@ -119,10 +98,8 @@ package final class LMDBBaseline {
     }
 
     /// Looks up random keys, renewing the read transaction before each lookup.
-    package func renewAndGet(nanoseconds: UInt64) throws -> Figure {
-        let transaction = try lmdb.begin(readOnly: true)
-        defer { lmdb.abort(transaction) }
-        return try repeated("renew the transaction and get", nanoseconds) {
+    package func renewAndGet(nanoseconds: UInt64) throws -> Double {
+        try readRate(nanoseconds) { transaction in
             aim(anyKey())
             try lmdb.renew(transaction)
             return try lmdb.get(transaction, key: key)
@@ -130,48 +107,40 @@ package final class LMDBBaseline {
     }
 
     /// Overwrites random keys, `count` per synced transaction.
-    package func put(perTransaction count: Int, nanoseconds: UInt64) throws -> Figure {
+    package func put(perTransaction count: Int, nanoseconds: UInt64) throws -> Double {
         let startedAt = monotonicNanoseconds()
         var done = 0
         while monotonicNanoseconds() - startedAt < nanoseconds {
             try commit(keyCount: count)
             done += count
         }
-        return figure("put, random keys, \(count) a commit", done, since: startedAt)
+        return perSecond(done, since: startedAt)
     }
 
     /// Overwrites `count` random keys in one synced transaction.
     func commit(keyCount count: Int) throws {
-        let transaction = try lmdb.begin(readOnly: false)
-        do {
+        try lmdb.write { transaction in
             for _ in 0..<count {
                 aim(anyKey())
                 try lmdb.put(transaction, key: key, value: value)
             }
-        } catch {
-            lmdb.abort(transaction)
-            throw error
         }
-        try lmdb.commit(transaction)
     }
 
     private func anyKey() -> Int {
         Int(truncatingIfNeeded: ((generator.next() >> 32) &* UInt64(keyCount)) >> 32)
     }
 
-    private func repeated(_ name: String, _ nanoseconds: UInt64, _ body: () throws -> Int) throws -> Figure {
-        let startedAt = monotonicNanoseconds()
-        var (done, sum) = (0, 0)
-        while monotonicNanoseconds() - startedAt < nanoseconds {
-            for _ in 0..<1000 { sum &+= try body() }
-            done += 1000
+    private func readRate(_ nanoseconds: UInt64, _ body: (OpaquePointer?) throws -> Int) throws -> Double {
+        try lmdb.read { transaction in
+            let startedAt = monotonicNanoseconds()
+            var (done, sum) = (0, 0)
+            while monotonicNanoseconds() - startedAt < nanoseconds {
+                for _ in 0..<1000 { sum &+= try body(transaction) }
+                done += 1000
+            }
+            guard sum != 0 else { throw BenchmarkError("LMDB returned empty values") }
+            return perSecond(done, since: startedAt)
         }
-        guard sum != 0 else { throw BenchmarkError("LMDB returned empty values") }
-        return figure(name, done, since: startedAt)
-    }
-
-    private func figure(_ name: String, _ count: Int, since startedAt: UInt64) -> Figure {
-        let elapsed = max(1, monotonicNanoseconds() - startedAt)
-        return Figure(name: name, rate: Double(count) * 1e9 / Double(elapsed))
     }
 }

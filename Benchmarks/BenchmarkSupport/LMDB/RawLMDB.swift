@@ -1,5 +1,4 @@
 internal import CLMDB
-import Glibc
 
 /// A thin wrapper around LMDB's C interface, used as the baseline for a store built on LMDB.
 ///
@@ -7,30 +6,39 @@ import Glibc
 final class RawLMDB {
     private var environment: OpaquePointer?
     private var database: MDB_dbi = 0
+    private let directory: String
 
-    /// Creates an empty environment with a map of `mapByteCount` bytes in `directory`, which must exist.
+    /// Creates an empty environment with a map of `mapByteCount` bytes. `directory` is removed when the value is destroyed.
     init(directory: String, mapByteCount: Int) throws {
+        self.directory = directory
+        try ScratchDirectory.makeEmpty(directory)
         try Self.check("mdb_env_create", mdb_env_create(&environment))
         try Self.check("mdb_env_set_mapsize", mdb_env_set_mapsize(environment, mapByteCount))
         try Self.check("mdb_env_open \(directory)", mdb_env_open(environment, directory, UInt32(MDB_NOTLS), 0o600))
-        let transaction = try begin(readOnly: false)
-        try Self.check("mdb_dbi_open", mdb_dbi_open(transaction, nil, UInt32(MDB_CREATE), &database))
-        try commit(transaction)
+        try write { try Self.check("mdb_dbi_open", mdb_dbi_open($0, nil, UInt32(MDB_CREATE), &database)) }
     }
 
-    deinit { mdb_env_close(environment) }
+    deinit {
+        mdb_env_close(environment)
+        ScratchDirectory.remove(directory)
+    }
 
-    func begin(readOnly: Bool) throws -> OpaquePointer? {
+    /// Runs `body` in a read transaction.
+    func read<Value>(_ body: (OpaquePointer?) throws -> Value) throws -> Value {
         var transaction: OpaquePointer?
-        let flags = readOnly ? UInt32(MDB_RDONLY) : 0
-        try Self.check("mdb_txn_begin", mdb_txn_begin(environment, nil, flags, &transaction))
-        return transaction
+        try Self.check("mdb_txn_begin", mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction))
+        defer { mdb_txn_abort(transaction) }
+        return try body(transaction)
     }
 
-    /// Commits, which syncs twice.
-    func commit(_ transaction: OpaquePointer?) throws { try Self.check("mdb_txn_commit", mdb_txn_commit(transaction)) }
-
-    func abort(_ transaction: OpaquePointer?) { mdb_txn_abort(transaction) }
+    /// Runs `body` in a write transaction, and commits it, which syncs twice.
+    func write(_ body: (OpaquePointer?) throws -> Void) throws {
+        var transaction: OpaquePointer?
+        try Self.check("mdb_txn_begin", mdb_txn_begin(environment, nil, 0, &transaction))
+        defer { if let transaction { mdb_txn_abort(transaction) } }
+        try body(transaction)
+        try Self.check("mdb_txn_commit", mdb_txn_commit(transaction.take()))
+    }
 
     /// Resets a read transaction and renews it at the latest state.
     func renew(_ transaction: OpaquePointer?) throws {

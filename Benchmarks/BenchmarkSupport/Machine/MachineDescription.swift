@@ -3,38 +3,29 @@ import Glibc
 
 /// A description of the machine, printed above the results because they are meaningless without it.
 package struct MachineDescription: Sendable {
-    package var processor: String
-    package var processorCount: Int
-    package var memoryBytes: UInt64
-    package var kernel: String
-    package var isVirtual: Bool
-    /// The file system under the scratch directory: device, type, options.
-    package var mount: String
-    /// The device's write cache mode, as the kernel reports it.
-    package var writeCache: String
-    package var clockSource: String
+    package let lines: [String]
     /// The device's name, `vda1` for example; empty when there is none.
     private let device: String
 
     /// - Parameter directory: the absolute path of the run's data directory.
     package init(directory: String) {
         let information = TextFile.read("/proc/cpuinfo") ?? ""
-        processor = Self.value(of: "model name", in: information) ?? "unknown processor"
-        processorCount = Int(sysconf(Int32(_SC_NPROCESSORS_ONLN)))
-        isVirtual = information.contains(" hypervisor")
-        memoryBytes = (TextFile.number("MemTotal", in: TextFile.read("/proc/meminfo") ?? "") ?? 0) * 1024
-        kernel = (TextFile.read("/proc/sys/kernel/osrelease") ?? "?").filter { $0 != "\n" }
-        let clock = TextFile.read("/sys/devices/system/clocksource/clocksource0/current_clocksource") ?? "?"
-        clockSource = clock.filter { $0 != "\n" }
-        let found = Self.findMount(of: directory, in: TextFile.read("/proc/self/mounts") ?? "")
-        mount = found ?? "unknown file system"
-        device = found?.split(separator: " ").first?.split(separator: "/").last.map(String.init) ?? ""
+        let processor = TextFile.value("model name", in: information) ?? "unknown processor"
+        let virtual = information.contains(" hypervisor") ? " (virtual)" : ""
+        let gibibytes = TextFile.number("MemTotal", in: TextFile.read("/proc/meminfo") ?? "") >> 20
+        let kernel = TextFile.line("/proc/sys/kernel/osrelease") ?? "?"
+        let clock = TextFile.line("/sys/devices/system/clocksource/clocksource0/current_clocksource") ?? "?"
+        let mount = Self.findMount(of: directory, in: TextFile.read("/proc/self/mounts") ?? "")
+        device = mount?.split(separator: " ").first?.split(separator: "/").last.map(String.init) ?? ""
         let base = String(device.reversed().drop { $0.isNumber }.reversed())
         let cache =
-            TextFile.read("/sys/block/\(device)/queue/write_cache")
-            ?? TextFile.read(
-                "/sys/block/\(base)/queue/write_cache")
-        writeCache = cache?.filter { $0 != "\n" } ?? "unknown"
+            [device, base].compactMap { TextFile.line("/sys/block/\($0)/queue/write_cache") }.first ?? "unknown"
+        let count = sysconf(Int32(_SC_NPROCESSORS_ONLN))
+        lines =
+            [
+                "\(count) x \(processor)\(virtual), \(gibibytes) GiB, Linux \(kernel), clock \(clock)",
+                "disk: \(mount ?? "unknown file system"), write cache as the kernel sees it: \(cache)",
+            ] + Self.buildWarnings
     }
 
     /// Returns true for tmpfs and ramfs, where sync times are meaningless.
@@ -55,14 +46,6 @@ package struct MachineDescription: Sendable {
         return fields.count > 6 ? UInt64(fields[6]).map { $0 * 512 } : nil
     }
 
-    private static func value(of key: String, in text: String) -> String? {
-        for line in text.split(separator: "\n") where line.hasPrefix(key) {
-            guard let colon = line.firstIndex(of: ":") else { return nil }
-            return String(line[line.index(after: colon)...].drop { $0 == " " })
-        }
-        return nil
-    }
-
     /// Returns the device, type and options of the innermost mount that contains `directory`.
     static func findMount(of directory: String, in mounts: String) -> String? {
         var best: (path: Substring, text: String)?
@@ -77,14 +60,6 @@ package struct MachineDescription: Sendable {
         return best?.text
     }
 
-    package var lines: [String] {
-        [
-            "\(processorCount) x \(processor)\(isVirtual ? " (virtual)" : ""), \(memoryBytes >> 30) GiB, Linux \(kernel),"
-                + " clock \(clockSource)",
-            "disk: \(mount), write cache as the kernel sees it: \(writeCache)",
-        ] + Self.buildWarnings
-    }
-
     #if DEBUG
     private static let buildWarnings = [
         "a debug build: generator, floor and embedded store are too slow for times to count"
@@ -92,15 +67,11 @@ package struct MachineDescription: Sendable {
     #else
     private static let buildWarnings: [String] = []
     #endif
-}
 
-extension MachineDescription {
     /// The IDs of the CPUs that this process may run on.
     static var allowedProcessors: [Int] {
-        let line = TextFile.read("/proc/self/status")?.split(separator: "\n").first {
-            $0.hasPrefix("Cpus_allowed_list")
-        }
-        return (line ?? "").drop { !$0.isNumber }.split(separator: ",").flatMap { range in
+        let list = TextFile.value("Cpus_allowed_list", in: TextFile.read("/proc/self/status") ?? "") ?? ""
+        return list.split(separator: ",").flatMap { range in
             let ends = range.split(separator: "-").compactMap { Int($0) }
             return stride(from: ends.first ?? 0, through: ends.last ?? -1, by: 1)
         }

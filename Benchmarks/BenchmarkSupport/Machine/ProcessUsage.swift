@@ -22,54 +22,40 @@ package struct ProcessUsage: Sendable {
 
     package init() {}
 
-    /// Reads /proc; nil when the process is gone.
-    package init?(process: Int32) {
-        let folder = "/proc/\(process)"
-        guard let stat = TextFile.read("\(folder)/stat"), let ticks = Self.processorTicks(inStat: stat) else {
-            return nil
-        }
+    /// Reads the /proc folder of a process or of one thread. Returns nil if it has exited.
+    init?(folder: String) {
+        guard let ticks = TextFile.read("\(folder)/stat").flatMap(Self.processorTicks) else { return nil }
         processorNanoseconds = ticks * (1_000_000_000 / UInt64(max(1, sysconf(Int32(_SC_CLK_TCK)))))
         let status = TextFile.read("\(folder)/status") ?? ""
-        residentBytes = (TextFile.number("VmRSS", in: status) ?? 0) * 1024
-        anonymousBytes = (TextFile.number("RssAnon", in: status) ?? 0) * 1024
-        fileBytes = (TextFile.number("RssFile", in: status) ?? 0) * 1024
+        residentBytes = TextFile.number("VmRSS", in: status) * 1024
+        anonymousBytes = TextFile.number("RssAnon", in: status) * 1024
+        fileBytes = TextFile.number("RssFile", in: status) * 1024
         readTransfers(TextFile.read("\(folder)/io") ?? "")
-        for thread in Self.threads(of: folder) {
-            let status = TextFile.read("\(folder)/task/\(thread)/status") ?? ""
-            wakeUpCount += TextFile.number("voluntary_ctxt_switches", in: status) ?? 0
-            switchCount += TextFile.number("nonvoluntary_ctxt_switches", in: status) ?? 0
+        let threads = ScratchDirectory.names(in: "\(folder)/task")
+        for status in threads.isEmpty ? [status] : threads.compactMap({ TextFile.read("\(folder)/task/\($0)/status") })
+        {
+            wakeUpCount += TextFile.number("voluntary_ctxt_switches", in: status)
+            switchCount += TextFile.number("nonvoluntary_ctxt_switches", in: status)
         }
         switchCount += wakeUpCount
     }
 
     /// Parses the contents of /proc/PID/io. Missing values become zero.
     mutating func readTransfers(_ text: String) {
-        writtenBytes = TextFile.number("write_bytes", in: text) ?? 0
-        readBytes = TextFile.number("read_bytes", in: text) ?? 0
-        readCallCount = TextFile.number("syscr", in: text) ?? 0
-        writeCallCount = TextFile.number("syscw", in: text) ?? 0
+        writtenBytes = TextFile.number("write_bytes", in: text)
+        readBytes = TextFile.number("read_bytes", in: text)
+        readCallCount = TextFile.number("syscr", in: text)
+        writeCallCount = TextFile.number("syscw", in: text)
     }
 
     /// Sums the usage of several processes, skipping any that have exited.
     package init(processes: [Int32]) {
-        for process in processes {
-            guard let usage = ProcessUsage(process: process) else { continue }
-            self = ProcessUsage(
-                self, usage, +)
+        for usage in processes.compactMap({ ProcessUsage(folder: "/proc/\($0)") }) {
+            self = adding(earlier: usage)
+            residentBytes += usage.residentBytes
+            anonymousBytes += usage.anonymousBytes
+            fileBytes += usage.fileBytes
         }
-    }
-
-    private init(_ left: ProcessUsage, _ right: ProcessUsage, _ combine: (UInt64, UInt64) -> UInt64) {
-        processorNanoseconds = combine(left.processorNanoseconds, right.processorNanoseconds)
-        residentBytes = combine(left.residentBytes, right.residentBytes)
-        anonymousBytes = combine(left.anonymousBytes, right.anonymousBytes)
-        fileBytes = combine(left.fileBytes, right.fileBytes)
-        writtenBytes = combine(left.writtenBytes, right.writtenBytes)
-        readBytes = combine(left.readBytes, right.readBytes)
-        switchCount = combine(left.switchCount, right.switchCount)
-        wakeUpCount = combine(left.wakeUpCount, right.wakeUpCount)
-        readCallCount = combine(left.readCallCount, right.readCallCount)
-        writeCallCount = combine(left.writeCallCount, right.writeCallCount)
     }
 
     /// Returns the usage since an earlier sample. Memory values come from the later sample.
@@ -79,10 +65,14 @@ package struct ProcessUsage: Sendable {
     func adding(earlier: ProcessUsage) -> ProcessUsage { combined(with: earlier, +) }
 
     private func combined(with earlier: ProcessUsage, _ combine: (UInt64, UInt64) -> UInt64) -> ProcessUsage {
-        var result = ProcessUsage(self, earlier, combine)
-        result.residentBytes = residentBytes
-        result.anonymousBytes = anonymousBytes
-        result.fileBytes = fileBytes
+        let counters: [WritableKeyPath<ProcessUsage, UInt64>] = [
+            \.processorNanoseconds, \.writtenBytes, \.readBytes, \.switchCount, \.wakeUpCount, \.readCallCount,
+            \.writeCallCount,
+        ]
+        var result = self
+        for counter in counters {
+            result[keyPath: counter] = combine(self[keyPath: counter], earlier[keyPath: counter])
+        }
         return result
     }
 
@@ -97,7 +87,7 @@ package struct ProcessUsage: Sendable {
     }
 
     /// This process.
-    package static var own: ProcessUsage { ProcessUsage(process: getpid()) ?? ProcessUsage() }
+    package static var own: ProcessUsage { ProcessUsage(processes: [getpid()]) }
 
     /// Returns user plus system time from /proc/PID/stat. The parenthesized name may itself contain spaces and
     /// parentheses, so fields are counted from the last `)`.
@@ -106,18 +96,5 @@ package struct ProcessUsage: Sendable {
         let fields = text[text.index(after: end)...].split(separator: " ")
         guard fields.count > 12, let user = UInt64(fields[11]), let system = UInt64(fields[12]) else { return nil }
         return user + system
-    }
-
-    static func threads(of folder: String) -> [String] {
-        guard let directory = opendir("\(folder)/task") else { return [] }
-        defer { closedir(directory) }
-        var names: [String] = []
-        while let entry = readdir(directory) {
-            let name = withUnsafePointer(to: entry.pointee.d_name) { pointer in
-                pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            if name.first?.isNumber == true { names.append(name) }
-        }
-        return names
     }
 }

@@ -21,17 +21,21 @@ enum TextFile {
         let file = open(path, O_WRONLY | O_CREAT | (isAppended ? O_APPEND : O_TRUNC) | O_CLOEXEC, mode)
         guard file >= 0 else { throw BenchmarkError.system("create", path) }
         defer { close(file) }
-        let bytes = Array(text.utf8)
-        let written = bytes.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
-        guard written == bytes.count else { throw BenchmarkError.system("write", path) }
+        guard Glibc.write(file, text, text.utf8.count) == text.utf8.count else {
+            throw BenchmarkError.system("write", path)
+        }
     }
 
-    /// Returns the number after `key` in a line of the form `key: number` or `key number`.
-    static func number(_ key: String, in text: String) -> UInt64? {
-        for line in text.split(separator: "\n") where line.hasPrefix(key) {
-            let rest = line.dropFirst(key.count).drop { $0 == ":" || $0 == " " || $0 == "\t" }
-            return UInt64(rest.prefix { $0.isNumber })
-        }
-        return nil
+    /// Returns the first line of a file, or nil if it has none.
+    static func line(_ path: String) -> Substring? { read(path)?.split(separator: "\n").first }
+
+    /// Returns the value in the first line of the form `key: value` or `key value`.
+    static func value(_ key: String, in text: String) -> Substring? {
+        text.split(separator: "\n").first { $0.hasPrefix(key) }?.dropFirst(key.count).drop { ": \t".contains($0) }
+    }
+
+    /// Returns the number with which such a value starts, or 0.
+    static func number(_ key: String, in text: String) -> UInt64 {
+        value(key, in: text).flatMap { UInt64($0.prefix(while: \.isNumber)) } ?? 0
     }
 }

@@ -12,4 +12,11 @@ extension JSONValue {
 
     /// A measurement, rounded to three decimal places.
     package static func rounded(_ value: Double) -> JSONValue { .real((value * 1000).rounded() / 1000) }
+
+    package static func rounded(_ values: [Double]) -> JSONValue { .list(values.map { .rounded($0) }) }
+
+    /// An object of measurements, sorted by name.
+    static func rounded(_ values: [String: Double]) -> JSONValue {
+        .object(values.sorted { $0.key < $1.key }.map { ($0.key, .rounded($0.value)) })
+    }
 }

@@ -1,139 +1,128 @@
+package import CoreTypes
 import Glibc
+import ToolOutput
 
 /// Loads many znodes into a server, kills it during writes, and measures its recovery time and memory use.
 ///
 /// It also verifies that acknowledged writes survive. It records the highest acknowledged version of each key during
 /// the load, and checks the version of every key after each restart.
 package final class RecoveryMeasurement {
-    package struct Options: Sendable {
-        package var znodeCount = 1_000_000
-        package var valueByteCount = 100
-        package var roundCount = 3
-        /// The duration of the write load before the process is killed.
-        package var loadNanoseconds: UInt64 = 5_000_000_000
-        package var connectionCount = 16
-        package var outstandingCount = 32
-
-        package init() {}
-    }
-
-    /// The results of one kill and restart.
-    package struct Round: Sendable {
-        /// From starting the process to the first reply to a get, connecting included.
-        package var firstReadNanoseconds: UInt64
-        /// The number of sets acknowledged before the kill.
-        package var acknowledgedCount: UInt64
-        package var rateBeforeKill: Double
-        package var verifiedCount: UInt64
-        package var memoryBeforeKill: ProcessUsage
-        /// The memory use directly after the first read.
-        package var memoryAfterRestart: ProcessUsage
-        /// The memory use after verifying every znode.
-        package var memoryAfterReading: ProcessUsage
-        /// The memory use after an idle period.
-        package var memoryWhenIdle: ProcessUsage
-        package var counters: [String: Double]
-    }
-
-    package let options: Options
-    package let server: MeasuredServer
-    package private(set) var loadRate = 0.0
-    package private(set) var memoryAfterLoad = ProcessUsage()
+    package private(set) var findings = Findings()
+    package private(set) var firstReadSeconds: [Double] = []
+    /// The resident memory after the load, after each restart, and after each idle period.
+    package private(set) var residentByteCounts: [UInt64] = []
+    package private(set) var table = TextTable([
+        "round", "first read", "acknowledged sets", "rate", "RSS before kill", "after restart", "after verifying",
+        "idle",
+    ])
+    private var loadMembers: [(String, JSONValue)] = []
+    private var rounds: [JSONValue] = []
+    private let server: MeasuredServer
     private let keySpace: KeySpace
+    private let valueByteCount: Int
     private let versions: UnsafeMutablePointer<Int32>
 
-    package init(_ options: Options, recipe: ServerRecipe, directory: String) throws {
-        self.options = options
-        keySpace = try KeySpace(keyCount: options.znodeCount)
-        versions = .allocate(capacity: options.znodeCount)
-        versions.initialize(repeating: 0, count: options.znodeCount)
-        server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
-    }
+    package var json: JSONValue { .object(loadMembers + [("rounds", .list(rounds))]) }
 
-    private static let idleMicroseconds: UInt32 = 4_000_000
+    package init(_ recipe: ServerRecipe, directory: String, znodeCount: Int, valueByteCount: Int) throws {
+        self.valueByteCount = valueByteCount
+        keySpace = try KeySpace(keyCount: znodeCount)
+        server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
+        versions = .allocate(capacity: znodeCount)
+        versions.initialize(repeating: 0, count: znodeCount)
+    }
 
     deinit {
         server.stop()
         versions.deallocate()
     }
 
-    /// Creates the znodes.
-    package func load() throws {
+    /// Creates the znodes, and returns a line with the results.
+    package func load() throws -> String {
+        ProgressReporter.step("\(server.name): loading \(keySpace.keyCount) znodes")
         let startedAt = monotonicNanoseconds()
-        try TreePreparation.fill(keySpace, on: server, valueByteCount: options.valueByteCount)
-        loadRate = perSecond(options.znodeCount, since: startedAt)
+        try TreePreparation.fill(keySpace, on: server, valueByteCount: valueByteCount)
+        let rate = perSecond(keySpace.keyCount, since: startedAt)
         _ = server.waitUntilIdle(seconds: 60)
-        memoryAfterLoad = server.usage()
+        let usage = server.usage()
+        residentByteCounts.append(usage.residentBytes)
+        loadMembers = [("name", .text(server.name)), ("loadRate", .rounded(rate)), ("afterLoad", usage.memoryJSON)]
+        return "\(server.name): loaded at \(Format.rate(rate)); memory after the load: \(usage.memoryText)"
     }
 
-    /// Runs one round: writes, kills the server, restarts it, reads one znode, and verifies all znodes.
-    package func round(seed: UInt64) throws -> Round {
-        var plan = LoadPlan(addresses: server.addresses, keySpace: keySpace, choice: .uniform(readShare: 0))
-        plan.connectionCount = options.connectionCount
-        plan.outstandingCount = options.outstandingCount
-        plan.valueByteCount = options.valueByteCount
-        plan.durationNanoseconds = options.loadNanoseconds + 60_000_000_000
+    /// Runs one round: writes for `nanoseconds`, kills the server, restarts it, reads one znode, and verifies all znodes.
+    package func round(_ number: Int, nanoseconds: UInt64) throws {
+        var plan = try Workload(.set, 16, 32).plan(addresses: server.addresses, keySpace: keySpace)
+        plan.valueByteCount = valueByteCount
+        plan.durationNanoseconds = nanoseconds + 60_000_000_000
         plan.toleratesDisconnection = true
-        plan.seed = seed
+        plan.seed = UInt64(number)
         let run = try LoadRun(plan, versions: versions)
-        usleep(UInt32(clamping: options.loadNanoseconds / 1000))
-        let memoryBeforeKill = server.usage()
+        usleep(UInt32(clamping: nanoseconds / 1000))
+        let beforeKill = server.usage()
         server.kill()
         let result = try run.finish()
-        let startedAt = monotonicNanoseconds()
-        try server.launch()
-        try Self.readOnce(keySpace.path(options.znodeCount / 2), from: server)
-        let firstRead = monotonicNanoseconds() - startedAt
-        let memoryAfterRestart = server.usage()
-        let verified = try verify()
-        let memoryAfterReading = server.usage()
-        usleep(Self.idleMicroseconds)
-        return Round(
-            firstReadNanoseconds: firstRead, acknowledgedCount: result.completedCount,
-            rateBeforeKill: result.rate, verifiedCount: verified, memoryBeforeKill: memoryBeforeKill,
-            memoryAfterRestart: memoryAfterRestart, memoryAfterReading: memoryAfterReading,
-            memoryWhenIdle: server.usage(), counters: server.counters())
+        let firstRead = try timed {
+            try server.launch()
+            try Self.readOnce(keySpace.path(keySpace.keyCount / 2), from: server)
+        }
+        let restarted = server.usage()
+        let verifiedCount = try verify()
+        let verified = server.usage()
+        usleep(4_000_000)
+        let idle = server.usage()
+
+        let (subject, time) = ("\(keySpace.keyCount) znodes", Format.time(Double(firstRead)))
+        ProgressReporter.step("\(server.name): restarted, first read after \(time)")
+        firstReadSeconds.append(Double(firstRead) / 1e9)
+        residentByteCounts += [restarted.residentBytes, idle.residentBytes]
+        findings.add(subject, server.name, "first read", .nanoseconds, [Double(firstRead)])
+        findings.add(subject, server.name, "memory", .bytes, [Double(restarted.residentBytes)])
+        let memory = [beforeKill, restarted, verified, idle].map(\.memoryText)
+        table.add(["\(number)", time, "\(result.completedCount)", Format.rate(result.rate)] + memory)
+        rounds.append(
+            .object([
+                ("firstReadNanoseconds", .integer(firstRead)), ("acknowledgedSets", .integer(result.completedCount)),
+                ("rateBeforeKill", .rounded(result.rate)), ("verified", .integer(verifiedCount)),
+                ("beforeKill", beforeKill.memoryJSON), ("afterRestart", restarted.memoryJSON),
+                ("afterReading", verified.memoryJSON), ("idle", idle.memoryJSON),
+                ("counters", .rounded(server.counters())),
+            ]))
     }
 
     /// Retries until it can open a session and get one znode.
     static func readOnce(_ path: String, from server: MeasuredServer) throws {
-        let end = monotonicNanoseconds() + 600_000_000_000
         var patience = 50
-        while true {
+        try server.retry(during: "recovery", seconds: 600, pauseMicroseconds: 500) {
             do {
                 let client = try SimpleClient(server.addresses[0], replyMilliseconds: patience)
                 let (code, _) = try client.request(.get, path: path)
                 guard code == 0 else { throw LostData("the first get after the restart failed with error \(code)") }
                 try client.close()
-                return
-            } catch let error as BenchmarkError {
-                guard monotonicNanoseconds() < end, server.isRunning else {
-                    throw BenchmarkError(
-                        "\(server.name) did not recover after the restart: \(error)\n\(server.outputTail)")
-                }
+            } catch let error as BenchmarkError where !error.description.hasPrefix("connect") {
                 // Extend the timeout only if a reply was missing. A refused connection fails immediately.
-                if !error.description.hasPrefix("connect") { patience = min(patience * 2, 2000) }
-                usleep(500)
+                patience = min(patience * 2, 2000)
+                throw error
             }
         }
     }
 
     /// Checks that the version of every znode is at least the acknowledged one.
     private func verify() throws -> UInt64 {
-        let found = UnsafeMutablePointer<Int32>.allocate(capacity: options.znodeCount)
-        found.initialize(repeating: -1, count: options.znodeCount)
+        let found = UnsafeMutablePointer<Int32>.allocate(capacity: keySpace.keyCount)
+        found.initialize(repeating: -1, count: keySpace.keyCount)
         defer { found.deallocate() }
         var plan = LoadPlan(addresses: server.addresses, keySpace: keySpace, choice: .pass(.exists))
         plan.connectionCount = TreePreparation.shape.connections
         plan.outstandingCount = TreePreparation.shape.outstanding
-        plan.valueByteCount = options.valueByteCount
+        plan.valueByteCount = valueByteCount
         let result: LoadResult
         do {
             result = try LoadRun(plan, versions: found).finish()
         } catch let error as BenchmarkError where error.description.contains("error \(ErrorNumber.noNode)") {
             throw LostData(error.description)
         }
-        for key in 0..<options.znodeCount where found[key] < versions[key] {
+        for key in 0..<keySpace.keyCount where found[key] < versions[key] {
             throw LostData(
                 """
                 \(keySpace.path(key)) has version \(found[key]) after the restart, but \(versions[key]) was \
@@ -150,4 +139,17 @@ package struct LostData: Error, CustomStringConvertible, Sendable {
     package var description: String
 
     init(_ what: String) { description = "acknowledged data was lost: \(what)" }
+}
+
+extension ProcessUsage {
+    fileprivate var memoryText: String {
+        let sizes = [residentBytes, anonymousBytes, fileBytes].map { Format.decimal(Double($0) / 1_048_576, 0) }
+        return "\(sizes[0]) MiB (anon \(sizes[1]), file \(sizes[2]))"
+    }
+
+    fileprivate var memoryJSON: JSONValue {
+        .object([
+            ("VmRSS", .integer(residentBytes)), ("RssAnon", .integer(anonymousBytes)), ("RssFile", .integer(fileBytes)),
+        ])
+    }
 }

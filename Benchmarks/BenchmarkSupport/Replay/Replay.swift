@@ -28,10 +28,7 @@ package struct Replay {
             recipe.sizeHeap(
                 forTreeByteCount: 400 * max(trace.startCount, trace.end.count)
                     + max(trace.start.byteCount, trace.end.byteCount))
-            ProgressReporter.step("starting \(recipe.name)")
-            let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
-            defer { server.stop() }
-            try server.labelingErrors {
+            try MeasuredServer.with(recipe, in: directory) { server in
                 let round = try measure(server)
                 findings.add(subject, server.name, [round])
                 findings.add(subject, server.name, "duration", .nanoseconds, [Double(round.result.elapsedNanoseconds)])
@@ -39,8 +36,8 @@ package struct Replay {
                 try server.synchronize()
                 for address in try server.place(nil) { try verify(at: address) }
                 findings.add(subject, server.name, "verified znodes", .count, [Double(trace.end.count)])
+                findings.notes = (findings.notes + server.notes).distinct
             }
-            findings.notes = (findings.notes + server.notes).distinct
         }
         return findings
     }

@@ -6,27 +6,30 @@ import ToolOutput
 final class ChildProcess {
     /// Invariant: above 0.
     let process: Int32
-    private let name: String
-    private let logPath: String
+    private let command: [String]
+    let logPath: String
     private var hasEnded = false
 
-    /// Starts a program, given by its path; its output is appended to `logPath`. Call it from the main thread.
-    init(name: String, path: String, arguments: [String], logPath: String) throws {
-        self.name = name
+    /// Starts a program, given by its path and arguments, and appends its output to `logPath`. Call it from the main thread.
+    init(_ command: [String], logPath: String) throws {
+        self.command = command
         self.logPath = logPath
         let log = open(logPath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard log >= 0 else { throw BenchmarkError.system("create", logPath) }
         defer { close(log) }
-        var words = ([path] + arguments).map { strdup($0) } + [nil]
+        var words = command.map { strdup($0) } + [nil]
         defer { for word in words { free(word) } }
-        let started = benchmark_spawn(path, &words, log)
+        let started = benchmark_spawn(command[0], &words, log)
         // Throw before the last property is initialized, so that `deinit` does not run. Killing PID -1 would kill every
         // process of the user.
-        guard started > 0 else { throw BenchmarkError.system("start", path) }
+        guard started > 0 else { throw BenchmarkError.system("start", command[0]) }
         process = started
     }
 
     deinit { kill() }
+
+    /// Starts the same command again.
+    func relaunched() throws -> ChildProcess { try ChildProcess(command, logPath: logPath) }
 
     /// Returns the path of a program found in `PATH`. The error names the Debian `package` that provides it.
     static func find(_ name: String, package: String) throws -> String {
@@ -40,7 +43,7 @@ final class ChildProcess {
 
     /// Runs a program to completion, and throws unless it exits with status 0.
     static func run(_ path: String, _ arguments: [String], logPath: String) throws {
-        let child = try ChildProcess(name: path, path: path, arguments: arguments, logPath: logPath)
+        let child = try ChildProcess([path] + arguments, logPath: logPath)
         var status: Int32 = -1
         child.hasEnded = waitpid(child.process, &status, 0) == child.process
         guard status == 0 else { throw BenchmarkError("\(path) failed; last output:\n\(child.outputTail)") }
@@ -67,7 +70,8 @@ final class ChildProcess {
         let end = monotonicNanoseconds() + UInt64(seconds * 1e9)
         while isRunning && monotonicNanoseconds() < end { usleep(2000) }
         if isRunning {
-            ProgressReporter.step("\(name) (PID \(process)) did not exit within \(seconds) s of SIGTERM; killing it")
+            ProgressReporter.step(
+                "the server with PID \(process) did not exit within \(seconds) s of SIGTERM; killing it")
         }
         kill()
     }

@@ -69,8 +69,7 @@ struct Interposer {
 
     private init(_ parent: String, _ source: String) throws {
         directory = "\(parent)/.interposer"
-        ScratchDirectory.remove(directory)
-        try ScratchDirectory.make(directory)
+        try ScratchDirectory.makeEmpty(directory)
         try TextFile.write(Self.counter + source + "\n", to: "\(directory)/library.c")
         try ChildProcess.run(
             ChildProcess.find("cc", package: "gcc libc6-dev"),

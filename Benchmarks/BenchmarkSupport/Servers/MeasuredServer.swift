@@ -1,4 +1,5 @@
 import Glibc
+import ToolOutput
 
 /// A standalone server or a cluster that is ready to be measured.
 package final class MeasuredServer {
@@ -10,7 +11,6 @@ package final class MeasuredServer {
     private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
     private var links: [DelayedLink] = []
-    private var commands: [(path: String, arguments: [String], log: String)] = []
     let directory: String
 
     package var name: String { recipe.name }
@@ -22,8 +22,8 @@ package final class MeasuredServer {
         if case .running(let addresses) = recipe.program {
             self.addresses = addresses
         } else {
-            ScratchDirectory.remove(directory)
-            try ScratchDirectory.make(directory)
+            try recipe.checkInstalled()
+            try ScratchDirectory.makeEmpty(directory)
             let clientPorts = try Listener.freePorts(recipe.replicaCount * 5)
             let tls = try recipe.tls.map { try TLSClient($0, directory: directory) }
             let peerPorts = Array(clientPorts.dropFirst(recipe.replicaCount))
@@ -48,19 +48,27 @@ package final class MeasuredServer {
                     text += tls.serverConfiguration(port: secure.port)
                 }
                 try TextFile.write(text, to: "\(own)/\(recipe.configurationName)")
-                let (path, arguments) = try recipe.command(
-                    directory: own, port: clientPorts[replica - 1], tool: ScratchDirectory.ownProgram)
+                let command = try recipe.command(directory: own, port: clientPorts[replica - 1])
                 let ring = recipe.ringArguments(replica: replica, peerPorts: peerPorts)
-                let words = (wrapper.isEmpty ? [] : ["/usr/bin/env"] + wrapper) + [path] + arguments + ring
-                commands.append((words[0], Array(words.dropFirst()), "\(own)/output.log"))
+                let prefix = wrapper.isEmpty ? [] : ["/usr/bin/env"] + wrapper
+                children.append(try ChildProcess(prefix + command + ring, logPath: "\(own)/output.log"))
             }
-            try launch()
         }
-        try waitUntilReady(seconds: commands.isEmpty ? 3 : 120)
+        try waitUntilReady(seconds: recipe.isExternal ? 3 : 120)
         try checkSettings()
     }
 
     deinit { stop(removingData: false) }
+
+    /// Starts a server in a subdirectory of `directory`, runs `body`, and removes the server's data.
+    static func with<Value>(_ recipe: ServerRecipe, in directory: String, _ body: (MeasuredServer) throws -> Value)
+        throws -> Value
+    {
+        ProgressReporter.step("starting \(recipe.name)")
+        let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
+        defer { server.stop() }
+        return try server.labelingErrors { try body(server) }
+    }
 
     /// Returns the port at which each replica's peers reach it, which is that of a relay if links are delayed.
     ///
@@ -94,7 +102,7 @@ package final class MeasuredServer {
     /// Throws if aviaryd ignored a setting. It only warns about unknown keys, so the wrong configuration would be
     /// measured.
     private func checkSettings() throws {
-        let output = commands.first.flatMap { TextFile.read($0.log) } ?? ""
+        let output = children.first.flatMap { TextFile.read($0.logPath) } ?? ""
         for (key, _) in recipe.settings where output.contains("\(key) is not known") {
             throw BenchmarkError(
                 """
@@ -105,20 +113,27 @@ package final class MeasuredServer {
         }
     }
 
-    /// Verifies the TLS port. Retries, because it may open shortly after the plaintext port.
-    private func checkTLS(at address: ServerAddress) throws {
-        let end = monotonicNanoseconds() + 10_000_000_000
+    /// Repeats `attempt` while it throws a `BenchmarkError`. Fails after `seconds`, or if a process exits.
+    func retry<Value>(
+        during activity: String, seconds: Int, pauseMicroseconds: UInt32 = 5000, _ attempt: () throws -> Value
+    ) throws -> Value {
+        let end = monotonicNanoseconds() + UInt64(seconds) * 1_000_000_000
         while true {
-            do {
-                let client = try SimpleClient(address, replyMilliseconds: 5000)
-                negotiatedTLS = client.agreement
-                return try client.close()
-            } catch {
+            do { return try attempt() } catch let error as BenchmarkError {
+                try checkRunning(during: activity)
                 guard monotonicNanoseconds() < end else {
-                    throw BenchmarkError("\(name) does not serve TLS at \(address): \(error)\n\(outputTail)")
+                    throw BenchmarkError(
+                        "\(name) did not complete \(activity) in \(seconds) s: \(error)\n\(outputTail)")
                 }
-                usleep(5000)
+                usleep(pauseMicroseconds)
             }
+        }
+    }
+
+    /// If a process has exited, throws an error with its last output.
+    func checkRunning(during activity: String) throws {
+        for child in children where !child.isRunning {
+            throw BenchmarkError("\(name) exited during \(activity); last output:\n\(child.outputTail)")
         }
     }
 
@@ -136,9 +151,7 @@ package final class MeasuredServer {
     func check(_ result: LoadResult) throws {
         try recipe.delays.check(result.writes)
         // A replica without clients could crash unnoticed, which would give the others more of the machine.
-        for child in children where !child.isRunning {
-            throw BenchmarkError("a server process exited under load; last output:\n\(child.outputTail)")
-        }
+        try checkRunning(during: "the load")
     }
 
     /// Waits until every replica has applied all acknowledged writes.
@@ -208,11 +221,7 @@ package final class MeasuredServer {
     }
 
     /// Starts one replica again, without waiting for it.
-    func relaunch(_ index: Int) throws {
-        let command = commands[index]
-        children[index] = try ChildProcess(
-            name: name, path: command.path, arguments: command.arguments, logPath: command.log)
-    }
+    func relaunch(_ index: Int) throws { children[index] = try children[index].relaunched() }
 
     /// Runs `body`, and prefixes any error with this server's name.
     func labelingErrors<Value>(_ body: () throws -> Value) throws -> Value {
@@ -235,49 +244,41 @@ package final class MeasuredServer {
     /// Kills the replica at an index of `addresses` with SIGKILL.
     func kill(_ index: Int) { children[index].kill() }
 
-    func killLeader() throws { kill(try leaderIndex()) }
+    /// Starts the processes again, without waiting for them.
+    func launch() throws { for index in children.indices { try relaunch(index) } }
 
-    /// Starts the processes, without waiting for them.
-    package func launch() throws {
-        children = try commands.map { command in
-            try ChildProcess(
-                name: name, path: command.path, arguments: command.arguments, logPath: command.log)
-        }
+    /// Kills any running processes, starts them again, and waits until they are ready.
+    func restart() throws {
+        kill()
+        try launch()
+        try waitUntilReady()
     }
 
     /// Waits until every address accepts a session. If a process exits first, throws an error with its last output.
-    package func waitUntilReady(seconds: Double = 120) throws {
-        let end = monotonicNanoseconds() + UInt64(seconds * 1e9)
+    package func waitUntilReady(seconds: Int = 120) throws {
         for address in addresses {
             var patience = 50
-            while true {
+            try retry(during: "startup", seconds: seconds) {
                 let triedAt = monotonicNanoseconds()
-                do {
-                    if recipe.isEtcd {
-                        _ = try EtcdConnection(address, replyMilliseconds: patience)
-                    } else {
-                        try SimpleClient(address, replyMilliseconds: patience).close()
-                    }
-                    break
-                } catch let error as BenchmarkError {
-                    for child in children where !child.isRunning {
-                        throw BenchmarkError("\(name) exited during startup; last output:\n\(child.outputTail)")
-                    }
-                    guard monotonicNanoseconds() < end else {
-                        let words = children.first?.outputTail ?? ""
-                        throw BenchmarkError(
-                            "\(name) at \(address) is not ready after \(seconds) s: \(error)\n\(words)")
-                    }
+                defer {
                     // A refused connection does not extend the timeout. ZooKeeper may never answer its first
                     // connection, and a long timeout would inflate the measured startup time.
                     if (monotonicNanoseconds() - triedAt) / 1_000_000 >= patience / 2 {
                         patience = min(patience * 2, 5000)
                     }
-                    usleep(5000)
                 }
+                guard recipe.isEtcd else { return try SimpleClient(address, replyMilliseconds: patience).close() }
+                _ = try EtcdConnection(address, replyMilliseconds: patience)
             }
         }
-        for address in secureAddresses.values { try checkTLS(at: address) }
+        // The TLS port may open shortly after the plaintext port.
+        for address in secureAddresses.values {
+            try retry(during: "a TLS handshake at \(address)", seconds: 10) {
+                let client = try SimpleClient(address, replyMilliseconds: 5000)
+                negotiatedTLS = client.agreement
+                try client.close()
+            }
+        }
     }
 
     /// The process IDs. Empty if this tool did not start the server.
@@ -294,8 +295,13 @@ package final class MeasuredServer {
             let pages = addresses.compactMap { try? SimpleClient.ask($0, word: "GET /metrics HTTP/1.0\r\n\r\n") }
             return Self.sum(pages.map { Self.parseCounters($0).filter { $0.key == Self.etcdSyncCounter } })
         }
-        let replicas = addresses.compactMap { try? SimpleClient.ask($0, word: "mntr") }.map(Self.parseCounters)
+        let replicas = addresses.compactMap { try? counters(at: $0) }
         return replicas.count == 1 ? replicas[0] : Self.sum(replicas)
+    }
+
+    /// Returns the `mntr` counters of one replica.
+    func counters(at address: ServerAddress) throws -> [String: Double] {
+        Self.parseCounters(try SimpleClient.ask(address, word: "mntr"))
     }
 
     /// Sums the counters of several replicas, omitting averages, extremes and percentiles.
@@ -323,15 +329,10 @@ package final class MeasuredServer {
 
     private func plainPlace(_ placement: Placement?) throws -> [ServerAddress] {
         guard let placement, recipe.program != .floor else { return addresses }
-        let end = monotonicNanoseconds() + 20_000_000_000
-        while true {
+        return try retry(during: "a leader election", seconds: 20, pauseMicroseconds: 50_000) {
             let states = addresses.map { (try? state(at: $0)) ?? "unknown" }
             if let chosen = placement.choose(among: addresses, states: states) { return chosen }
-            guard monotonicNanoseconds() < end else {
-                throw BenchmarkError(
-                    "\(name) has no stable leader; replica states: \(states.joined(separator: ", "))")
-            }
-            usleep(50_000)
+            throw BenchmarkError("no stable leader; replica states: \(states.joined(separator: ", "))")
         }
     }
 
@@ -339,16 +340,13 @@ package final class MeasuredServer {
     /// staleness, and may otherwise close connections that they have just accepted.
     func waitUntilConfirmed() throws {
         guard addresses.count > 1 else { return }
-        let end = monotonicNanoseconds() + 20_000_000_000
-        while monotonicNanoseconds() < end {
+        try retry(during: "its resumption", seconds: 20, pauseMicroseconds: 0) {
             // The reported age advances only at a server's next tick.
             usleep(100_000)
-            let ages = addresses.map {
-                (try? SimpleClient.ask($0, word: "mntr")).flatMap { Self.parseCounters($0)["zk_state_age_ms"] }
+            for address in addresses where try counters(at: address)["zk_state_age_ms"] ?? .infinity >= 300 {
+                throw BenchmarkError("\(address) has no confirmed leader")
             }
-            if ages.allSatisfy({ $0 ?? .infinity < 300 }) { return }
         }
-        throw BenchmarkError("\(name) has no confirmed leader 20 s after it was resumed")
     }
 
     private func state(at address: ServerAddress) throws -> String? {
@@ -400,8 +398,7 @@ package final class MeasuredServer {
         // An etcd leader would spend seconds trying to transfer leadership to members that have already stopped.
         if recipe.isEtcd || removingData { kill() }
         for child in children { child.terminate() }
-        let hadChildren = !commands.isEmpty
-        (children, links) = ([], [])
-        if removingData && hadChildren { ScratchDirectory.remove(directory) }
+        links = []
+        if removingData && !recipe.isExternal { ScratchDirectory.remove(directory) }
     }
 }

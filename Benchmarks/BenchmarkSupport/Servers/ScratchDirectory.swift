@@ -11,8 +11,14 @@ package enum ScratchDirectory {
         }
     }
 
+    /// Creates a directory, or removes the contents of an existing one.
+    package static func makeEmpty(_ path: String) throws {
+        remove(path)
+        try make(path)
+    }
+
     /// Returns the entries of a directory, or an empty array for a file or a symbolic link.
-    static func names(in path: String) -> [String] {
+    package static func names(in path: String) -> [String] {
         var information = stat()
         guard lstat(path, &information) == 0, information.st_mode & S_IFMT == S_IFDIR, let directory = opendir(path)
         else { return [] }
@@ -33,11 +39,12 @@ package enum ScratchDirectory {
         if rmdir(path) != 0 { unlink(path) }
     }
 
-    /// Returns the disk space allocated to a directory tree. Holes in sparse files do not count.
-    static func byteCount(_ path: String) -> Int {
+    /// Returns the disk space allocated to those entries of a directory tree whose names end in `suffix`. Holes in sparse
+    /// files do not count.
+    package static func byteCount(_ path: String, suffix: String = "") -> Int {
         var information = stat()
-        guard lstat(path, &information) == 0 else { return 0 }
-        return names(in: path).reduce(information.st_blocks * 512) { $0 + byteCount("\(path)/\($1)") }
+        let own = path.hasSuffix(suffix) && lstat(path, &information) == 0 ? information.st_blocks * 512 : 0
+        return names(in: path).reduce(own) { $0 + byteCount("\(path)/\($1)", suffix: suffix) }
     }
 
     /// Syncs every file of a directory tree and evicts it from the page cache. Pages that a process has mapped stay.

@@ -42,6 +42,14 @@ package struct ServerRecipe: Sendable {
         self.program = program
     }
 
+    /// Returns a copy with an additional `zoo.cfg` setting, and optionally with another name.
+    func setting(_ key: String, to value: Int, named name: String? = nil) -> ServerRecipe {
+        var changed = self
+        changed.name = name ?? self.name
+        changed.settings.append((key, "\(value)"))
+        return changed
+    }
+
     /// False for the baseline server, which returns constants. Only the order, length and error code of its replies are
     /// checked.
     package var checksContent: Bool { program != .floor }
@@ -118,54 +126,38 @@ extension ServerRecipe {
 
     /// Throws if the server's program is missing, so that a long run does not fail halfway.
     package func checkInstalled() throws {
-        if !isExternal { _ = try command(directory: "", port: 0, tool: "") }
+        switch program {
+        case .zooKeeper where access(Self.java, X_OK) != 0 || classPath == nil && access(Self.jar, R_OK) != 0:
+            throw BenchmarkError(
+                "Apache ZooKeeper is not installed (\(Self.jar)); run apt-get install zookeeper,"
+                    + " or remove it from --servers")
+        case .aviaryd(let path, _) where access(path, X_OK) != 0:
+            throw BenchmarkError(
+                "aviaryd not found at \(path); run swift build -c release --product aviaryd, or set --aviaryd PATH")
+        case .etcd(let path, _) where access(path, X_OK) != 0:
+            throw BenchmarkError(
+                "etcd not found at \(path); run apt-get install etcd-server, set --etcd PATH, or remove it from --servers"
+            )
+        default: break
+        }
     }
 
     /// The path and the arguments of one replica's process.
-    func command(directory: String, port: UInt16, tool: String) throws -> (String, [String]) {
+    func command(directory: String, port: UInt16) throws -> [String] {
+        let configuration = "\(directory)/\(configurationName)"
         switch program {
         case .zooKeeper(let isTuned):
-            guard access(Self.java, X_OK) == 0, classPath != nil || access(Self.jar, R_OK) == 0 else {
-                throw BenchmarkError(
-                    """
-                    Apache ZooKeeper is not installed (\(Self.jar)); run apt-get install zookeeper, or remove \
-                    it from
-                    """
-                        + " --servers")
-            }
-            let heap = heapMebibytes.map { ["-Xmx\($0)m"] } ?? []
-            let tuning = isTuned ? tunedOptions : heap
+            let tuning = isTuned ? tunedOptions : heapMebibytes.map { ["-Xmx\($0)m"] } ?? []
             let main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
             let netty = tls == nil ? [] : ["-Dzookeeper.serverCnxnFactory=\(Self.nettyFactory)"]
-            let jars = [classPath ?? Self.jar] + (tls == nil ? [] : Self.nettyJars)
-            return (Self.java, tuning + netty + ["-cp", jars.joined(separator: ":"), main, "\(directory)/zoo.cfg"])
-        case .aviaryd(let path, let arguments):
-            guard access(path, X_OK) == 0 else {
-                throw BenchmarkError(
-                    """
-                    aviaryd not found at \(path); run swift build -c release --product aviaryd, or set \
-                    --aviaryd PATH
-                    """)
-            }
-            return (path, ["--config", "\(directory)/zoo.cfg"] + arguments)
+            let jars = ([classPath ?? Self.jar] + (tls == nil ? [] : Self.nettyJars)).joined(separator: ":")
+            return [Self.java] + tuning + netty + ["-cp", jars, main, configuration]
+        case .aviaryd(let path, let arguments): return [path, "--config", configuration] + arguments
         case .etcd(let path, let isTuned):
-            guard access(path, X_OK) == 0 else {
-                throw BenchmarkError(
-                    """
-                    etcd not found at \(path); run apt-get install etcd-server, set --etcd PATH, or remove it \
-                    from
-                    """
-                        + " --servers")
-            }
-            let arguments = ["--config-file", "\(directory)/\(configurationName)"]
-            return isTuned ? ("/usr/bin/env", ["GOGC=200", path] + arguments) : (path, arguments)
+            return (isTuned ? ["/usr/bin/env", "GOGC=200"] : []) + [path, "--config-file", configuration]
         case .floor:
-            return (
-                tool,
-                [
-                    "floor-server", "--directory", directory, "--port", "\(port)", "--value-bytes", "\(valueByteCount)",
-                ]
-            )
+            let options = ["--directory", directory, "--port", "\(port)", "--value-bytes", "\(valueByteCount)"]
+            return [ScratchDirectory.ownProgram, "floor-server"] + options
         case .running: throw BenchmarkError("\(name) is not started by this tool")
         }
     }

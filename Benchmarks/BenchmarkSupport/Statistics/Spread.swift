@@ -16,6 +16,12 @@ package struct Spread: Codable, Sendable, Equatable {
         (lowest, highest) = (first, last)
     }
 
+    /// Formats the range as `lowest .. highest`.
+    package func range(_ format: (Double) -> String) -> String { "\(format(lowest)) .. \(format(highest))" }
+
+    /// Formats the median, followed by the range in brackets.
+    func text(_ format: (Double) -> String) -> String { "\(format(median)) [\(range(format))]" }
+
     /// Half the range, as a fraction of the median.
     package var relativeHalfWidth: Double { median == 0 ? 0 : (highest - lowest) / 2 / abs(median) }
 
@@ -36,20 +42,15 @@ package struct Spread: Codable, Sendable, Equatable {
 /// With a just-in-time compiler, a cold server is several times slower than a warm one, so a comparison must wait for
 /// steady throughput. Throughput is steady when the last `windowCount` windows are within `tolerance` of their median
 /// and are not consistently rising.
-package struct Steadiness: Sendable {
-    package let windowCount: Int
-    package let tolerance: Double
-    package private(set) var rates: [Double] = []
+struct Steadiness: Sendable {
+    var windowCount = 4
+    var tolerance = 0.08
+    private(set) var rates: [Double] = []
 
-    package init(windowCount: Int = 4, tolerance: Double = 0.08) {
-        self.windowCount = max(2, windowCount)
-        self.tolerance = tolerance
-    }
-
-    package mutating func add(_ rate: Double) { rates.append(rate) }
+    mutating func add(_ rate: Double) { rates.append(rate) }
 
     /// True once the newest windows agree with one another and do not show a trend.
-    package var isSteady: Bool {
+    var isSteady: Bool {
         guard rates.count >= windowCount else { return false }
         let newest = Array(rates.suffix(windowCount))
         let spread = Spread(newest)

@@ -13,10 +13,9 @@ final class AlternatingTrees {
 
     /// Starts a server, creates its tree and suspends it.
     func add(_ experiment: Experiment, workloads: [Workload]) throws {
-        var options = experiment.options
-        options.workloads = workloads
-        let comparison = ServerComparison(options, directory: "\(experiment.directory)/\(options.keyCount)")
-        try comparison.prepare(experiment.recipes)
+        let directory = "\(experiment.directory)/\(experiment.options.keyCount)"
+        let comparison = try ServerComparison(
+            Experiment(experiment.recipes, experiment.options, directory: directory), workloads: workloads)
         _ = comparison.servers[0].waitUntilIdle(seconds: 60)
         comparison.servers[0].signal(SIGSTOP)
         comparisons.append(comparison)

@@ -5,11 +5,10 @@ extension Experiment {
     /// Loads, serves and restarts a tree of each size, and compares the restarts with those of the smallest tree.
     package func hugeTree(_ recipe: ServerRecipe, sizes: [Int]) throws -> Findings {
         var findings = Findings()
-        var recipe = recipe
-        recipe.settings.append(("autopurge.snapRetainCount", "1"))
+        let recipe = recipe.setting("autopurge.snapRetainCount", to: 1)
         let (sizes, name) = (sizes.sorted(), recipe.name)
         for size in sizes {
-            try LoadedTree.with(recipe, znodeCount: size, of: self) { try loadAndRestart($0, &findings) }
+            findings.add(try LoadedTree.measure(recipe, znodeCount: size, of: self) { try $0.loadAndRestart() })
         }
         for size in sizes.dropFirst(sizes.count > 1 ? 1 : 0) {
             let subject = "\(size) znodes"
@@ -28,9 +27,10 @@ extension Experiment {
         }
         return findings
     }
+}
 
-    private func loadAndRestart(_ tree: LoadedTree, _ findings: inout Findings) throws {
-        let (server, subject) = (tree.server, tree.subject)
+extension LoadedTree {
+    fileprivate func loadAndRestart() throws {
         let (memory, disk) = (Peak(), Peak())
         func watched<Value>(_ body: () throws -> Value) throws -> Value {
             let (processes, directory) = (server.processes, server.directory)
@@ -38,37 +38,35 @@ extension Experiment {
                 try disk.watch({ ScratchDirectory.byteCount(directory) }, during: body)
             }
         }
-        let rates = try watched { try tree.fill() }
+        let rates = try watched { try fill() }
         ProgressReporter.step("inserts in each tenth: \(rates.map { Format.rate($0) }.joined(separator: ", "))")
-        findings.add(subject, server.name, "inserts, first tenth", .perSecond, Array(rates.prefix(1)))
-        findings.add(subject, server.name, "inserts, last tenth", .perSecond, Array(rates.suffix(1)))
+        add("", "inserts, first tenth", .perSecond, rates.first ?? 0)
+        add("", "inserts, last tenth", .perSecond, rates.last ?? 0)
         let workload = Workload(.mixed, 16, 8)
-        let served = try watched { try server.run(try tree.plan(workload, on: tree.keys)) }
-        findings.add("\(subject), \(workload)", server.name, client: served)
+        let served = try watched { try server.run(try plan(workload, on: keys)) }
+        add("\(workload)", client: served)
         for round in 0..<options.roundCount {
-            var sets = try tree.plan(Workload(.set, 16, 8), on: tree.keys, round: round + 1)
+            var sets = try plan(Workload(.set, 16, 8), on: keys, round: round + 1)
             sets.toleratesDisconnection = true
             sets.durationNanoseconds = 0
             try watched {
                 let load = try LoadRun(sets)
                 usleep(UInt32(clamping: options.roundNanoseconds / 1000))
-                let hadSurvived = server.isRunning
+                let survival = Result { try server.checkRunning(during: "the load") }
                 server.kill()
                 _ = try load.finish()
-                guard hadSurvived else {
-                    throw BenchmarkError("the server exited under load; last output:\n\(server.outputTail)")
-                }
+                try survival.get()
             }
             let startedAt = monotonicNanoseconds()
             try server.launch()
             let firstRead = try watched { () -> Double in
-                try RecoveryMeasurement.readOnce(tree.keys.path(tree.keys.keyCount / 2), from: server)
+                try RecoveryMeasurement.readOnce(keys.path(keys.keyCount / 2), from: server)
                 return Double(monotonicNanoseconds() - startedAt)
             }
-            ProgressReporter.step("\(subject): first read \(Format.time(firstRead)) after kill -9")
-            findings.add(subject, server.name, "first read", .nanoseconds, [firstRead])
+            ProgressReporter.step("\(subject()): first read \(Format.time(firstRead)) after kill -9")
+            add("", "first read", .nanoseconds, firstRead)
         }
-        findings.add(subject, server.name, "peak anonymous memory", .bytes, [Double(memory.value)])
-        findings.add(subject, server.name, "peak disk", .bytes, [Double(disk.value)])
+        add("", "peak anonymous memory", .bytes, Double(memory.value))
+        add("", "peak disk", .bytes, Double(disk.value))
     }
 }

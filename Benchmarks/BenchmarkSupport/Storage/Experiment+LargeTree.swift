@@ -78,7 +78,7 @@ extension Experiment {
     }
 
     private func alone(_ recipe: ServerRecipe, _ size: Int, _ replicaCount: Int) -> Experiment {
-        var alone = Experiment([recipe], options, directory: directory)
+        var alone = on([recipe])
         alone.options.keyCount = size
         alone.options.placement = replicaCount > 1 ? .spread : nil
         alone.recipes[0].replicaCount = replicaCount

@@ -1,29 +1,35 @@
 import ToolOutput
 
-/// An aviaryd with a large tree, and with a thousand other znodes for a steady client.
-struct LoadedTree {
+/// An aviaryd with a large tree, and with a thousand other znodes for a steady client. Each measurement of the storage
+/// engine is an extension that adds to `findings`.
+final class LoadedTree {
     static let hotKeyCount = 1000
 
     let server: MeasuredServer
     let keys: KeySpace
     let hotKeys: KeySpace
-    private let options: ServerComparison.Options
+    let options: ServerComparison.Options
+    var findings = Findings()
 
-    /// The name of the case in the findings.
-    var subject: String { "\(keys.keyCount) znodes" }
-
-    /// Starts a server with an empty tree, runs `body`, and removes the server's data.
-    static func with(
-        _ recipe: ServerRecipe, znodeCount: Int, of experiment: Experiment, _ body: (LoadedTree) throws -> Void
-    ) throws {
-        ProgressReporter.step("starting \(recipe.name) for \(znodeCount) znodes")
-        let server = try MeasuredServer(recipe, directory: "\(experiment.directory)/\(recipe.name)")
-        defer { server.stop() }
-        let tree = LoadedTree(
-            server: server, keys: try KeySpace(keyCount: znodeCount, depth: experiment.options.depth),
-            hotKeys: try KeySpace(root: "bench-hot", keyCount: hotKeyCount), options: experiment.options)
-        try server.labelingErrors { try body(tree) }
+    private init(_ server: MeasuredServer, znodeCount: Int, _ options: ServerComparison.Options) throws {
+        (self.server, self.options) = (server, options)
+        keys = try KeySpace(keyCount: znodeCount, depth: options.depth)
+        hotKeys = try KeySpace(root: "bench-hot", keyCount: Self.hotKeyCount)
     }
+
+    /// Runs `body` on a new server with an empty tree.
+    static func measure(
+        _ recipe: ServerRecipe, znodeCount: Int, of experiment: Experiment, _ body: (LoadedTree) throws -> Void
+    ) throws -> Findings {
+        try MeasuredServer.with(recipe, in: experiment.directory) { server in
+            let tree = try LoadedTree(server, znodeCount: znodeCount, experiment.options)
+            try body(tree)
+            return tree.findings
+        }
+    }
+
+    /// The name of a case in the findings. An empty `phase` stands for the whole measurement.
+    func subject(_ phase: String = "") -> String { "\(keys.keyCount) znodes" + (phase.isEmpty ? "" : ", \(phase)") }
 
     /// Creates all znodes, and returns the creates per second in each tenth of the large tree.
     @discardableResult
@@ -31,7 +37,7 @@ struct LoadedTree {
         try BulkChange.create(hotKeys, valueByteCount: options.valueByteCount, on: server)
         let rates = try BulkChange.create(
             keys, valueByteCount: options.valueByteCount, isIncompressible: isIncompressible, on: server)
-        ProgressReporter.step("created \(subject); waiting for \(server.name) to become idle")
+        ProgressReporter.step("created \(subject()); waiting for \(server.name) to become idle")
         _ = server.waitUntilIdle(seconds: 60)
         return rates
     }
@@ -48,27 +54,34 @@ struct LoadedTree {
 
     /// The file of the store, in a replica's data directory.
     static func storeFile(in dataDirectory: String) -> String { "\(dataDirectory)/store/znodes.mdb" }
-}
 
-extension Findings {
+    var storeFile: String { Self.storeFile(in: server.dataDirectory()) }
+
+    func add(_ phase: String, _ name: String, _ unit: Figure.Unit, _ value: Double) {
+        findings.add(subject(phase), server.name, name, unit, [value])
+    }
+
+    func rounds(_ phase: String, _ name: String) -> [Double] { findings.rounds(subject(phase), server.name, name) }
+
+    func evaluate(_ phase: String, _ name: String, of dividends: [Double], to divisors: [Double], _ limit: Goal.Limit) {
+        findings.evaluate("\(subject(phase)), \(server.name): \(name)", of: dividends, to: divisors, limit)
+    }
+
     /// Adds one round of a client's rate and latencies, and reports it as progress.
-    mutating func add(_ subject: String, _ server: String, client result: LoadResult) {
+    func add(_ phase: String, client result: LoadResult) {
+        let (subject, server) = (subject(phase), server.name)
         let latencies = result.latencies
         var times = [
             ("p50", latencies.percentile(0.5)), ("p99", latencies.percentile(0.99)), ("max", latencies.maximum),
         ]
         if result.timerDelays.count > 0 { times.append(("timer p99", result.timerDelays.percentile(0.99))) }
-        add(subject, server, "rate", .perSecond, [result.rate])
-        for (name, time) in times { add(subject, server, name, .nanoseconds, [Double(time)]) }
+        add(phase, "rate", .perSecond, result.rate)
+        for (name, time) in times { add(phase, name, .nanoseconds, Double(time)) }
         let texts = [Format.rate(result.rate)] + times.map { "\($0.0) \(Format.time(Double($0.1)))" }
         ProgressReporter.step("\(subject), \(server): \(texts.joined(separator: ", "))")
         if result.unsent.count > 0 {
-            notes.append("\(subject): \(server) could not sustain the request rate, so its latencies are lower bounds")
+            findings.notes.append(
+                "\(subject): \(server) could not sustain the request rate, so its latencies are lower bounds")
         }
-    }
-
-    /// Adds a goal for a result itself, in multiples of `unit`.
-    mutating func evaluate(_ name: String, of values: [Double], in unit: Double, _ limit: Goal.Limit) {
-        evaluate(name, of: values, to: values.map { _ in unit }, limit)
     }
 }

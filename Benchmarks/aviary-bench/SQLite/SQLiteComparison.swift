@@ -1,8 +1,6 @@
 import Aviary
 import BenchmarkSupport
 import CoreTypes
-import FoundationEssentials
-import Glibc
 import ToolOutput
 
 /// Runs the same work on an embedded store and on SQLite. Each round starts from empty directories.
@@ -45,17 +43,19 @@ struct SQLiteComparison: Sendable {
         }
 
         var json: JSONValue {
-            func list(_ values: [Double]?) -> JSONValue { .list((values ?? []).map { .rounded($0) }) }
-            return .object(
+            .object(
                 Measure.allCases.map {
-                    ("\($0)", .object([("aviary", list(aviary[$0])), ("sqlite", list(sqlite[$0]))]))
+                    (
+                        "\($0)",
+                        .object([("aviary", .rounded(aviary[$0] ?? [])), ("sqlite", .rounded(sqlite[$0] ?? []))])
+                    )
                 })
         }
     }
 
     let directory: String
     let keys: [String]
-    let valueByteCount: Int
+    let value = LoadPlan.value(byteCount: 100)
     let writerCount: Int
     var nanoseconds: UInt64
 
@@ -87,15 +87,13 @@ struct SQLiteComparison: Sendable {
     ) async throws -> [Measure: Double] {
         defer { ScratchDirectory.remove(directory) }
         func openEmpty() async throws -> Store {
-            ScratchDirectory.remove(directory)
-            try ScratchDirectory.make(directory)
+            try ScratchDirectory.makeEmpty(directory)
             return try await open()
         }
-        let value = LoadPlan.value(byteCount: valueByteCount)
         let small = try await openEmpty()
         try await small.insert(keys.prefix(1), value)
         try await small.close()
-        var results: [Measure: Double] = [.smallBytes: try byteCount()]
+        var results: [Measure: Double] = [.smallBytes: byteCount()]
 
         let loaded = try await openEmpty()
         results[.concurrentLoad] = try await load(loaded, taskCount: 8)
@@ -114,15 +112,15 @@ struct SQLiteComparison: Sendable {
             try await store.transfer(from: keys[source], to: keys[(source + distance) % count])
         }
         guard try balance(store) == total else { throw BenchmarkError("the transfers changed the total balance") }
-        results[.openBytes] = try byteCount()
+        results[.openBytes] = byteCount()
         try await store.close()
-        (results[.storeBytes], results[.allBytes]) = (try byteCount(suffix: storeSuffix), try byteCount())
+        (results[.storeBytes], results[.allBytes]) = (byteCount(suffix: storeSuffix), byteCount())
         return results
     }
 
     /// Inserts all rows, and returns the rows per second.
     func load(_ store: some RowStore, taskCount: Int) async throws -> Double {
-        let (value, start) = (LoadPlan.value(byteCount: valueByteCount), monotonicNanoseconds())
+        let start = monotonicNanoseconds()
         try await withThrowingDiscardingTaskGroup { group in
             for task in 0..<taskCount {
                 group.addTask {
@@ -136,8 +134,7 @@ struct SQLiteComparison: Sendable {
     }
 
     func writeRate(_ store: some RowStore, taskCount: Int) async throws -> Double {
-        let value = LoadPlan.value(byteCount: valueByteCount)
-        return try await rate(taskCount: taskCount) { number in
+        try await rate(taskCount: taskCount) { number in
             // SQLite skips the write of an unchanged value.
             var changed = value
             withUnsafeBytes(of: number) { changed.replaceSubrange(0..<8, with: $0) }
@@ -171,16 +168,8 @@ struct SQLiteComparison: Sendable {
     }
 
     /// The allocated blocks of the files with a suffix, as `du` counts them.
-    private func byteCount(suffix: String = "") throws -> Double {
-        var count = 0
-        for name in try FileManager.default.subpathsOfDirectory(atPath: directory) where name.hasSuffix(suffix) {
-            var status = stat()
-            // An open store renames and removes files.
-            guard lstat("\(directory)/\(name)", &status) == 0 || errno == ENOENT else {
-                throw BenchmarkError.system("lstat", name)
-            }
-            count += status.st_blocks * 512
-        }
-        return Double(count)
+    private func byteCount(suffix: String = "") -> Double {
+        let paths = ScratchDirectory.names(in: directory).map { "\(directory)/\($0)" }
+        return Double(paths.reduce(0) { $0 + ScratchDirectory.byteCount($1, suffix: suffix) })
     }
 }
