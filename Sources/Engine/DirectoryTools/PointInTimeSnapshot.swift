@@ -41,7 +41,7 @@ package struct PointInTimeSnapshot {
     ) {
         state = PointInTimeTree(
             of: directory, at: moment, from: base, survivors: survivors, isLossy: isLossy)
-        self.target = target
+        self.target = target.followingLink()
     }
 
     /// Writes the snapshot atomically, then syncs and verifies it.

@@ -36,7 +36,7 @@ package struct PointInTimeTree {
     ) {
         self.directory = directory
         self.moment = moment
-        self.base = base
+        self.base = base?.followingLink()
         self.survivors = survivors
         self.isLossy = isLossy
         self.usesStore = usesStore && directory.hasStore

@@ -81,7 +81,7 @@ package final class StoppedTree {
     /// Restores a snapshot into a scratch store, without a log.
     package convenience init(ofSnapshot path: FilePath, in scratch: ScratchDirectory) throws(EngineError) {
         let reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
-            try SnapshotReader(path, fileSystem: RealFileSystem())
+            try SnapshotReader(path.followingLink(), fileSystem: RealFileSystem())
         }
         try EngineError.ofStore { () throws(StoreError) in
             _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))

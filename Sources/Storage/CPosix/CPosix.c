@@ -203,6 +203,18 @@ int aviary_exists(const char *path) {
     return errno == ENOENT || errno == ENOTDIR ? 0 : -errno;
 }
 
+int aviary_is_stream(const char *path) {
+    struct stat status;
+    return stat(path, &status) == 0 && (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode) || S_ISCHR(status.st_mode));
+}
+
+char *aviary_follow_link(const char *path) {
+    struct stat status;
+    // Unlike realpath, stat applies fs.protected_symlinks.
+    if (lstat(path, &status) != 0 || !S_ISLNK(status.st_mode) || stat(path, &status) != 0) return NULL;
+    return realpath(path, NULL);
+}
+
 ssize_t aviary_list(const char *path, char **names) {
     *names = NULL;
     DIR *directory = opendir(path);
@@ -346,6 +358,8 @@ int aviary_thread_start(uint64_t *thread, const char *name, int niceness, void *
 }
 
 int aviary_thread_join(uint64_t thread) { return -pthread_join((pthread_t)thread, NULL); }
+
+void aviary_thread_detach(uint64_t thread) { pthread_detach((pthread_t)thread); }
 
 int64_t aviary_processor_count(void) { return sysconf(_SC_NPROCESSORS_ONLN); }
 

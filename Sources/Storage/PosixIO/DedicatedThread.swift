@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// An operating system thread that runs one closure.
 ///
-/// The thread blocks all signals. The owner must call `join`, which waits for the closure to return.
+/// The thread blocks all signals. The owner must call `join` or `detach`.
 package final class DedicatedThread: Sendable {
     private let number: UInt64
     private let isJoined = Atomic<Bool>(false)
@@ -47,6 +47,11 @@ package final class DedicatedThread: Sendable {
         if wasJoined { return }
         let outcome = aviary_thread_join(number)
         invariant(outcome == 0, "cannot join a thread: error \(-outcome)")
+    }
+
+    /// Lets the thread end on its own, because it may be blocked forever. A later `join` returns immediately.
+    package func detach() {
+        if !isJoined.exchange(true, ordering: .acquiringAndReleasing) { aviary_thread_detach(number) }
     }
 
     /// An identifier of the calling thread, for equality comparisons.

@@ -7,12 +7,12 @@ extension FileSystem {
         let file = try open(path, [])
         let size = try file.byteCount()
         guard size <= UInt64(byteCountMax) else { throw FileError(.read, path, errno: .fileTooLarge) }
-        return try file.readPrefix(byteCount: Int(size))
+        return try file.read(byteCountMax: Int(size), at: 0)
     }
 
     /// Reads up to `byteCountMax` bytes of a file whose size the system does not report, such as one under `/proc`.
     package func readStream(_ path: FilePath, byteCountMax: Int) throws(FileError) -> [UInt8] {
-        try open(path, []).readPrefix(byteCount: byteCountMax)
+        try open(path, []).read(byteCountMax: byteCountMax, at: 0)
     }
 
     /// Replaces a file atomically: after a crash, it has either the complete old contents or the complete new ones.
@@ -69,12 +69,12 @@ extension FileSystem {
 }
 
 extension File {
-    /// Reads the first `byteCount` bytes, or fewer if the file is shorter.
-    fileprivate func readPrefix(byteCount: Int) throws(FileError) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: byteCount)
+    /// Reads `byteCountMax` bytes, or fewer if the file ends first.
+    package func read(byteCountMax: Int, at offset: UInt64) throws(FileError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: byteCountMax)
         var span = bytes.mutableSpan
         var raw = unsafe span.mutableBytes
-        let count = try read(into: &raw, at: 0)
+        let count = try read(into: &raw, at: offset)
         return Array(bytes.prefix(count))
     }
 }

@@ -26,8 +26,12 @@ package protocol FileSystem: AnyObject, Sendable {
 
     func exists(_ path: FilePath) throws(FileError) -> Bool
 
-    /// Makes created, renamed and removed names of a directory durable.
+    /// Makes created, renamed and removed names of a directory durable. Does nothing on a file system without that
+    /// operation, such as some network shares.
     func syncDirectory(_ path: FilePath) throws(FileError)
+
+    /// Throws unless `syncDirectory` takes effect in this directory.
+    func requireDirectorySync(_ path: FilePath) throws(FileError)
 
     /// Locks a directory against other processes and other callers in this process, until the lock is released.
     func lockDirectory(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock
@@ -106,5 +110,7 @@ extension File {
 }
 
 extension FileSystem {
+    package func requireDirectorySync(_ path: FilePath) throws(FileError) {}
+
     package func removeGradually(_ path: FilePath) throws(FileError) { try remove(path) }
 }

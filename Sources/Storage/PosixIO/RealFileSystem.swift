@@ -68,6 +68,14 @@ package final class RealFileSystem: FileSystem {
     }
 
     package func syncDirectory(_ path: FilePath) throws(FileError) {
+        do throws(FileError) {
+            try requireDirectorySync(path)
+        } catch {
+            guard [.invalidArgument, .notSupported, .noFunction].contains(error.errno) else { throw error }
+        }
+    }
+
+    package func requireDirectorySync(_ path: FilePath) throws(FileError) {
         do throws(Errno) {
             // Follows a symbolic link, because the caller wants to sync the directory that it points to.
             let directory = try OwnedFileDescriptor(path, [], isDirectory: true)

@@ -59,7 +59,8 @@ package final class SnapshotWriter {
             let start: [UInt8]
             do throws(FileError) {
                 guard try fileSystem.exists(place) else { continue }
-                start = try fileSystem.readStream(place, byteCountMax: MemoryLayout.size(ofValue: SnapshotFormat.magic))
+                let count = MemoryLayout.size(ofValue: SnapshotFormat.magic)
+                start = place.isStream ? [] : try fileSystem.readStream(place, byteCountMax: count)
             } catch {
                 throw SnapshotError(error)
             }

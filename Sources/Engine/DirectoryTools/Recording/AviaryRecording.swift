@@ -13,7 +13,7 @@ struct AviaryRecording: Recording {
     let tree: StoppedTree
 
     init(_ directory: StoppedDirectory, from base: FilePath?, in scratch: ScratchDirectory) throws(EngineError) {
-        var snapshot = base
+        var snapshot = base?.followingLink()
         if snapshot == nil { snapshot = try Self.oldestSnapshot(directory) }
         guard let snapshot else {
             let store = try StoppedTree.openStore(in: scratch.path, isReadOnly: false)

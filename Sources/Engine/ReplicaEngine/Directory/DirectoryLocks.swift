@@ -17,9 +17,9 @@ struct DirectoryLocks: Sendable {
         func create(_ directory: FilePath, purpose: String) throws(EngineError) {
             do throws(FileError) {
                 try fileSystem.createDirectories(directory)
+                if !allowsReadOnly { try fileSystem.requireDirectorySync(directory) }
             } catch {
-                // A file system that is never writable, such as squashfs, rejects a sync as invalid.
-                if allowsReadOnly, error.errno == .readOnlyFileSystem || error.errno == .invalidArgument { return }
+                if allowsReadOnly, error.errno == .readOnlyFileSystem { return }
                 throw EngineError(file: error, purpose: purpose)
             }
         }

@@ -53,7 +53,7 @@ package struct DirectoryRestore {
         snapshot: String, to path: String, logDirectory: String? = nil,
         skippedZxidCount: UInt64 = DirectoryRestore.skippedZxidCountMin, onProgress: @escaping (Progress) -> Void
     ) {
-        self.snapshot = FilePath(snapshot)
+        self.snapshot = FilePath(snapshot).followingLink()
         directory = NewDirectory(path, logDirectory: logDirectory)
         self.skippedZxidCount = max(skippedZxidCount, Self.skippedZxidCountMin)
         self.onProgress = onProgress
@@ -75,7 +75,7 @@ package struct DirectoryRestore {
     package static func verify(
         _ path: String, onProgress: @escaping (_ done: UInt64, _ total: UInt64) -> Void
     ) throws(EngineError) -> Source {
-        let snapshot = FilePath(path)
+        let snapshot = FilePath(path).followingLink()
         do throws(SnapshotError) {
             let reader = try SnapshotReader(snapshot, fileSystem: RealFileSystem())
             guard reader.header.stateMachineVersion <= UInt32(ProposalHeader.stateMachineVersion) else {

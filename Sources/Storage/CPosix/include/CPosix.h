@@ -45,6 +45,10 @@ int aviary_remove_gradually(const char *path, const char *directory);
 int aviary_shrink_unreachable(int descriptor, const char *directory);
 // Returns 1 if the path exists and 0 if not. Does not follow a symbolic link.
 int aviary_exists(const char *path);
+// Returns 1 if the path leads to a pipe, a socket or a character device, and otherwise 0.
+int aviary_is_stream(const char *path);
+// Returns the real path of a symbolic link's target, which the caller frees. NULL for any other file or a broken link.
+char *aviary_follow_link(const char *path);
 // Lists a directory, except "." and "..". Each name is zero-terminated. The caller frees `*names`.
 ssize_t aviary_list(const char *path, char **names);
 void aviary_free(void *memory);
@@ -72,6 +76,7 @@ int64_t aviary_wall_clock_milliseconds(void);
 // Starts a thread with all signals blocked; a niceness of 0 leaves the priority alone.
 int aviary_thread_start(uint64_t *thread, const char *name, int niceness, void *(*body)(void *), void *context);
 int aviary_thread_join(uint64_t thread);
+void aviary_thread_detach(uint64_t thread);
 uint64_t aviary_thread_self(void);
 
 // Yields the CPU to other threads.
