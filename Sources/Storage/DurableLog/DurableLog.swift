@@ -29,9 +29,6 @@ package final class DurableLog: @unchecked Sendable {
     private let archiver: SegmentArchiver?
     private let archiverThread: DedicatedThread?
 
-    /// Archiver threads that were still blocked on the archive when their log closed.
-    private static let stranded = Mutex<[DedicatedThread]>([])
-
     /// Opens or creates the log in a directory. The directory must exist, and the caller must have locked it.
     ///
     /// The recovered state and any truncation are durable on return.
@@ -382,7 +379,7 @@ package final class DurableLog: @unchecked Sendable {
             archiverThread.join()
         } else {
             // The archive's file system hangs. The log itself is durable, so do not wait for the archiver.
-            Self.stranded.withLock { $0.append(archiverThread) }
+            archiverThread.detach()
         }
     }
 

@@ -26,8 +26,14 @@ final class SegmentArchiver: Sendable {
         var run: (start: Slot, nextOrdinal: UInt64) = (.none, 0)
         var segmentFailure: String?
         var synchronizationFailure: String?
-        /// Rises as long as the archive's file system responds.
-        var progress: UInt64 = 0
+        /// When the archiver thread last made progress; nil while it is idle.
+        var progressTick: Tick?
+
+        var isHung: Bool {
+            guard phase != .abandoned else { return true }
+            guard let progressTick else { return false }
+            return MonotonicClock.tick >= progressTick.adding(milliseconds: SegmentArchiver.hangMilliseconds)
+        }
 
         mutating func noteCopy(of segment: LiveSegment, isFull: Bool) {
             if segment.ordinal != run.nextOrdinal { run.start = segment.highestSlotBefore }
@@ -37,8 +43,8 @@ final class SegmentArchiver: Sendable {
     }
 
     private static let retryMilliseconds: UInt64 = 1_000
-    /// How long `finish` waits without progress before it assumes that the archive hangs.
-    private static let hangNanoseconds: UInt64 = 10_000_000_000
+    /// The time without progress after which the archive counts as hung.
+    private static let hangMilliseconds: UInt64 = 10_000
 
     private let shared: LogShared
     private let archive: LogArchive
@@ -54,7 +60,12 @@ final class SegmentArchiver: Sendable {
 
     // MARK: Other threads
 
-    var failure: String? { state.withLock { $0.segmentFailure ?? $0.synchronizationFailure } }
+    var failure: String? {
+        state.withLock { state in
+            if state.isHung { return "\(archive.folder) does not respond; check its file system" }
+            return state.segmentFailure ?? state.synchronizationFailure
+        }
+    }
 
     var lagMilliseconds: UInt64 {
         let (group, tick) = state.withLock { $0.synchronized }
@@ -76,17 +87,12 @@ final class SegmentArchiver: Sendable {
     ///
     /// - Returns: false if the archive hangs, so that the thread cannot be joined.
     func finish() -> Bool {
-        state.withLock { $0.phase = .finishing }
+        state.withLock { ($0.phase, $0.progressTick) = (.finishing, MonotonicClock.tick) }
         shared.archiverWake.signal()
-        var before: UInt64
         repeat {
-            before = state.withLock { $0.progress }
-            if ended.wait(nanoseconds: Self.hangNanoseconds) { return true }
-        } while state.withLock({ $0.progress }) != before
-        state.withLock {
-            $0.phase = .abandoned
-            $0.segmentFailure = "\(archive.folder) does not respond; check its file system"
-        }
+            if ended.wait(nanoseconds: Self.retryMilliseconds * 1_000_000) { return true }
+        } while !state.withLock({ $0.isHung })
+        state.withLock { $0.phase = .abandoned }
         return false
     }
 
@@ -96,11 +102,14 @@ final class SegmentArchiver: Sendable {
     func run() {
         defer { ended.signal() }
         while true {
+            state.withLock { $0.progressTick = MonotonicClock.tick }
             // The supplement is attached once the replica has accepted the log as its own.
             let (phase, due, isAttached) = state.withLock { ($0.phase, $0.due, $0.supplement != nil) }
             if isAttached, phase == .finishing || MonotonicClock.tick >= due { synchronize() }
+            if phase == .running, step() { continue }
+            state.withLock { $0.progressTick = nil }
             guard phase == .running else { return }
-            if !step() { _ = shared.archiverWake.wait(nanoseconds: Self.retryMilliseconds * 1_000_000) }
+            _ = shared.archiverWake.wait(nanoseconds: Self.retryMilliseconds * 1_000_000)
         }
     }
 
@@ -179,7 +188,7 @@ final class SegmentArchiver: Sendable {
     /// Records progress, and returns whether to continue.
     private func proceed() -> Bool {
         state.withLock { state in
-            state.progress += 1
+            if state.progressTick != nil { state.progressTick = MonotonicClock.tick }
             return state.phase != .abandoned
         }
     }
