@@ -1,7 +1,6 @@
 internal import DirectoryTools
 internal import PosixIO
 internal import ReplicaEngine
-internal import Synchronization
 
 extension MetadataStore {
     /// Restores a snapshot file into a new data directory, which `open` can use as a standalone store or as a replica
@@ -62,23 +61,12 @@ extension MetadataStore {
     }
 
     /// Runs blocking disk work on a dedicated thread, with no timeout.
-    private static func onThread(
-        _ body: @escaping @Sendable () throws(EngineError) -> Void
-    ) async throws(AviaryError) {
-        let thread = Mutex<DedicatedThread?>(nil)
-        let error = await withUnsafeContinuation { (done: UnsafeContinuation<EngineError?, Never>) in
-            thread.withLock { thread in
-                thread = DedicatedThread(name: "aviary-restore") {
-                    do throws(EngineError) {
-                        try body()
-                        done.resume(returning: nil)
-                    } catch {
-                        done.resume(returning: error)
-                    }
-                }
-            }
+    static func onThread<Value: Sendable>(
+        named name: String = "aviary-restore", _ body: @escaping @Sendable () throws(EngineError) -> Value
+    ) async throws(AviaryError) -> Value {
+        let result = await withUnsafeContinuation { (done: UnsafeContinuation<Result<Value, EngineError>, Never>) in
+            DedicatedThread(name: name) { done.resume(returning: Result(catching: body)) }.detach()
         }
-        thread.withLock { $0?.join() }
-        if let error { throw AviaryError(error) }
+        return try result.mapError { AviaryError($0) }.get()
     }
 }

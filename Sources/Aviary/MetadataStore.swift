@@ -29,7 +29,7 @@ internal import Synchronization
 /// replicas (see `ClusterStatus.unconfirmedMilliseconds`). A read after `sync` sees every write acknowledged before the
 /// `sync`.
 public final class MetadataStore: Sendable {
-    private let directory: String
+    let directory: String
     let driver: EngineDriver
     let tree: SharedTree
     let options: StoreOptions
@@ -150,27 +150,6 @@ public final class MetadataStore: Sendable {
             StoreStatus(
                 engine.status, watchCount: gateway.watches.count,
                 cluster: gateway.member.map { ClusterStatus(engine, $0) })
-        }
-    }
-
-    /// Writes a snapshot of all acknowledged writes to one file, for use as a backup.
-    ///
-    /// The file is synced and verified before the call returns. Writes continue in the meantime. An existing snapshot
-    /// at the path is replaced, but any other file is not. Use `restore` to create a data directory from the snapshot.
-    ///
-    /// - Throws: `AviaryError`: `badArguments`, `diskFull`, `system`, `closed`.
-    public func snapshot(to path: String) async throws(AviaryError) -> SnapshotInfo {
-        if path.isEmpty { throw AviaryError(.badArguments, "the snapshot path must not be empty") }
-        let result: Result<SnapshotReport, MaintenanceFailure>? = await withUnsafeContinuation { done in
-            let isTaken = driver.perform { engine, _ in
-                engine.requestSnapshot(to: path) { done.resume(returning: $0) }
-            }
-            if !isTaken { done.resume(returning: nil) }
-        }
-        switch result {
-        case nil: throw .closed
-        case .success(let report): return SnapshotInfo(report)
-        case .failure(let failure): throw AviaryError(failure.isOutOfSpace ? .diskFull : .system, failure.message)
         }
     }
 

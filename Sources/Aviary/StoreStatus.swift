@@ -69,9 +69,3 @@ public struct SnapshotInfo: Hashable, Sendable {
     /// The size of the file, in bytes.
     public var byteCount: UInt64
 }
-
-extension SnapshotInfo {
-    init(_ report: SnapshotReport) {
-        self.init(path: report.path, zxid: report.zxid.wireValue, byteCount: report.byteCount)
-    }
-}

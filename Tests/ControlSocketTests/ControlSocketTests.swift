@@ -13,7 +13,7 @@ struct ControlSocketTests {
     /// Starts a listener that echoes the command.
     private func echo(in directory: String) async throws -> ControlListener {
         try await ControlListener.start(in: directory, on: loop) { [loop] question in
-            loop.makeSucceededFuture(ControlMessage(("heard", question["command"] ?? "nothing")))
+            loop.makeSucceededFuture(ControlResponse(ControlMessage(("heard", question["command"] ?? "nothing"))))
         }
     }
 
@@ -29,7 +29,6 @@ struct ControlSocketTests {
         #expect(ControlMessage("aviary-control 2\ncommand snapshot\n\n") == nil)
         #expect(ControlMessage("aviary-control 1\ncommand\n\n") == nil)
         let broken = ControlMessage(("path", "/a\ncommand stop"))
-        #expect(!broken.isWritable)
         #expect(ControlMessage(broken.text)?["command"] == nil)
     }
 

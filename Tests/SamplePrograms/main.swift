@@ -3,6 +3,7 @@
 //   sample-programs jobs|settings|scheduler DIRECTORY JOURNAL NAME [NUMBER PORT...]
 //   sample-programs jobs|settings|scheduler HOST:PORT JOURNAL NAME
 //   sample-programs bursts DIRECTORY JOURNAL TASKSxWRITESxBYTES
+//   sample-programs backup DIRECTORY JOURNAL FILE
 //
 // With NUMBER and ports, the program runs that replica of a local cluster. Without them, the store is standalone. With
 // HOST:PORT, the program is a client. NAME identifies it in the journal. "quit" on standard input shuts it down
@@ -35,6 +36,7 @@ let store: any CoordinationStore =
 journal.write("open \(name)")
 let work = Task {
     switch program {
+    case "backup": _ = try await (store as? MetadataStore)?.snapshot(to: name)
     case "bursts": try await Bursts(store: store, journal: journal).run(name)
     case "jobs": try await JobQueue(store, journal, name).run()
     case "settings": try await SettingsService(store, journal, name).run()

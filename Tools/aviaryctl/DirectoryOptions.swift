@@ -15,8 +15,9 @@ struct DirectoryOptions: ParsableArguments {
         help: "The transaction log directory (dataLogDir), if it is separate from the data directory.")
     var logDirectory: String?
 
-    /// Whether a file was given instead, which some commands take to be a snapshot.
+    /// Whether a file or a stream was given instead, which some commands take to be a snapshot.
     var isFile: Bool {
+        if BackupSource(name: directory).isStream { return true }
         var status = stat()
         return stat(directory, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }

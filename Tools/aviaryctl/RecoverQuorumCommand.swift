@@ -36,6 +36,7 @@ struct RecoverQuorumCommand: ParsableCommand {
     var json = false
 
     func validate() throws {
+        if target == "-" { throw ValidationError("--to must be a file, because the report goes to standard output") }
         guard logDirectories.isEmpty || logDirectories.count == directories.count else {
             throw ValidationError("--log-dir: give one for each of the \(directories.count) directories, or none")
         }

@@ -26,11 +26,12 @@ struct RestoreCommand: ParsableCommand {
 
             Examples:
               aviaryctl restore /backup/snapshot-00000000000000004711 /var/lib/aviary
+              gunzip < today.gz | aviaryctl restore - /var/lib/aviary
               aviaryctl restore /srv/old /srv/new --to-time 2026-03-01T04:05:06
               aviaryctl restore /mnt/archive /var/lib/aviary
             """)
 
-    @Argument(help: "A snapshot file, a data directory, or a log archive.")
+    @Argument(help: "A snapshot file (- for standard input), a data directory, or a log archive.")
     var source: String
     @Argument(help: "The data directory to create.")
     var directory: String
@@ -59,7 +60,7 @@ struct RestoreCommand: ParsableCommand {
         guard skippedZxidCount >= DirectoryRestore.skippedZxidCountMin else {
             throw ValidationError("--skip-zxids must be at least \(DirectoryRestore.skippedZxidCountMin)")
         }
-        let isFile = !isSourceDirectory && access(source, F_OK) == 0
+        let isFile = source == "-" || !isSourceDirectory && access(source, F_OK) == 0
         guard !isFile || !past.isGiven && sourceLogDirectory == nil else {
             throw ValidationError(
                 """
@@ -73,22 +74,17 @@ struct RestoreCommand: ParsableCommand {
     /// Whether the source is a data directory or archive, which allows point-in-time recovery.
     private var isSourceDirectory: Bool {
         var status = stat()
-        return stat(source, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+        return source != "-" && stat(source, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
     func run() throws {
         let isNew = access(directory, F_OK) != 0
-        // A dry run may create the target directory to hold its scratch directory. Remove the target again if it did
-        // not exist before. `rmdir` suffices, because the scratch directory has been removed by the time this runs.
-        defer { if isDryRun, isNew { rmdir(directory) } }
+        // A dry run or a failed one may create the target to hold its scratch directory. Remove the target again if it
+        // did not exist before. `rmdir` removes only an empty directory.
+        defer { if isNew { rmdir(directory) } }
         do throws(EngineError) {
-            let restore = makeRestore()
-            guard isSourceDirectory else {
-                let found = try restore.check()
-                return report(
-                    (found.slot, found.zxid, found.time, found.znodeCount),
-                    base: isDryRun ? nil : try restore.run(found))
-            }
+            guard isSourceDirectory else { return try restoreSnapshot() }
+            let restore = makeRestore(of: source)
             let store = try makeStore()
             let base = isDryRun ? nil : try restore.run(movingStoreIn: store.folder)
             let found = withExtendedLifetime(store) { store.contents }
@@ -99,10 +95,21 @@ struct RestoreCommand: ParsableCommand {
         }
     }
 
-    private func makeRestore() -> DirectoryRestore {
+    private func restoreSnapshot() throws(EngineError) {
+        let target = NewDirectory(directory, logDirectory: logDirectory)
+        try target.refuseContents()
+        try BackupSource(name: source).withFile(scratch: target.workBeginning) { file throws(EngineError) in
+            let restore = makeRestore(of: file)
+            let found = try restore.check()
+            report(
+                (found.slot, found.zxid, found.time, found.znodeCount), base: isDryRun ? nil : try restore.run(found))
+        }
+    }
+
+    private func makeRestore(of snapshot: String) -> DirectoryRestore {
         var (lines, step) = (ProgressReporter(), DirectoryRestore.Progress.Step.verifying)
         return DirectoryRestore(
-            snapshot: source, to: directory, logDirectory: logDirectory, skippedZxidCount: skippedZxidCount
+            snapshot: snapshot, to: directory, logDirectory: logDirectory, skippedZxidCount: skippedZxidCount
         ) { progress in
             if progress.step != step { (lines, step) = (ProgressReporter(), progress.step) }
             let things = step == .endingSessions ? "sessions" : nil

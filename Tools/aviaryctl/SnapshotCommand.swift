@@ -3,6 +3,7 @@ import ControlSocket
 import CoreTypes
 import DirectoryTools
 import Glibc
+import PosixIO
 import ReplicaEngine
 import SystemPackage
 import ToolOutput
@@ -24,92 +25,195 @@ struct CreateSnapshot: AsyncParsableCommand {
         commandName: "create",
         abstract: "Take a snapshot and print its path. You can omit \"create\".",
         discussion: """
-            On a running server, the snapshot holds every write applied before the request. The server keeps \
-            serving, and writes the file itself: either to the path given by --to, or among its own snapshots, of \
-            which it retains only the newest. Run this as the server's user or as root.
+            A running server keeps serving, and writes the snapshot among its own, of which it retains only the \
+            newest. With --to, this command then saves a copy, which holds every write that the cluster \
+            acknowledged before the request. Run it as the server's user or as root.
 
             A stopped server and an archive need --to. With --to, the snapshot can also be of an earlier zxid or \
             time, as far back as the directory's snapshots and log reach. The directory is not changed. The \
             target's file system needs free space for a copy of the whole store.
 
             Examples:
-              cp "$(aviaryctl snapshot /var/lib/aviary)" /backup
               aviaryctl snapshot /var/lib/aviary --to /backup/today
+              aviaryctl snapshot /var/lib/aviary --to - | gzip > today.gz
               aviaryctl snapshot /var/lib/aviary --to before --to-time 2026-03-01T04:05:06
             """)
 
     @OptionGroup var place: DirectoryOptions
-    @Option(name: .customLong("to"), help: "Where to write the snapshot. An existing snapshot there is replaced.")
+    @Option(
+        name: .customLong("to"),
+        help:
+            "Where to write the snapshot: a file, a pipe, or - for standard output. An existing snapshot there is replaced."
+    )
     var path: String?
+    @Flag(help: "Accept a server that is cut off from its cluster or behind it.")
+    var allowStale = false
     @OptionGroup var past: PointInTimeOptions
     @Flag(help: "Print one JSON object: file, slot, zxid, bytes.")
     var json = false
 
+    /// The server could not write a snapshot.
+    private struct Refusal: Error { let response: ControlMessage }
+
+    private typealias Members = [(name: String, value: JSONValue)]
+
     private var directory: String { place.directory }
+
+    /// How long to wait for a quorum to confirm that the server is up to date. An election fits into it.
+    private static let confirmationTimeout = Duration.seconds(10)
 
     func validate() throws {
         guard path != nil || !past.isGiven else {
             throw ValidationError("--to is required with these options; specify where to write the snapshot")
         }
+        if path == "" { throw ValidationError("--to must not be empty") }
+        if path?.contains(where: \.isNewline) == true { throw ValidationError("--to must not contain line breaks") }
+        if BackupTarget.isStandardOutput(path), isatty(STDOUT_FILENO) == 1 {
+            throw ValidationError("refusing to write a snapshot to a terminal; redirect standard output")
+        }
     }
 
     func run() async throws {
-        if past.isGiven { return try readDirectory() }
-        var request = ControlMessage(("command", "snapshot"))
-        if let path { request = ControlMessage(("command", "snapshot"), ("path", absolute(path))) }
-        guard request.isWritable else { throw ValidationError("--to must not contain line breaks") }
-        let waiting = Task { try await reportElapsedTime("the server is writing the snapshot") }
-        defer { waiting.cancel() }
-        let answer: ControlMessage
-        do throws(ControlClient.NoServer) {
-            answer = try await ControlClient.ask(request, in: directory)
-        } catch {
-            waiting.cancel()
-            if path != nil, access(directory, F_OK) == 0 { return try readDirectory() }
+        do {
+            if let path { return try await backUp(to: try BackupTarget(path)) }
+            let (file, response) = try await requestSnapshot(ControlMessage(("command", "snapshot"))) { _ in }
+            report(file, members(of: response))
+        } catch let error as ControlClient.NoServer {
             throw unavailable(error, in: directory, remedy: "start the server, or check the path of its data directory")
-        }
-        if path != nil, let failure = answer["failure"], let slot = answer["slot"].flatMap({ UInt64($0) }) {
-            waiting.cancel()
-            printError("the server \(failure)\nbuilding the snapshot from its transaction log instead")
-            return try readDirectory(through: slot)
-        }
-        guard let file = answer["file"] else {
-            printError("aviaryctl: the snapshot failed: \(answer["failure"] ?? "unexpected response from the server")")
+        } catch let error as Refusal {
+            let reason = error.response["failure"] ?? "unexpected response from the server"
+            printError("aviaryctl: the snapshot failed: \(reason)")
             throw ExitCode(73)
-        }
-        let place = file.hasPrefix("/") ? file : "\(directory)/\(file)"
-        guard json else { return print(place) }
-        let figures = ["slot", "zxid", "bytes"].map { name in
-            (name: name, value: JSONValue.number(answer[name].flatMap { UInt64($0) } ?? 0))
-        }
-        print(jsonObject([("file", .text(place))] + figures))
-    }
-
-    /// - Parameter slot: the last slot that the running server has applied.
-    private func readDirectory(through slot: UInt64 = 0) throws {
-        do throws(EngineError) {
-            let target = FilePath(path ?? "")
-            let source = try StoppedDirectory.history(
-                at: directory, logDirectory: place.logDirectory, archive: past.archive.archive,
-                scratch: FilePath("\(target).scratch"))
-            let written = try past.write(source, to: target, through: Slot(rawValue: slot))
-            guard json else { return print(path ?? "") }
-            print(
-                jsonObject([
-                    ("file", .text(path ?? "")), ("slot", .number(written.slot.rawValue)),
-                    ("zxid", .number(written.zxid.rawValue)), ("bytes", .number(written.byteCount)),
-                    ("time_ms", .signed(written.time.rawValue)), ("znodes", .number(written.znodeCount)),
-                    ("lost_slots", .list(written.lostSlots.map { .number($0.rawValue) })),
-                ]))
-        } catch {
+        } catch let error as EngineError {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
+        } catch let error as FileError {
+            printError("aviaryctl: \(error)")
+            throw ExitCode(73)
         }
     }
 
-    /// Makes a path absolute, because the server has a different working directory.
+    private func backUp(to target: BackupTarget) async throws {
+        guard past.moment.point == .end else { return try await build(target) }
+        var status: ControlMessage
+        do {
+            status = try await readStatus()
+        } catch {
+            guard past.isGiven || access(directory, F_OK) == 0 else { throw error }
+            return try await build(target, warnsIfRunning: !allowStale)
+        }
+        if !allowStale, status["server_state"] != "standalone" { status = try await waitUntilCurrent() }
+        if past.isGiven { return try await build(target) }
+        do {
+            report(absolute(target.name), try await download(to: target))
+        } catch let refusal as Refusal {
+            let failure = refusal.response["failure"] ?? ""
+            // A server of 0.3 or earlier gives no slot if only the snapshot lacks space.
+            let isFull = [Errno.noSpace, .diskQuotaExceeded].contains { failure.contains("\($0)") }
+            let slot = refusal.response["slot"] ?? (isFull ? status["applied_slot"] : nil)
+            guard let slot = slot.flatMap({ UInt64($0) }) else { throw refusal }
+            printError("the server reports: \(failure)\nbuilding the snapshot from its transaction log instead")
+            try await build(target, through: Slot(rawValue: slot), logDirectory: refusal.response["log"])
+        }
+    }
+
+    private func readStatus() async throws -> ControlMessage {
+        try await ControlClient.ask(ControlMessage(("command", "status")), in: directory)
+    }
+
+    /// Returns the server's status once it has every write that the cluster acknowledged before this call.
+    private func waitUntilCurrent() async throws -> ControlMessage {
+        let start = ContinuousClock.now
+        while true {
+            // The server measures the age at its last tick, which this pause allows for.
+            let elapsed = ContinuousClock.now - start
+            try await Task.sleep(for: .milliseconds(50))
+            let status = try await readStatus()
+            let age = status["state_age_ms"].flatMap { Int($0) } ?? 0
+            if .milliseconds(age) < elapsed { return status }
+            guard elapsed > Self.confirmationTimeout else { continue }
+            printError(
+                """
+                aviaryctl: refusing a stale backup: this server has been cut off from its cluster or behind it for at \
+                least \(age / 1_000) s; take the backup on another server, or pass --allow-stale
+                """)
+            throw ExitCode.unavailable
+        }
+    }
+
+    private func download(to target: BackupTarget) async throws -> Members {
+        try await target.write { append in
+            let request = ControlMessage(("command", "snapshot"), ("stream", "yes"))
+            let (file, response) = try await requestSnapshot(request) { try append($0) }
+            // A server of 0.3 or earlier sends only the name of its file.
+            if response.bodyByteCount == nil {
+                try Backup.read(RealFileSystem().open(FilePath(file), []), into: append)
+            }
+            return members(of: response)
+        }
+    }
+
+    private func requestSnapshot(_ request: ControlMessage, consume: ([UInt8]) throws -> Void) async throws
+        -> (file: String, response: ControlMessage)
+    {
+        let waiting = Task { try await reportElapsedTime("the server is writing the snapshot") }
+        defer { waiting.cancel() }
+        let progress = WorkProgress.bytes("copying the snapshot")
+        let response = try await ControlClient.download(request, in: directory) { bytes in
+            waiting.cancel()
+            try consume(bytes)
+            _ = progress(bytes.count)
+        }
+        guard let name = response["file"].flatMap({ FilePath($0).lastComponent }) else {
+            throw Refusal(response: response)
+        }
+        return ("\(directory)/snapshots/\(name.string)", response)
+    }
+
+    /// Builds the snapshot from the directory's files.
+    ///
+    /// - Parameters:
+    ///   - slot: the last slot that the running server has applied.
+    ///   - logDirectory: the running server's `dataLogDir`.
+    private func build(
+        _ target: BackupTarget, through slot: Slot = .none, logDirectory: String? = nil, warnsIfRunning: Bool = false
+    ) async throws {
+        let scratch = target.isStream ? try ScratchDirectory(ScratchOptions.defaultPrefix) : nil
+        defer { withExtendedLifetime(scratch) {} }
+        let file = scratch?.path.appending("snapshot") ?? FilePath(target.name)
+        let written: PointInTimeSnapshot.Written
+        // The directory is locked only within this scope, so a stalled reader cannot keep a server from starting.
+        do {
+            let source = try StoppedDirectory.history(
+                at: directory, logDirectory: place.logDirectory ?? logDirectory, archive: past.archive.archive,
+                scratch: FilePath("\(file).scratch"))
+            if warnsIfRunning, source.isRunning, !source.state.isSoleVoter {
+                printError("warning: the backup may be stale: \(directory) is in use, but no server responds there")
+            }
+            written = try past.write(source, to: file, through: slot)
+        }
+        if target.isStream { try await target.write { try Backup.read(RealFileSystem().open(file, []), into: $0) } }
+        let members: Members = [
+            ("slot", .number(written.slot.rawValue)), ("zxid", .number(written.zxid.rawValue)),
+            ("bytes", .number(written.byteCount)), ("time_ms", .signed(written.time.rawValue)),
+            ("znodes", .number(written.znodeCount)),
+            ("lost_slots", .list(written.lostSlots.map { .number($0.rawValue) })),
+        ]
+        report(target.name, members)
+    }
+
+    private func members(of response: ControlMessage) -> Members {
+        ["slot", "zxid", "bytes"].map { name in (name, JSONValue.number(response[name].flatMap { UInt64($0) } ?? 0)) }
+    }
+
+    private func report(_ file: String, _ members: Members) {
+        let object = jsonObject([("file", .text(file))] + members)
+        guard BackupTarget.isStandardOutput(path) else { return print(json ? object : file) }
+        if json { printError(object) }
+    }
+
     private func absolute(_ path: String) -> String {
-        guard !path.hasPrefix("/"), let here = getcwd(nil, 0) else { return path }
+        guard !path.hasPrefix("/"), path != "-", let here = getcwd(nil, 0) else { return path }
         defer { free(here) }
         return "\(String(cString: here))/\(path)"
     }

@@ -15,6 +15,7 @@ struct ScratchOptions: ParsableArguments {
     /// The path prefix of a `ScratchDirectory`.
     var prefix: FilePath { FilePath(path).appending("aviaryctl-\(getpid())") }
 
+    static var defaultPrefix: FilePath { FilePath(defaultPath).appending("aviaryctl-\(getpid())") }
     static var defaultPath: String { getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp" }
 }
 
@@ -22,7 +23,7 @@ struct VerifySnapshot: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify", abstract: "Read a whole snapshot and verify its checksums.")
 
-    @Argument(help: "The snapshot file.")
+    @Argument(help: "The snapshot file, or - for standard input, which is first saved in TMPDIR.")
     var file: String
     @Flag(help: "Print one JSON object.")
     var json = false
@@ -30,8 +31,9 @@ struct VerifySnapshot: ParsableCommand {
     func run() throws {
         do throws(EngineError) {
             var progress = ProgressReporter()
-            let found = try DirectoryRestore.verify(file) { done, total in
-                progress.note("verifying", done, of: total)
+            let source = BackupSource(name: file)
+            let found = try source.withFile(scratch: ScratchOptions.defaultPrefix) { path throws(EngineError) in
+                try DirectoryRestore.verify(path) { done, total in progress.note("verifying", done, of: total) }
             }
             guard !json else {
                 return print(

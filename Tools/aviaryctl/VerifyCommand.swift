@@ -14,8 +14,9 @@ struct VerifyCommand: ParsableCommand {
         discussion: """
             Checks the identity file, the transaction log, the store (pages, row checksums and parent-child \
             consistency) and the snapshots. A torn log tail that was never acknowledged is not corruption. In a \
-            cluster, the next start fetches corrupt data from the peers. You can also give a snapshot file, an \
-            archive, or, with --running, the directory of a running server, whose own scrub checks its store.
+            cluster, the next start fetches corrupt data from the peers. You can also give a snapshot file \
+            (- for standard input), an archive, or, with --running, the directory of a running server, whose own \
+            scrub checks its store.
 
             Example:
               aviaryctl verify /var/lib/aviary

@@ -54,7 +54,9 @@ struct ZnodeSource {
 
     private func openSnapshot() throws(EngineError) -> StoppedTree {
         try requireNoHistory()
-        return try StoppedTree(ofSnapshot: FilePath(path), in: try ScratchDirectory(scratch.prefix))
+        return try BackupSource(name: path).withFile(scratch: scratch.prefix) { file throws(EngineError) in
+            try StoppedTree(ofSnapshot: FilePath(file), in: try ScratchDirectory(scratch.prefix))
+        }
     }
 }
 

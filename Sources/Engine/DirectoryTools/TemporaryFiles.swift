@@ -1,12 +1,12 @@
 internal import PosixIO
 internal import Synchronization
-internal import SystemPackage
+package import SystemPackage
 
 /// The process's scratch copies of data, which must be removed even if it is interrupted.
 package enum TemporaryFiles {
     private static let paths = Mutex<Set<FilePath>>([])
 
-    static func add(_ path: FilePath) { paths.withLock { _ = $0.insert(path) } }
+    package static func add(_ path: FilePath) { paths.withLock { _ = $0.insert(path) } }
 
     /// Removes a file or directory, if it exists.
     static func remove(_ path: FilePath) {

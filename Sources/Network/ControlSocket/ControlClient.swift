@@ -15,47 +15,61 @@ package enum ControlClient {
     package static func ask(_ request: ControlMessage, in dataDirectory: String) async throws(NoServer)
         -> ControlMessage
     {
-        let group = MultiThreadedEventLoopGroup.singleton
-        let text = group.next().makePromise(of: String.self)
+        do {
+            return try await download(request, in: dataDirectory) { _ in }
+        } catch {
+            throw error as? NoServer ?? NoServer(reason: "\(error)")
+        }
+    }
+
+    /// Like `ask`, and passes the response's body to `consume` in chunks. A slow consumer slows the server's sending.
+    ///
+    /// - Throws: the error of `consume`; `NoServer` also if the body is truncated.
+    package static func download(
+        _ request: ControlMessage, in dataDirectory: String, consume: ([UInt8]) throws -> Void
+    ) async throws -> ControlMessage {
+        try await connect(to: dataDirectory, sending: request).executeThenClose { inbound in
+            var (chunks, start) = (inbound.makeAsyncIterator(), [UInt8]())
+            var end: Int?
+            while end == nil, start.count <= ControlMessage.byteCountMax, let chunk = try? await chunks.next() {
+                start += chunk.readableBytesView
+                end = start.firstRange(of: "\n\n".utf8)?.upperBound
+            }
+            guard let end, let message = ControlMessage(String(decoding: start[..<end], as: UTF8.self)) else {
+                throw NoServer(reason: "the server closed the connection before it responded")
+            }
+            guard let total = message.bodyByteCount else { return message }
+            var count = start.count - end
+            try consume(Array(start[end...]))
+            while count < total, let chunk = try? await chunks.next() {
+                count += chunk.readableBytes
+                try consume(Array(buffer: chunk))
+            }
+            guard count == total else {
+                throw NoServer(reason: "the server closed the connection after \(count) of \(total) bytes")
+            }
+            return message
+        }
+    }
+
+    private static func connect(to dataDirectory: String, sending request: ControlMessage) async throws(NoServer)
+        -> NIOAsyncChannel<ByteBuffer, Never>
+    {
         do {
             let address = try ControlAddress(in: dataDirectory, isMade: false)
-            let channel = try await ClientBootstrap(group: text.futureResult.eventLoop)
-                .channelInitializer { channel in
+            defer { withExtendedLifetime(address) {} }
+            let connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .connect(unixDomainSocketPath: address.socketPath) { channel in
                     channel.eventLoop.makeCompletedFuture {
-                        try channel.pipeline.syncOperations.addHandler(ControlReply(text))
+                        try NIOAsyncChannel<ByteBuffer, Never>(wrappingChannelSynchronously: channel)
                     }
                 }
-                .connect(unixDomainSocketPath: address.socketPath).get()
-            withExtendedLifetime(address) {}
-            try await channel.writeAndFlush(ByteBuffer(string: request.text)).get()
+            // A failed write closes the connection, which the reader reports.
+            connection.channel.writeAndFlush(ByteBuffer(string: request.text), promise: nil)
+            return connection
         } catch {
-            text.fail(error)
             let reason = (error as? IOError).map { "\(Errno(rawValue: $0.errnoCode))" }
             throw NoServer(reason: reason ?? "\(error)")
         }
-        let answer = try? await text.futureResult.get()
-        guard let message = answer.flatMap({ ControlMessage($0) }) else {
-            throw NoServer(reason: "the server closed the connection before it responded")
-        }
-        return message
     }
-}
-
-/// Collects the response until the server closes the connection.
-private final class ControlReply: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-
-    private let promise: EventLoopPromise<String>
-    private var bytes = ByteBuffer()
-
-    init(_ promise: EventLoopPromise<String>) { self.promise = promise }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        bytes.writeImmutableBuffer(unwrapInboundIn(data))
-        if bytes.readableBytes > ControlMessage.byteCountMax { context.close(promise: nil) }
-    }
-
-    func channelInactive(context: ChannelHandlerContext) { promise.succeed(String(buffer: bytes)) }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 }

@@ -6,31 +6,40 @@ import NIOPosix
 /// The caller holds the directory's lock, so an existing socket file is stale and is replaced.
 package final class ControlListener: Sendable {
     /// Called on the event loop.
-    package typealias Answer = @Sendable (ControlMessage) -> EventLoopFuture<ControlMessage>
+    package typealias Answer = @Sendable (ControlMessage) -> EventLoopFuture<ControlResponse>
 
     private let listener: any Channel
+    private let sender: NIOLoopBound<ResponseSender>
 
-    private init(_ listener: any Channel) { self.listener = listener }
+    private init(_ listener: any Channel, _ sender: NIOLoopBound<ResponseSender>) {
+        self.listener = listener
+        self.sender = sender
+    }
 
     /// Listens in a data directory.
     package static func start(
         in dataDirectory: String, on eventLoop: any EventLoop, answer: @escaping Answer
     ) async throws -> ControlListener {
         let address = try ControlAddress(in: dataDirectory, isMade: true)
+        let sender = try await eventLoop.submit { NIOLoopBound(ResponseSender(), eventLoop: eventLoop) }.get()
         let listener = try await ServerBootstrap(group: eventLoop)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(ControlConnection(answer: answer))
+                    try channel.pipeline.syncOperations.addHandler(ControlConnection(sender.value, answer: answer))
                 }
             }
             .bind(unixDomainSocketPath: address.socketPath, cleanupExistingSocketFile: true).get()
         withExtendedLifetime(address) {}
-        return ControlListener(listener)
+        return ControlListener(listener, sender)
     }
 
-    /// Stops accepting connections.
-    package func stop() async { try? await listener.close().get() }
+    /// Stops accepting connections, and cuts off the bodies in flight.
+    package func stop() async {
+        try? await listener.close().get()
+        let transfers = try? await listener.eventLoop.submit { [sender] in sender.value.stop() }.get()
+        for transfer in transfers ?? [] { try? await transfer.get() }
+    }
 }
 
 /// Handles one request, sends the response, and closes the connection.
@@ -38,35 +47,30 @@ private final class ControlConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    private let sender: ResponseSender
     private let answer: ControlListener.Answer
     private var text = ""
     private var isAnswered = false
 
-    init(answer: @escaping ControlListener.Answer) { self.answer = answer }
+    init(_ sender: ResponseSender, answer: @escaping ControlListener.Answer) {
+        self.sender = sender
+        self.answer = answer
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isAnswered else { return }
         text += String(buffer: unwrapInboundIn(data))
         if text.utf8.count > ControlMessage.byteCountMax { return context.close(promise: nil) }
         guard text.hasSuffix("\n\n") else { return }
-        guard let request = ControlMessage(text) else {
-            return end(
-                context,
-                with: .failure(
-                    """
-                    malformed request or unsupported protocol version; use the aviaryctl of the same release as the \
-                    server
-                    """))
-        }
         isAnswered = true
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        answer(request).hop(to: context.eventLoop).whenComplete { result in
-            let (connection, context) = bound.value
-            switch result {
-            case .success(let message): connection.end(context, with: message)
-            case .failure(let error): connection.end(context, with: .failure("\(error)"))
-            }
+        let (sender, channel) = (sender, context.channel)
+        guard let request = ControlMessage(text) else {
+            let failure =
+                "malformed request or unsupported protocol version; use the aviaryctl of the same release as the server"
+            return sender.send(ControlResponse(.failure(failure)), on: channel)
         }
+        answer(request).recover { ControlResponse(.failure("\($0)")) }
+            .hop(to: context.eventLoop).assumeIsolated().whenSuccess { sender.send($0, on: channel) }
     }
 
     /// A client may half-close and still wait for its response. Without a complete request, the connection is closed.
@@ -75,11 +79,4 @@ private final class ControlConnection: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
-
-    private func end(_ context: ChannelHandlerContext, with message: ControlMessage) {
-        isAnswered = true
-        let channel = context.channel
-        // The client may have disconnected already.
-        channel.writeAndFlush(ByteBuffer(string: message.text)).whenComplete { _ in channel.close(promise: nil) }
-    }
 }

@@ -6,7 +6,7 @@ import SystemPackage
 /// ```
 /// aviary-control 1
 /// command snapshot
-/// path /backup/today
+/// stream yes
 ///
 /// ```
 ///
@@ -39,8 +39,8 @@ package struct ControlMessage: Equatable, Sendable {
     /// The values of all fields with this name.
     package func values(_ name: String) -> [String] { fields.filter { $0.name == name }.map(\.value) }
 
-    /// Whether no value contains a newline.
-    package var isWritable: Bool { fields.allSatisfy { !$0.value.utf8.contains(UInt8(ascii: "\n")) } }
+    /// The number of bytes that follow this response; nil if it has no body.
+    package var bodyByteCount: UInt64? { self["body"].flatMap { UInt64($0) } }
 
     /// The encoded message. A newline in a value is replaced by a space.
     package var text: String {

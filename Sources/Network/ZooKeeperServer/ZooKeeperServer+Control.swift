@@ -10,9 +10,12 @@ import ZnodeTree
 /// Requests from `aviaryctl` over the control socket; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
     /// Executes a request. The future completes with the response when the work is done.
-    func answer(to request: ControlMessage) -> EventLoopFuture<ControlMessage> {
+    func respond(to request: ControlMessage) -> EventLoopFuture<ControlResponse> {
+        request["command"] == "snapshot" ? takeSnapshot(request) : answer(to: request).map { ControlResponse($0) }
+    }
+
+    private func answer(to request: ControlMessage) -> EventLoopFuture<ControlMessage> {
         switch request["command"] {
-        case "snapshot": return takeSnapshot(to: request["path"])
         case "compact": return compact()
         case "status": return eventLoop.makeSucceededFuture(status())
         case "cluster": return eventLoop.makeSucceededFuture(describeCluster())
@@ -98,28 +101,6 @@ extension ZooKeeperServer {
         }
         return promise.futureResult
     }
-
-    private func takeSnapshot(to path: String?) -> EventLoopFuture<ControlMessage> {
-        let promise = eventLoop.makePromise(of: ControlMessage.self)
-        guard path?.hasPrefix("/") != false else {
-            promise.succeed(.failure("\(path ?? ""): the path must be absolute"))
-            return promise.futureResult
-        }
-        engine.requestSnapshot(to: path) { result in
-            switch result {
-            case .success(let report):
-                let name = report.path.split(separator: "/").last.map(String.init) ?? report.path
-                promise.succeed(
-                    ControlMessage(
-                        ("file", path ?? "snapshots/\(name)"), ("slot", "\(report.slot.rawValue)"),
-                        ("zxid", "\(report.zxid.rawValue)"), ("bytes", "\(report.byteCount)")))
-            case .failure(let failure):
-                let slot = failure.uncheckpointedSlot.map { [("slot", "\($0.rawValue)")] } ?? []
-                promise.succeed(ControlMessage([("failure", failure.message)] + slot))
-            }
-        }
-        return promise.futureResult
-    }
 }
 
 extension RunningServer {
@@ -132,7 +113,7 @@ extension RunningServer {
             (server.value.engine.status.dataDirectory, server.value.logger)
         }.get()
         do {
-            return try await ControlListener.start(in: directory, on: eventLoop) { server.value.answer(to: $0) }
+            return try await ControlListener.start(in: directory, on: eventLoop) { server.value.respond(to: $0) }
         } catch {
             logger.warning(
                 "cannot create the control socket, so aviaryctl cannot reach this server",

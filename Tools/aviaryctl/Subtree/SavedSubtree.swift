@@ -52,7 +52,8 @@ struct SavedSubtree {
 
     init(_ source: ZnodeSource, at root: String, into target: String) throws(EngineError) {
         (file, self.root, self.target) = (source.path, root, target)
-        let isDump = (try? RealFileSystem().readStream(FilePath(file), byteCountMax: 1)) == [UInt8(ascii: "{")]
+        let path = FilePath(file).followingLink()
+        let isDump = !path.isStream && (try? RealFileSystem().readStream(path, byteCountMax: 1)) == [UInt8(ascii: "{")]
         if isDump { try source.requireNoHistory() }
         tree = isDump ? nil : try source.open()
     }
