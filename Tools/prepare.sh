@@ -42,18 +42,21 @@ need_packages() {
     return 1
 }
 
-# need_etcd: puts etcd on the PATH. Debian's package is unpacked, not installed: that would start a service.
-need_etcd() {
-    PATH=$PATH:$PWD/.build/etcd/usr/bin
-    command -v etcd >/dev/null && return 0
-    mkdir -p .build/etcd && (
-        cd .build/etcd &&
-            { apt-get download -q etcd-server || { apt-get update -q && apt-get download -q etcd-server; }; } &&
-            dpkg-deb -x etcd-server_*.deb .
+# need_unpacked COMMAND PACKAGE: puts a command on the PATH. Debian's package is unpacked, not installed: that would
+# start a service.
+need_unpacked() {
+    PATH=$PATH:$PWD/.build/$1/usr/bin
+    command -v "$1" >/dev/null && return 0
+    mkdir -p ".build/$1" && (
+        cd ".build/$1" &&
+            { apt-get download -q "$2" || { apt-get update -q && apt-get download -q "$2"; }; } &&
+            dpkg-deb -x "$2"_*.deb .
     ) </dev/null && return 0
-    say "could not fetch etcd; run as root: apt-get install etcd-server"
+    say "could not fetch $1; run as root: apt-get install $2"
     return 1
 }
+
+need_etcd() { need_unpacked etcd etcd-server; }
 
 # need_python FOLDER REQUIREMENTS: a virtual environment with the packages of a requirements file.
 need_python() {

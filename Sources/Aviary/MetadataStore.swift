@@ -148,7 +148,7 @@ public final class MetadataStore: Sendable {
     public func status() async throws(AviaryError) -> StoreStatus {
         try await onEngine { engine, gateway in
             StoreStatus(
-                engine.status, watchCount: gateway.watches.count,
+                engine.status, engine.checkHealth(), watchCount: gateway.watches.count,
                 cluster: gateway.member.map { ClusterStatus(engine, $0) })
         }
     }

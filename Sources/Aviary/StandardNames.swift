@@ -4,8 +4,7 @@
 public typealias ACLCheckedSession = GuestSession
 
 extension StoreStatus {
-    /// A description of corruption found on disk, the last checkpoint or snapshot failure, or a full disk. Empty if the
-    /// store is healthy. The same as `trouble`.
+    /// The storage and ACL problems among `conditions`, in one line. Empty if there are none. The same as `trouble`.
     public var healthWarning: String { trouble }
 }
 

@@ -36,8 +36,9 @@ public struct StoreStatus: Sendable {
     /// Notices from recovery at start-up, for example that the store file was rebuilt or that recent writes could not
     /// be verified.
     public var notices: [String]
-    /// A description of corruption found on disk, the last checkpoint or snapshot failure, or a full disk. Empty if the
-    /// store is healthy.
+    /// The store's current problems, most important first. Empty if the store is healthy.
+    public var conditions: [Condition]
+    /// The storage and ACL problems among `conditions`, in one line. Empty if there are none.
     public var trouble: String
     /// The reason why the store stopped itself, or nil if it has not.
     public var stopReason: String?
@@ -46,7 +47,26 @@ public struct StoreStatus: Sendable {
 }
 
 extension StoreStatus {
-    init(_ status: EngineStatus, watchCount: Int, cluster: ClusterStatus?) {
+    /// A problem that a store has now, and what an operator can do about it.
+    public struct Condition: Hashable, Sendable {
+        /// A stable name, such as `store_corrupt` or `no_quorum`. Later releases may add names.
+        public var name: String
+        /// Whether requests fail or soon will, or data is at risk. Other conditions are warnings.
+        public var isCritical: Bool
+        /// What is wrong.
+        public var cause: String
+        /// What the operator should do.
+        public var remedy: String
+        /// When this process first saw the condition, in milliseconds since 1970.
+        public var startMilliseconds: Int64
+
+        init(_ condition: HealthCondition) {
+            (name, isCritical) = (condition.kind.rawValue, condition.kind.severity == .critical)
+            (cause, remedy, startMilliseconds) = (condition.cause, condition.remedy, condition.since.rawValue)
+        }
+    }
+
+    init(_ status: EngineStatus, _ health: Health, watchCount: Int, cluster: ClusterStatus?) {
         self.init(
             directory: status.dataDirectory, logMode: status.log.syncMode.rawValue, isUnsafe: status.log.isUnsafeNoSync,
             syncNanosecondsP50: status.log.syncTime.nanoseconds(quantile: 0.5), syncCount: status.log.groupCount,
@@ -55,8 +75,8 @@ extension StoreStatus {
             checkpointCount: status.counters.checkpoints, storeByteCount: status.storeByteCount,
             hasRuns: status.storeHasRuns,
             replayedSlotCount: status.replay.slotCount, openNanoseconds: status.replay.openNanoseconds,
-            notices: status.recoveryNotices, trouble: status.healthWarning ?? "",
-            stopReason: status.stopReason, cluster: cluster)
+            notices: status.recoveryNotices, conditions: health.conditions.map(Condition.init),
+            trouble: health.warning ?? "", stopReason: status.stopReason, cluster: cluster)
     }
 }
 

@@ -39,9 +39,20 @@ public final class ZooKeeperClient: Sendable {
         public var tls: TLSFiles?
         /// The logger for lost connections and expired sessions, or nil for no logging.
         public var logger: Logger?
+        package var readOnlyServers = ReadOnlyServers.ignore
 
         /// Creates the default options.
         public init() {}
+    }
+
+    /// How a client treats a server in read-only mode.
+    package enum ReadOnlyServers: Sendable {
+        /// The server closes the connection without giving a reason.
+        case ignore
+        /// The client tries other servers, and names the read-only one if `connect` times out.
+        case report
+        /// The client stays, and does not look for a server with a quorum. Only for short-lived clients.
+        case accept
     }
 
     let session: ClientSession
@@ -96,6 +107,12 @@ public final class ZooKeeperClient: Sendable {
         if case .reply(let error, _, _) = outcome, error != .authFailed, error != .sessionClosedRequireSASLAuth {
             return client
         }
+        if case .givenUp = outcome, let server = client.readOnlyServer {
+            throw AviaryError(
+                .timedOut,
+                "\(server) has no quorum and is in read-only mode; restore the quorum, or read possibly stale data with "
+                    + "aviaryctl get --read-only or ls --read-only")
+        }
         if case .givenUp = outcome, keys != nil, let reason = session.lastFailure.withLock({ $0 }) {
             throw CallLimit.error("connecting with TLS (\(reason))")
         }
@@ -117,6 +134,9 @@ public final class ZooKeeperClient: Sendable {
     /// This is false after the session expires, or when no server has responded for two thirds of the session timeout.
     /// It becomes true again when the client has reconnected.
     public var isOpen: Bool { session.liveness.isOpen }
+
+    /// The last server that accepted a connect request, if it is in read-only mode.
+    package var readOnlyServer: String? { session.readOnlyServer.withLock { $0 } }
 
     /// The highest zxid that the client has seen.
     public var lastZxid: Int64 { session.knownZxid.load(ordering: .relaxed) }

@@ -85,6 +85,8 @@ struct ServiceTests {
                 await Task.yield()
             }
             #expect(records.values.withLock { $0.count > 20 && $0["aviary_commit_count"] != nil })
+            #expect(try await store.status().conditions.isEmpty)
+            #expect(records.values.withLock { $0["aviary_health_condition"] } == 0)
             await group.triggerGracefulShutdown()
             try await run.value
             await #expect(throws: AviaryError.self) { try await store.sync() }

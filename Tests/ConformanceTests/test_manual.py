@@ -123,7 +123,8 @@ def test_configuration_defaults(server):
 
 
 def monitored(server) -> set[str]:
-    return set(re.findall(r"^zk_(?:jobs_)?(\w+)\t", four_letter_word(server.port, b"mntr").decode(), re.MULTILINE))
+    found = re.findall(r"^zk_(?:jobs_)?(\w+)\t", four_letter_word(server.port, b"mntr").decode(), re.MULTILINE)
+    return {re.sub(r"^condition_\w+", "condition_NAME", name) for name in found}
 
 
 def test_metrics(keys, tmp_path):

@@ -10,6 +10,7 @@ from kazoo.exceptions import NotReadOnlyCallError
 
 from support.clients import kazoo
 from support.cluster import Cluster
+from support.control import aviaryctl
 from support.java import CLASSPATH
 from support.jute import Writer
 from support.server import ENDS_WITH_THE_TESTS, free_port, wait_until
@@ -69,6 +70,16 @@ def survivor(tmp_path_factory):
             assert plain.is_closed(1) and owner.is_closed(1)
         yield server
         cluster.check_no_crash()
+
+
+def test_aviaryctl_reads_only_if_the_operator_accepts_stale_data(survivor):
+    server = ["--server", f"127.0.0.1:{survivor.port}"]
+    for command in (["get", "/conf"], ["set", "/conf", "2"]):
+        assert "is in read-only mode" in aviaryctl(*command, *server, "--timeout", 3, status=69)
+    output = aviaryctl("get", "/conf", *server, "--read-only")
+    assert output.startswith("1") and "may be stale" in output
+    for options in ([], ["--paged"]):
+        assert "conf\n" in aviaryctl("ls", *server, "--read-only", *options)
 
 
 def test_reads_check_acls_and_restore_watches(survivor):

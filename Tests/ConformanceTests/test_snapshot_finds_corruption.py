@@ -39,7 +39,7 @@ def test_a_member_replaces_its_store(tmp_path):
 def test_a_standalone_server_reports_it_until_a_restart_rebuilds_the_store(tmp_path):
     with Aviary(tmp_path) as server:
         corrupt_a_row_and_take_a_snapshot(server.start())
-        server.wait_for_output("error .*storage problem.*restart this server to rebuild the store")
+        server.wait_for_output("error .*health problem kind=store_corrupt.*restart this server to rebuild the store")
         with kazoo(server) as client:
             client.create("/later")
         assert b"restart this server" in four_letter_word(server.port, b"mntr")

@@ -150,7 +150,7 @@ struct ClusterTests {
         #expect(leader.replies.count == 60)
         cluster.pass(milliseconds: 2_000)
         #expect(!full.has("/n59"))
-        #expect(full.engine?.status.healthWarning?.contains("free space") == true)
+        #expect(full.engine?.checkHealth()[.diskFull]?.description.contains("free space") == true)
         full.limitDisk(toByteCount: .max)
         cluster.wait("the last znode", milliseconds: 30_000) { full.has("/n59") }
         cluster.expectAgreement()

@@ -136,7 +136,7 @@ struct StoreRebuildTests {
         let findings = client.engine.counters.scrubFindings
         #expect(
             findings.contains { $0.contains("snapshot-") } && findings.contains { $0.contains("log-") }, "\(findings)")
-        #expect(client.engine.status.healthWarning == findings.first)
+        #expect(client.engine.checkHealth()[.fileCorrupt]?.cause.contains("log-") == true)
         try client.engine.close()
     }
 
@@ -155,7 +155,7 @@ struct StoreRebuildTests {
         client.waitUntil {
             client.engine.counters.checkpoints > before.checkpoints && client.engine.counters.scrubs > before.scrubs
         }
-        #expect(client.engine.status.healthWarning?.hasPrefix("a row is corrupt") == true)
+        #expect(client.engine.checkHealth()[.storeCorrupt]?.cause == "a row is corrupt")
         try client.engine.close()
         try check(scratch.path.string, notice: "the store was rebuilt")
     }
@@ -166,16 +166,16 @@ struct StoreRebuildTests {
         let client = try RealClient(scratch.path.string)
         client.create("/a", data: [])
         #expect(throws: MaintenanceFailure.self) { try client.snapshot(to: "\(scratch.path)/missing/export") }
-        #expect(client.engine.status.healthWarning == nil)
+        #expect(client.engine.checkHealth().warning == nil)
         client.engine.checkpointer.snapshotEnded(
             .failure(MaintenanceFailure("no space")), isOwn: true, { _ in })
         client.create("/b", data: [])
         let count = client.engine.counters.checkpoints
         client.engine.requestCheckpoint()
         client.waitUntil { client.engine.counters.checkpoints > count }
-        #expect(client.engine.status.healthWarning == "no space")
+        #expect(client.engine.checkHealth()[.snapshotFailing]?.cause == "no space")
         try client.snapshot()
-        #expect(client.engine.status.healthWarning == nil)
+        #expect(client.engine.checkHealth().warning == nil)
         try client.engine.close()
     }
 

@@ -8,6 +8,7 @@ import ToolOutput
 /// The connection options of the client commands.
 struct ServerOptions: ParsableArguments {
     static let defaultServers = "127.0.0.1:2181"
+    static var readOnlyHelp: ArgumentHelp { "Accept a server in read-only mode, whose data may be stale." }
 
     @Option(
         name: [.customShort("s"), .customLong("server")], help: "The servers, as a comma-separated list of host:port.")
@@ -25,8 +26,9 @@ struct ServerOptions: ParsableArguments {
         help: ArgumentHelp("Authenticate with the user:password in this file. Repeatable.", valueName: "file"))
     var login: [String] = []
 
-    private func clientOptions() throws -> ZooKeeperClient.Options {
+    private func clientOptions(readOnly: Bool) throws -> ZooKeeperClient.Options {
         var options = ZooKeeperClient.Options()
+        options.readOnlyServers = readOnly ? .accept : .report
         options.tls = tls.map { access($0 + "/.", F_OK) == 0 ? TLSFiles(directory: $0) : TLSFiles(trustStore: $0) }
         for login in login {
             guard let text = try SecretFile(login).read() else {
@@ -44,8 +46,10 @@ struct ServerOptions: ParsableArguments {
     }
 
     /// Runs `body` with a new session. An `AviaryError` is printed and converted to an exit code.
-    func run(_ body: (ZooKeeperClient) async throws -> Void) async throws {
-        let options = try clientOptions()
+    ///
+    /// - Parameter readOnly: whether a server in read-only mode may serve the session.
+    func run(readOnly: Bool = false, _ body: (ZooKeeperClient) async throws -> Void) async throws {
+        let options = try clientOptions(readOnly: readOnly)
         do {
             let client = try await MetadataStore.withTimeout(.seconds(timeout)) {
                 try await ZooKeeperClient.connect(servers, options: options)
@@ -55,6 +59,9 @@ struct ServerOptions: ParsableArguments {
             } catch {
                 client.closeSoon()
                 throw error
+            }
+            if readOnly, let server = client.readOnlyServer {
+                printError("aviaryctl: warning: \(server) is in read-only mode, so its data may be stale")
             }
             // The command has succeeded, so an error from closing does not matter.
             try? await client.close()
@@ -70,8 +77,8 @@ struct ServerOptions: ParsableArguments {
     }
 
     /// Like `run`, but applies `--timeout` to `body` too.
-    func ask(_ body: (ZooKeeperClient) async throws -> Void) async throws {
-        try await run { client in try await timed { try await body(client) } }
+    func ask(readOnly: Bool = false, _ body: (ZooKeeperClient) async throws -> Void) async throws {
+        try await run(readOnly: readOnly) { client in try await timed { try await body(client) } }
     }
 
     /// Applies `--timeout` to the requests of `body`.
@@ -86,9 +93,10 @@ struct GetCommand: AsyncParsableCommand {
     @Argument(help: "The path of the znode.") var path: String
     @OptionGroup var server: ServerOptions
     @Flag(help: "Print one JSON object, including the Stat.") var json = false
+    @Flag(help: ServerOptions.readOnlyHelp) var readOnly = false
 
     func run() async throws {
-        try await server.ask { client in
+        try await server.ask(readOnly: readOnly) { client in
             let node = try await client.get(path)
             guard json else {
                 if isatty(STDOUT_FILENO) == 1 { return print(shown(node.data ?? [])) }
@@ -115,6 +123,7 @@ struct ListCommand: AsyncParsableCommand {
     @Argument(help: "The path of the znode.") var path = "/"
     @Flag(help: "Print each page as it arrives. Children that change meanwhile may or may not appear.") var paged =
         false
+    @Flag(help: ServerOptions.readOnlyHelp) var readOnly = false
     @OptionGroup var server: ServerOptions
 
     private func printPages(_ client: ZooKeeperClient) async throws {
@@ -126,8 +135,8 @@ struct ListCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        if paged { return try await server.run(printPages) }
-        try await server.ask { client in
+        if paged { return try await server.run(readOnly: readOnly, printPages) }
+        try await server.ask(readOnly: readOnly) { client in
             var lines = LineBuffer()
             for name in try await client.children(of: path).sorted() where !lines.add(shown(name.utf8)) { break }
             lines.flush()

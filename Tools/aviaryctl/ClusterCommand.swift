@@ -38,7 +38,7 @@ struct ClusterCommand: AsyncParsableCommand {
             discussion: """
                 Roles: a learner becomes a voter when it has caught up; a leaving server still votes; a guest is \
                 connected but is not a member. Health: current (up to date with the leader), behind, or away \
-                (unreachable).
+                (unreachable). The health conditions at the end are those of the local server.
 
                 Exits with 69 if the cluster cannot accept writes, for example without a quorum.
                 """)
@@ -243,6 +243,15 @@ private struct ClusterView {
     var awaited: String? { answer["waiting"] }
     private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
 
+    /// The reporting server's health conditions. Servers up to release 0.3 send none.
+    private var conditions: [(name: String, severity: String, since: String, cause: String, remedy: String)] {
+        zip(answer.values("condition"), zip(answer.values("cause"), answer.values("remedy"))).compactMap { head, text in
+            let words = head.split(separator: " ").map(String.init)
+            guard words.count >= 3 else { return nil }
+            return (words[0], words[1], words[2], text.0, text.1)
+        }
+    }
+
     /// Returns the entries for the given IDs. An unlisted ID is probably a typo, so it is an error.
     func entries(_ numbers: [UInt64]) throws -> [ServerEntry] {
         let listed = rows.compactMap { try? ServerEntry(number: $0[0], value: $0[3], file: "", line: 1) }
@@ -268,6 +277,11 @@ private struct ClusterView {
             lines.append("waiting: \(awaited)")
         }
         if outage == nil, let notReady { lines.append("not ready: \(notReady)") }
+        for condition in conditions {
+            let text = "\(condition.cause); \(condition.remedy)"
+            let detail = text == (outage ?? notReady) ? "" : ": \(text)"
+            lines.append("condition \(condition.name), \(condition.severity) since \(condition.since)\(detail)")
+        }
         return lines.map { shown($0.utf8) }.joined(separator: "\n")
     }
 
@@ -278,12 +292,19 @@ private struct ClusterView {
                 ("address", row[3] == "-" ? .none : .text(row[3])),
             ])
         }
+        let conditions: [JSONValue] = conditions.map { condition in
+            .object([
+                ("name", .text(condition.name)), ("severity", .text(condition.severity)),
+                ("since", .text(condition.since)), ("cause", .text(condition.cause)),
+                ("remedy", .text(condition.remedy)),
+            ])
+        }
         return [
             ("version", .number(version)), ("leader", leader.map { .number($0) } ?? JSONValue.none),
             ("waiting", awaited.map { .text($0) } ?? JSONValue.none), ("servers", .list(servers)),
             ("outage", outage.map { .text($0) } ?? JSONValue.none),
             ("not_ready", notReady.map { .text($0) } ?? JSONValue.none),
-            ("policy", .list(answer.values("policy").map { .text($0) })),
+            ("policy", .list(answer.values("policy").map { .text($0) })), ("conditions", .list(conditions)),
         ]
     }
 }

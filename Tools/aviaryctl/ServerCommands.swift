@@ -70,7 +70,7 @@ struct StatusCommand: AsyncParsableCommand {
             This command needs no port. Run it as the server's user or as root.
 
             Example:
-              aviaryctl status /var/lib/aviary | grep -E "server_state|trouble"
+              aviaryctl status /var/lib/aviary | grep -E "server_state|condition"
             """)
     @Argument(help: "The server's data directory.") var directory: String
     @Flag(help: "Print one JSON object.") var json = false

@@ -429,6 +429,7 @@ final class EngineDriver: @unchecked Sendable {
         }
         engine.tick(now: now)
         engine.endOfInput()
+        engine.watchHealth()
         reporter?.report(engine, watchCount: gateway.watches.count, now: now)
     }
 }

@@ -13,7 +13,6 @@ final class StoreReporter {
     private let directory: String
     private var gauges: [String: Gauge] = [:]
     private var tick = Tick(rawValue: 0)
-    private var healthWarning: String?
     private var stopReason: String?
 
     private static let periodMilliseconds: UInt64 = 1_000
@@ -41,10 +40,6 @@ final class StoreReporter {
         tick = now.adding(milliseconds: Self.periodMilliseconds)
         logger.log(engine.takeNotices(), common: ["directory": .string(directory)])
         let status = engine.status
-        if status.healthWarning != healthWarning {
-            healthWarning = status.healthWarning
-            if let healthWarning { logger.error("\(directory): \(healthWarning)") }
-        }
         if status.stopReason != stopReason {
             stopReason = status.stopReason
             if let stopReason { logger.critical("store stopped directory=\(directory): \(stopReason)") }
@@ -52,15 +47,19 @@ final class StoreReporter {
         guard metrics != nil else { return }
         record("znode_count", "\(status.znodeCount)")
         record("watch_count", "\(watchCount)")
-        for metric in status.metrics { record(metric.name, metric.value) }
+        let health = engine.checkHealth()
+        for metric in status.metrics + health.metrics + engine.diskMetrics() { record(metric.name, metric.value) }
+        for kind in HealthCondition.Kind.allCases { record("health_condition", health[kind] == nil ? "0" : "1", kind) }
     }
 
     /// Records a gauge. Non-numeric values are skipped.
-    private func record(_ key: String, _ text: String) {
+    private func record(_ name: String, _ text: String, _ kind: HealthCondition.Kind? = nil) {
         guard let metrics, let value = Double(text) else { return }
-        let gauge =
-            gauges[key]
-            ?? Gauge(label: "aviary_" + key, dimensions: [("directory", directory)], factory: metrics)
+        let key = name + (kind?.rawValue ?? "")
+        if let gauge = gauges[key] { return gauge.record(value) }
+        var dimensions = [("directory", directory)]
+        if let kind { dimensions += [("condition", kind.rawValue), ("severity", kind.severity.rawValue)] }
+        let gauge = Gauge(label: "aviary_" + name, dimensions: dimensions, factory: metrics)
         gauges[key] = gauge
         gauge.record(value)
     }

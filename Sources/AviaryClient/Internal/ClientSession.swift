@@ -29,6 +29,8 @@ final class ClientSession: @unchecked Sendable {
     private let keys: WatchedFiles<TLSKeys>?
     /// The reason why the last connection failed or was lost.
     let lastFailure = Mutex<String?>(nil)
+    private let readOnlyServers: ZooKeeperClient.ReadOnlyServers
+    let readOnlyServer = Mutex<String?>(nil)
     private let callCount = Atomic<UInt64>(0)
     let liveness = SessionLiveness()
     let knownZxid = Atomic<Int64>(0)
@@ -74,7 +76,7 @@ final class ClientSession: @unchecked Sendable {
         _ servers: [ServerAddress], chroot: Chroot, options: ZooKeeperClient.Options, isRenewed: Bool,
         keys: WatchedFiles<TLSKeys>?, loop: any EventLoop
     ) {
-        (credentials, sasl) = (options.credentials, options.sasl)
+        (credentials, sasl, readOnlyServers) = (options.credentials, options.sasl, options.readOnlyServers)
         logger = options.logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() })
         askedTimeoutMilliseconds = Int32(clamping: max(options.sessionTimeoutMilliseconds, 1))
         timeoutMilliseconds = Int64(askedTimeoutMilliseconds)
@@ -279,10 +281,12 @@ final class ClientSession: @unchecked Sendable {
         // A server that is behind `lastZxid` hangs up without a reason, and a wiped one does so forever. After a whole
         // session timeout, omit the zxid, so that the server says whether the session still exists.
         checksHistory = liveness.overdue >= .milliseconds(timeoutMilliseconds / 3)
+        // A read-only server would report a session that it does not know yet as expired.
+        let allowsReadOnly = readOnlyServers == .accept || readOnlyServers == .report && id == .none
         connection?.send(
             ConnectRequest(
                 lastZxidSeen: checksHistory ? 0 : lastZxid, timeoutMilliseconds: askedTimeoutMilliseconds, session: id,
-                password: password))
+                password: password, isReadOnlyAllowed: allowsReadOnly))
         loop.scheduleTask(deadline: attemptDeadline) { [self] in
             if phase == .attaching { lost(channel, "the server did not respond to the connect request") }
         }
@@ -382,6 +386,9 @@ final class ClientSession: @unchecked Sendable {
 
     private func accepted(_ response: ConnectResponse, on channel: any Channel) {
         guard response.timeoutMilliseconds > 0, response.session != .none else { return expired() }
+        let isReadOnly = response.isReadOnly == true
+        readOnlyServer.withLock { $0 = isReadOnly ? "\(servers.current)" : nil }
+        if isReadOnly, readOnlyServers != .accept { return lost(channel, "the server is in read-only mode") }
         let isNew = id != response.session
         (id, password) = (response.session, response.password)
         timeoutMilliseconds = Int64(response.timeoutMilliseconds)

@@ -92,7 +92,21 @@ extension AviaryError {
         case .sessionExpired, .sessionMoved: self.init(.sessionExpired, "\(name): the session has ended")
         case .runtimeInconsistency, .ok:
             self.init(.transactionAborted, "\(name): another operation of the transaction failed")
-        default: self.init(.system, "\(name): ZooKeeper error \(error.rawValue)")
+        default: self.init(.system, "\(name): ZooKeeper error \(error.rawValue)\(Self.explanation(of: error))")
+        }
+    }
+
+    /// The likely cause of an error that has no `AviaryError.Code`, and the remedy. A response carries only the number.
+    private static func explanation(of error: ErrorCode) -> String {
+        switch error {
+        case .systemError:
+            ": the server could not execute the request, usually because its disk is full or its store is corrupt; "
+                + "for the cause and the remedy, run aviaryctl status on the server, or read its log"
+        case .notReadOnly: ": the server has no quorum and is in read-only mode; restore the quorum"
+        case .quotaExceeded: ": the write would exceed a hard quota; delete data, or raise the quota"
+        case .throttledOperation: ": the server is overloaded; try again later"
+        case .unimplemented: ": the server does not support this operation, or has not enabled it"
+        default: ""
         }
     }
 

@@ -9,7 +9,13 @@ extension Logger {
         for line in notices {
             var metadata = common()
             for (key, value) in line.fields { metadata[key] = .string(value) }
-            notice("\(line.message)", metadata: metadata)
+            let level: Level =
+                switch line.severity {
+                case .critical: .error
+                case .warning: .warning
+                case nil: .notice
+                }
+            log(level: level, "\(line.message)", metadata: metadata)
         }
     }
 }

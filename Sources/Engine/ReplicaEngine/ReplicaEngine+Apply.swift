@@ -37,6 +37,7 @@ extension ReplicaEngine {
             case .checkpoint(let result): checkpointer.checkpointEnded(result)
             case .upkeep(let result): checkpointer.upkeepStepEnded(result)
             case .snapshot(let result, let isOwn, let done):
+                if isOwn, case .success = result { healthMonitor.snapshotTaken() }
                 checkpointer.snapshotEnded(result, isOwn: isOwn, done)
             case .scrub(let findings): scrubber.ended(findings)
             case .pieceWritten(let failure): receiver.pieceWritten(failure)
@@ -226,6 +227,7 @@ extension ReplicaEngine {
             invariant(tree.appliedSlot == slot, "another snapshot was installed than was recorded")
             slots.appliedZxid = tree.lastZxid
             clock.advance(to: tree.lastTime)
+            healthMonitor.newestSnapshotTime = tree.lastTime
             sessions.reset(highest: tree.highestSessions[options.replica.rawValue])
             membership.adopt(tree)
             deferred.adopt(&tree, stepSize: options.znodeCountPerStep)

@@ -24,10 +24,16 @@ extension ReplicaEngine {
         closedStore: (any ClosedStore)? = nil, observer: (any ApplyObserver)? = nil,
         wallClock: @escaping @Sendable () -> WallClockTime = { WallClock.now }, wake: @escaping @Sendable () -> Void
     ) throws(EngineError) -> ReplicaEngine {
-        try EngineOpening(
-            path: path, options: options, fileSystem: fileSystem, openStore: openStore, closedStore: closedStore,
-            observer: observer, wallClock: wallClock, wake: wake
-        ).open()
+        do throws(EngineError) {
+            return try EngineOpening(
+                path: path, options: options, fileSystem: fileSystem, openStore: openStore, closedStore: closedStore,
+                observer: observer, wallClock: wallClock, wake: wake
+            ).open()
+        } catch {
+            // The log's errors do not give this advice themselves, because `aviaryctl verify` prints them too.
+            guard error.description.contains(LogError.replacementRemedy) else { throw error }
+            throw EngineError(error.kind, "\(error); first run aviaryctl verify on the data directory")
+        }
     }
 
     /// Opens a directory on the real file system, with an LMDB store.
@@ -80,7 +86,7 @@ extension ReplicaEngine {
         guard stopReason == nil else { return }
         store.requireRebuild()
         if cluster.hasOtherVoters { return storeFailed(reason) }
-        diagnostics.counters.storeCorruption = "\(reason); restart this server to rebuild the store"
+        diagnostics.counters.storeCorruption = reason
     }
 
     /// Stops the engine permanently. It then proposes, applies and delivers nothing.

@@ -94,6 +94,7 @@ package final class ReplicaEngine {
     let membership: MembershipTracker
     let leaderPolicy: LeaderPolicy
     let planner: ReconfigurationPlanner
+    let healthMonitor: HealthMonitor
 
     init(_ parts: EngineParts) {
         (options, isClustered, replay) = (parts.options, parts.options.cluster != nil, parts.replay)
@@ -156,6 +157,7 @@ package final class ReplicaEngine {
             time, diagnostics, log, links, consensus, slots, cluster, records, receiver, capacity, intake, handover,
             reports, admission)
         planner = ReconfigurationPlanner(time, links, cluster, versions, reports)
+        healthMonitor = HealthMonitor(parts)
         faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
     }

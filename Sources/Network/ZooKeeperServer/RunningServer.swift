@@ -208,7 +208,7 @@ package final class RunningServer: Sendable {
     }
 
     /// Why the server is not ready; nil if it is. Read it on the event loop.
-    package var outage: String? { server.value.outage.map { "\($0)" } }
+    package var outage: String? { server.value.engine.checkHealth().notReady?.description }
 
     /// The facts for the startup log line.
     package func startSummary() async throws -> StartSummary {

@@ -69,9 +69,9 @@ final class ServerOpening {
     var isBootstrapping: Bool { peers?.isBootstrapping ?? false }
 
     /// The servers that a bootstrap is waiting for, and the remedy; nil at any other time.
-    var bootstrapOutage: Outage? {
+    var bootstrapOutage: HealthCondition? {
         guard server == nil, isBootstrapping, let missing = peers?.missingVoters else { return nil }
-        return Outage(
+        return HealthCondition(
             .bootstrapping, cause: "waiting for the other servers to bootstrap the cluster",
             remedy: "start " + (missing.isEmpty ? "all configured servers" : "server \(missing.listed)")
                 + ", or check the network and the server logs")

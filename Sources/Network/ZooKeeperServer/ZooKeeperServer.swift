@@ -36,7 +36,6 @@ package final class ZooKeeperServer {
     let administration = ClientAdministration()
     let listings = ListingQueue()
     private(set) var audit: AuditLog?
-    private var statusLog = StatusLog()
     private var foreignNote = LogRateLimiter()
     private var rejectNote = LogRateLimiter()
     /// The version of the server list, and when this server first saw it.
@@ -60,6 +59,7 @@ package final class ZooKeeperServer {
         end = eventLoop.makePromise()
         admissionControl = AdmissionControl(configuration.security, protection, eventLoop: eventLoop)
         admissionControl.start(self)
+        engine.diagnoseOutages { [unowned self] in outage }
         // Closing the signal ends this cycle.
         pollSignal.onPoll = gateway.poll
         if configuration.security.closesRoot {
@@ -92,7 +92,7 @@ package final class ZooKeeperServer {
             admissionControl.passTime(self)
             closeRoot()
             disconnectClientsIfRemoved()
-            statusLog.note(self, at: now)
+            engine.watchHealth()
             writeNotices()
         }
     }
@@ -105,15 +105,14 @@ package final class ZooKeeperServer {
 
     // MARK: Readiness
 
-    /// Why this server is not ready, or nil if it is ready. Ready means that it accepts sessions and that an operator
-    /// may restart another server of the cluster.
-    var outage: Outage? {
+    /// Nil if this server accepts sessions, and an operator may restart another server of the cluster.
+    var outage: HealthCondition? {
         engine.outage(ageMax: gateway.sessions.staleMillisecondsMax)
-            ?? closedReason.map { Outage(.closingRoot, cause: $0, remedy: "see the server log") }
+            ?? closedReason.map { HealthCondition(.closingRoot, cause: $0, remedy: "see the server log") }
     }
 
-    /// The role that this server reports to monitoring. A server that is not ready reports `electing`, because health
-    /// probes take any other role to mean that it is ready.
+    /// The role that this server reports to monitoring. During an outage it is `electing`, because health probes take
+    /// any other role to mean that the server accepts sessions.
     var mode: ReplicaMode { outage == nil ? engine.mode : .electing }
 
     // MARK: Connections

@@ -44,21 +44,20 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
             return "transaction log: \(path) has format version \(version), but this binary reads only up to "
                 + "\(Layout.version); use the version that wrote it"
         case .damaged(let damage):
-            return "transaction log: \(damage); nothing was changed; run aviaryctl verify on the data directory; "
-                + Self.replacementRemedy
+            return "transaction log: \(damage); nothing was changed; " + Self.replacementRemedy
         case .missingSegment(let path):
-            return "transaction log: segment \(path) is missing; nothing was changed; put it back, or run aviaryctl "
-                + "verify to see what is intact; " + Self.replacementRemedy
+            return "transaction log: segment \(path) is missing; nothing was changed; put it back; "
+                + Self.replacementRemedy
         case .missingSlots(let directory, let first, let last):
             return "transaction log: \(directory) has no proposals for slots \(first.rawValue) to \(last.rawValue), "
-                + "which the store needs; put the missing segments back, or run aviaryctl verify to see what is intact; "
-                + Self.replacementRemedy
+                + "which the store needs; put the missing segments back; " + Self.replacementRemedy
         }
     }
 
     /// A cluster member must not start from a backup, because it would forget the votes that it has cast since.
-    private static let replacementRemedy =
-        "a cluster member can rejoin with an empty data directory, and a standalone server can be restored from a copy"
+    package static let replacementRemedy =
+        "a cluster member can rejoin with an empty data directory, and a standalone server can be restored from a "
+        + "backup with aviaryctl restore"
 }
 
 /// The error that permanently stopped a log. Pending records never become durable, and the file is not written again.

@@ -78,8 +78,8 @@ extension LMDBError.Kind {
         switch self {
         case .keyExists: "the key already exists, or appended keys are not in ascending order"
         case .notFound: "no such key"
-        case .pageNotFound: "a page refers to a page beyond the end of the file; verify the store and rebuild it"
-        case .corrupted: "a page is corrupt; verify the store and rebuild it"
+        case .pageNotFound: "a page refers to a page beyond the end of the file; rebuild the store"
+        case .corrupted: "a page is corrupt; rebuild the store"
         case .fatal:
             "an earlier commit failed while writing its meta page; reopen the store"
         case .versionMismatch: "the file has the format of another LMDB release; use the release that wrote it"
@@ -88,8 +88,8 @@ extension LMDBError.Kind {
         case .databasesFull: "too many named databases"
         case .readersFull: "all reader slots are in use; close readers, or open the store with more slots"
         case .transactionFull: "the transaction has too many dirty pages; write less per transaction"
-        case .cursorFull: "the B-tree is too deep, so it is corrupt; verify the store and rebuild it"
-        case .pageFull: "a page is unexpectedly full; verify the store and rebuild it"
+        case .cursorFull: "the B-tree is too deep, so it is corrupt; rebuild the store"
+        case .pageFull: "a page is unexpectedly full; rebuild the store"
         case .mapResized: "another process enlarged the map; reopen the store"
         case .incompatible: "the database was created with different options"
         case .badReaderSlot: "the reader slot belongs to another thread or process"

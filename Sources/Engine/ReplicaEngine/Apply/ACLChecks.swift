@@ -18,8 +18,15 @@ package enum ACLStatus: Equatable, Sendable {
     /// Whether the cluster does not do what this replica's configuration asks for.
     package var isMismatch: Bool { self != .checked && self != .skipped }
 
-    /// The health warning; nil if there is none.
-    package var warning: String? {
+    var condition: HealthCondition? {
+        guard let warning else { return nil }
+        var condition = HealthCondition(isSkipping ? .aclsSkipped : .aclMismatch, error: warning)
+        // A mismatch is normal until this replica has applied the leader's first proposal.
+        condition.mayBeBrief = isMismatch
+        return condition
+    }
+
+    private var warning: String? {
         switch self {
         case .checked: nil
         case .skipped:

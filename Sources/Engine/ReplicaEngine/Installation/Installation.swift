@@ -36,6 +36,8 @@ final class Installation {
     /// and a snapshot at the applied slot itself is acceptable.
     var isRepair: Bool { repairReason != nil }
     let repairReason: String?
+    /// Why the last attempt failed; nil during the first.
+    var lastFailure: String?
     /// When a sending peer last delivered a piece of the snapshot, or reported progress in preparing the snapshot.
     var lastProgress: Tick
 

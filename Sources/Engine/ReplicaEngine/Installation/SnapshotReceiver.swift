@@ -56,6 +56,8 @@ final class SnapshotReceiver {
 
     var isInstalling: Bool { installation != nil }
     var isRepairing: Bool { installation?.isRepair == true }
+    var repairReason: String? { installation?.repairReason }
+    var lastFailure: String? { installation?.lastFailure }
     /// Nothing is applied to a store that has failed or is about to be replaced.
     var blocksApply: Bool { installation.map { $0.isRepair || $0.phase != .receiving } ?? false }
 
@@ -102,7 +104,7 @@ final class SnapshotReceiver {
         let leader = consensus.followedLeader
         guard cluster.hasOtherVoters, let other = nextPeer(after: leader) else { return faults.stop(reason) }
         guard !isRepairing else { return }
-        diagnostics.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
+        diagnostics.log("replacing the store with a peer's snapshot", ["reason": reason])
         diagnostics.counters.storeRepairs += 1
         begin(from: leader == .none || consensus.isLeading ? other : leader, repairReason: reason)
     }
@@ -228,7 +230,7 @@ final class SnapshotReceiver {
 
     private func fail(_ installation: Installation, _ reason: String) {
         diagnostics.counters.failedInstallations += 1
-        diagnostics.counters.lastMaintenanceError = reason
+        installation.lastFailure = reason
         restart(installation, after: Installation.retryMilliseconds)
     }
 

@@ -47,22 +47,6 @@ extension EngineStatus {
 
     /// The resource that the log lacks before it can accept writes again, with the remedy; normally nil.
     package var shortage: String? { log.shortage.map { "\($0)" } }
-
-    /// The current health warning: a storage problem, or else a problem with `skipACL`. Nil if there is none.
-    package var healthWarning: String? { counters.storageWarning(log) ?? acls.warning ?? replay.storeWarning }
-}
-
-extension ReplicaEngine {
-    /// Corruption, a failure of background work, or a full disk. Nil if there is none.
-    package var storageWarning: String? { counters.storageWarning(log.status) }
-}
-
-extension EngineCounters {
-    fileprivate func storageWarning(_ log: LogStatus) -> String? {
-        if let corruption = storeCorruption ?? scrubFindings.first { return corruption }
-        if let failure = log.archiveFailure { return "cannot archive the transaction log: \(failure)" }
-        return lastMaintenanceError.isEmpty ? lastSnapshotError ?? log.shortage.map { "\($0)" } : lastMaintenanceError
-    }
 }
 
 /// The engine's metrics.
@@ -198,7 +182,6 @@ extension EngineStatus {
                 "Duration of the replay at start-up in milliseconds."),
             .gauge(
                 "dbinittime_ms", replay.openNanoseconds / 1_000_000, "Time to open the data directory in milliseconds."),
-            .text("maintenance_trouble", alias: "health_warning", healthWarning ?? "none"),
             .gauge(
                 "archive_lag_ms", log.archiveLagMilliseconds,
                 "Upper bound on the age of the oldest write that the archive cannot restore."),

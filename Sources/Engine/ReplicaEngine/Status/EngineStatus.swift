@@ -136,6 +136,6 @@ package struct EngineCounters: Sendable {
     package var lastMaintenanceError = ""
     /// The failure of the last snapshot in the data directory.
     package var lastSnapshotError: String?
-    /// Corruption that lasts until the store is rebuilt or replaced, with the remedy.
+    /// Corruption that lasts until the store is rebuilt or replaced.
     package var storeCorruption: String?
 }

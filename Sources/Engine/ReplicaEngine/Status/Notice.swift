@@ -2,6 +2,8 @@
 package struct Notice: Sendable, CustomStringConvertible {
     package let message: String
     package let fields: [(key: String, value: String)]
+    /// Nil unless the line reports a health condition.
+    package var severity: HealthCondition.Severity?
 
     init(_ message: StaticString, _ fields: KeyValuePairs<String, Any> = [:]) {
         self.message = message.description

@@ -22,6 +22,7 @@ extension ZooKeeperServer {
             text += Self.header(key, "gauge", quotas[0].help)
             for quota in quotas { text += "\(key){key=\(Self.quoted(quota.namespace))} \(quota.value)\n" }
         }
+        text += Self.lines(of: engine.checkHealth())
         text += histogram("aviary_read_seconds", statistics.readTimes, "Read latency in seconds.")
         text += histogram("aviary_write_seconds", statistics.writeTimes, "Write latency in seconds.")
         text += histogram(
@@ -37,6 +38,21 @@ extension ZooKeeperServer {
     private static func lines(of metric: Metric, value: String) -> String {
         let type = if case .counter = metric.kind { "counter" } else { "gauge" }
         return header(metric.name, type, metric.help) + "\(metric.name) \(value)\n"
+    }
+
+    /// Inactive conditions are 0 instead of absent, so that a rule can tell a healthy server from an older release.
+    private static func lines(of health: Health) -> String {
+        var text = header("health_condition", "gauge", "1 while the health condition is active.")
+        for kind in HealthCondition.Kind.allCases {
+            let labels = "condition=\(quoted(kind.rawValue)),severity=\(quoted(kind.severity.rawValue))"
+            text += "health_condition{\(labels)} \(health[kind] == nil ? 0 : 1)\n"
+        }
+        let name = "health_condition_start_time_seconds"
+        text += header(name, "gauge", "When the active health condition began, in seconds since 1970.")
+        for condition in health.conditions {
+            text += "\(name){condition=\(quoted(condition.kind.rawValue))} \(condition.since.rawValue / 1_000)\n"
+        }
+        return text
     }
 
     /// Quotes and escapes a label value.

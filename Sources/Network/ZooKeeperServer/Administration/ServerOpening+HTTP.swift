@@ -57,7 +57,7 @@ extension ServerOpening {
     /// Nil if the server is ready.
     private var reasonNotToServe: String? {
         guard let server else { return bootstrapOutage?.description ?? Self.notServing }
-        return server.stopReason ?? server.outage?.description
+        return server.stopReason ?? server.engine.checkHealth().notReady?.description
     }
 
     private func answer(toCommand name: String) -> HTTPResponse {

@@ -7,16 +7,14 @@ import ZooKeeperWire
 
 /// The HTML status pages.
 extension ZooKeeperServer {
-    /// The overview page: health warnings, request rates, the role of each server, and the busiest clients.
+    /// The overview page: health conditions, request rates, the role of each server, and the busiest clients.
     func overview(by measure: Usage.Measure) -> String {
         let (status, replica) = (engine.status, replicaSummary())
         var page = Page()
-        if let outage { page.paragraph(html: "Not ready: " + Page.escaped("\(outage)"), kind: "trouble") }
-        if let healthWarning = status.healthWarning {
-            page.paragraph(html: Page.escaped(healthWarning), kind: "trouble")
-        }
-        if let shortage = status.shortage, shortage != status.healthWarning {
-            page.paragraph(html: Page.escaped(shortage), kind: "trouble")
+        let health = engine.checkHealth()
+        for condition in health.conditions {
+            let name = (condition == health.notReady ? "Not ready: " : "") + condition.kind.rawValue
+            page.paragraph(html: "<b>\(name)</b>, " + Page.escaped(condition.detail), kind: "trouble")
         }
         page.figures([
             ("Writes per second", "\(activity.writesPerSecond)"), ("Reads per second", "\(activity.readsPerSecond)"),

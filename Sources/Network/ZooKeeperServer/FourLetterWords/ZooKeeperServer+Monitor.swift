@@ -66,7 +66,8 @@ extension ZooKeeperServer {
                 .gauge(
                     "certificate_seconds_left", left, "Seconds until the first of this server's certificates expires."))
         }
-        metrics += readinessMetrics() + clusterMetrics() + latencyMetrics(syncTimes: status.syncTimes) + status.metrics
+        metrics += engine.diskMetrics() + engine.checkHealth().metrics
+        metrics += clusterMetrics() + latencyMetrics(syncTimes: status.syncTimes) + status.metrics
         if let left = protection.authoritySecondsLeft {
             metrics.append(
                 .gauge(
@@ -150,16 +151,6 @@ extension ZooKeeperServer {
             .gauge("data_dir_size", replica.storeByteCount, "Bytes on disk of the store."),
             .gauge("log_dir_size", replica.logByteCount, "Bytes on disk of the transaction log."),
         ]
-    }
-
-    private func readinessMetrics() -> [Metric] {
-        let outage = outage
-        var metrics: [Metric] = [
-            .flag("ready", outage == nil, "1 if the server is ready to serve clients."),
-            .text("not_ready_reason", outage?.kind.rawValue ?? "none"),
-        ]
-        if let outage { metrics.append(.text("not_ready_detail", "\(outage)")) }
-        return metrics
     }
 
     /// The metrics that ZooKeeper reports only in a cluster.

@@ -107,14 +107,16 @@ extension ZooKeeperServer {
 
     // MARK: The control socket
 
+    /// False if, as far as this server knows, the cluster can commit nothing.
+    private var isAnyServerCurrent: Bool { engine.serverStates.contains { $0.health == .current } }
+
     /// The server list, and the state of each server as this one sees it.
     func describeCluster() -> ControlMessage {
         gateway.noteTime()
         guard let list = engine.servers else { return .failure("this server is standalone, not part of a cluster") }
         var fields = [("own", "\(engine.identity.serverID)"), ("version", "\(list.version)")]
         if engine.leader != .none { fields.append(("leader", "\(engine.serverID(of: engine.leader))")) }
-        let isAnyCurrent = engine.serverStates.contains { $0.health == .current }
-        let clusterOutage = isAnyCurrent || gateway.sessions.refusal == nil ? nil : outage
+        let clusterOutage = isAnyServerCurrent || gateway.sessions.refusal == nil ? nil : outage
         if let awaited = engine.changeInProgress
             ?? (areClientsMoving ? "clients to move to the remaining servers" : nil)
         {
@@ -124,13 +126,24 @@ extension ZooKeeperServer {
         if engine.mode == .leader, engine.refusesWrites, clusterOutage == nil {
             fields.append(("outage", "the leader refuses writes: \(engine.writeRefusal.message)"))
         }
-        if let outage { fields.append(("not_ready", "\(outage)")) }
+        let health = engine.checkHealth()
+        if let notReady = health.notReady { fields.append(("not_ready", "\(notReady)")) }
+        for condition in health.conditions {
+            let kind = condition.kind
+            fields.append(("condition", "\(kind.rawValue) \(kind.severity.rawValue) \(condition.since.utcText)"))
+            fields += [("cause", condition.cause), ("remedy", condition.remedy)]
+        }
         for server in engine.serverStates {
             let place = server.entry?.text.drop { $0 != "=" }.dropFirst() ?? "-"
             fields.append(
                 ("server", "\(server.id) \(server.role.rawValue) \(server.health.rawValue) \(place)"))
         }
         return ControlMessage(fields + list.policy.lines.map { ("policy", $0) })
+    }
+
+    private var refusalWithoutQuorum: ControlMessage? {
+        guard let outage, outage.kind == .noQuorum else { return nil }
+        return .failure("the cluster can commit no change: \(outage)")
     }
 
     /// Handles a membership change from `aviaryctl`. A request without a version only returns the plan for the change.
@@ -143,10 +156,13 @@ extension ZooKeeperServer {
         do throws(ServerChangeRefusal) {
             plan = try engine.plan(change)
         } catch {
-            let hint = error.code == .newConfigNoQuorum ? "; or pass --risk-outage" : ""
+            let lacksQuorum = error.code == .newConfigNoQuorum
+            if lacksQuorum, let refusalWithoutQuorum { return eventLoop.makeSucceededFuture(refusalWithoutQuorum) }
+            let hint = lacksQuorum && isAnyServerCurrent ? "; or pass --risk-outage" : ""
             let retry = error.awaitsCatchUp ? [("retry", "catching-up")] : []
             return eventLoop.makeSucceededFuture(ControlMessage([("failure", error.reason + hint)] + retry))
         }
+        if let refusalWithoutQuorum { return eventLoop.makeSucceededFuture(refusalWithoutQuorum) }
         guard change.fromVersion != nil else {
             return eventLoop.makeSucceededFuture(
                 ControlMessage([("version", "\(plan.present.version)")] + plan.steps.map { ("step", $0) }))

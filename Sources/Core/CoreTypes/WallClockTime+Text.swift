@@ -1,5 +1,3 @@
-package import CoreTypes
-
 extension WallClockTime {
     /// The time in RFC 3339 format, such as `2026-03-01T04:05:06.789Z`.
     package var utcText: String {

@@ -1,0 +1,80 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import SystemPackage
+
+/// Derives the health conditions from the engine's state.
+extension ReplicaEngine {
+    private static let healthPeriodMilliseconds: UInt64 = 100
+    /// The staleness above which a replica without a server counts as lagging.
+    private static let embeddedAgeMillisecondsMax: UInt64 = 5_000
+
+    /// Lets a server diagnose outages, because it has its own bound on staleness and its own reasons to refuse clients.
+    package func diagnoseOutages(with outage: @escaping () -> HealthCondition?) { healthMonitor.hostOutage = outage }
+
+    /// Records start times, and adds the changes of health to the notices. The driver calls it after each tick.
+    package func watchHealth() {
+        guard time.now >= healthMonitor.dueTick, stopReason == nil else { return }
+        healthMonitor.dueTick = time.now.adding(milliseconds: Self.healthPeriodMilliseconds)
+        let found = checkHealth()
+        healthMonitor.log.note(found, now: time.now, to: diagnostics)
+    }
+
+    /// Returns the current conditions.
+    package func checkHealth() -> Health {
+        var found: [HealthCondition] = []
+        func add(_ condition: HealthCondition?) { if let condition { found.append(condition) } }
+        func add(_ kind: HealthCondition.Kind, _ error: String?, remedy: String? = nil) {
+            if let error { add(HealthCondition(kind, error: error, remedy: remedy)) }
+        }
+        let outage = currentOutage
+        add(outage)
+        if let reason = receiver.repairReason {
+            add(.storeCorrupt, reason, remedy: "wait while this server replaces the store with a peer's snapshot")
+        } else {
+            add(.storeCorrupt, counters.storeCorruption, remedy: "restart this server to rebuild the store")
+        }
+        add(.fileCorrupt, corruptFile, remedy: "stop this server, and run aviaryctl repair on its data directory")
+        if records.shortage != nil || refusesWrites {
+            let refusal = writeRefusal
+            add(refusal.isOutOfSpace ? .diskFull : .writesRefused, refusal.message)
+        }
+        let checkpointError = checkpointer.schedule.retryTick == nil ? nil : checkpointer.lastFailure?.message
+        let otherError = counters.lastMaintenanceError
+        add(.checkpointFailing, checkpointError)
+        add(.mergeFailing, otherError.isEmpty || otherError == checkpointer.lastFailure?.message ? nil : otherError)
+        add(.snapshotFailing, counters.lastSnapshotError)
+        add(.archiveFailing, log.status.archiveFailure.map { "cannot archive the transaction log: \($0)" })
+        add(.installationFailing, receiver.lastFailure)
+        // During an outage, this replica may not have applied the leader's setting yet.
+        if outage == nil || skipsACLs { add(aclStatus.condition) }
+        add(.cacheProbeFailing, replay.storeWarning)
+        return healthMonitor.update(found)
+    }
+
+    private var currentOutage: HealthCondition? {
+        if let hostOutage = healthMonitor.hostOutage { return hostOutage() }
+        return outage(ageMax: Self.embeddedAgeMillisecondsMax)
+    }
+
+    /// The last scrub's first finding outside the store. A finding in the store is obsolete once the store is replaced.
+    private var corruptFile: String? { counters.scrubFindings.first { !$0.contains(directory.storePath.string + "/") } }
+
+    /// Free space, and the age of the newest snapshot. The archive is not measured, because its share may hang.
+    package func diskMetrics() -> [Metric] {
+        func freeByteCount(_ path: FilePath) -> Int64 {
+            (try? directory.fileSystem.freeByteCount(path)).map { Int64(clamping: $0) } ?? -1
+        }
+        return [
+            .gauge(
+                "data_dir_free_bytes", freeByteCount(directory.path),
+                "Free bytes on the file system of the data directory; -1 if unknown."),
+            .gauge(
+                "log_dir_free_bytes", freeByteCount(directory.logPath),
+                "Free bytes on the file system of the transaction log; -1 if unknown."),
+            .gauge(
+                "snapshot_age_seconds", healthMonitor.snapshotAgeSeconds ?? -1,
+                "Age of the newest snapshot in the data directory; -1 if there is none."),
+        ]
+    }
+}
