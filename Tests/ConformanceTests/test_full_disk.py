@@ -29,6 +29,8 @@ def disk(tmp_path):
 def server(tmp_path, disk):
     with Aviary(tmp_path) as own:
         own.data = disk.folder / "data"
+        # Writes continue until the log is full, as under a quota. `test_disk_reserve.py` tests the reserve.
+        own.settings["aviary.reserveDiskSpace"] = "false"
         yield own
 
 
@@ -176,7 +178,7 @@ def test_a_broken_connection_is_no_answer(server, disk):
 
 @pytest.mark.slow
 def test_cluster_status_reports_a_leader_that_refuses_writes(tmp_path, disk):
-    with Cluster(tmp_path, 1, observers=1) as pair:
+    with Cluster(tmp_path, 1, observers=1, settings={"aviary.reserveDiskSpace": "false"}) as pair:
         voter, observer = pair
         voter.data = disk.folder / "data"
         voter.options = ["--replica", "1"]

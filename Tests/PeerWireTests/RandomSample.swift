@@ -69,6 +69,7 @@ struct RandomSample {
         case .fetchSnapshot: return Sample(.fetchSnapshot(after: slot(), name(), offset: number()))
         case .snapshotPiece: return Sample(.snapshotPiece(name(), offset: number()), [1, 2, 3])
         case .admission: return Sample(.admission)
+        case .lowSpace: return Sample(.lowSpace)
         case .directory:
             let incarnation = Incarnation(Identifier128(high: number(), low: number()))
             let identity = ReplicaIdentity(replica: ballot().replica, incarnation: incarnation)
@@ -115,6 +116,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
+            .lowSpace,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
             .probe, .probeReply, .probeRequest:
             return .readIndexReply(

@@ -143,6 +143,7 @@ extension Sample {
         ("snapshotPiece", Sample(.snapshotPiece(snapshot, offset: 0x8182), bytes)),
         ("noSnapshot", Sample(.snapshotPiece(.none, offset: 0))),
         ("admission", Sample(.admission)),
+        ("lowSpace", Sample(.lowSpace)),
         ("refusedDirectory", Sample(.directory(directory, .refused))),
         ("duplicateDirectory", Sample(.directory(directory, .duplicate))),
         ("formerVoter", Sample(.directory(directory, .formerVoter))),

@@ -20,9 +20,9 @@ struct ArchiveRetentionTests {
         let client = try RealClient(scratch.path.appending("data").string, options)
         for number in 0..<40 {
             client.create("/n\(number)", data: [UInt8](repeating: 1, count: 500_000))
-            if number == 20 { try client.snapshot(to: nil) }
+            if number == 20 { try client.snapshot() }
         }
-        let (directory, slot) = (client.engine.directory, client.engine.checkpointer.schedule.snapshotSlot)
+        let (directory, slot) = (client.engine.directory, client.engine.scheduler.snapshotSlot)
         let archive = LogArchive(place, client.engine.identity.incarnation, fileSystem: fileSystem)
         try client.engine.close()
 

@@ -33,7 +33,7 @@ struct ClosedEngineTests {
         engine.endOfInput(writesLog: true)
         engine.requestCheckpoint()
         await confirmation { refused in
-            engine.requestSnapshot(to: nil) { if case .failure = $0 { refused() } }
+            engine.requestSnapshot { if case .failure = $0 { refused() } }
         }
         #expect(engine.status.stopReason == "the store is closed")
         try ReplicaEngine.open(directory: scratch.file("data").string, options: EngineOptions()) {}.close()

@@ -116,7 +116,7 @@ struct InstallationTests {
             if case .failure(let failure) = result { message.withLock { $0 = failure.message } }
         }
         #expect(message.withLock { exchange(&$0, with: "") }.contains("the store is being replaced"))
-        away.engine?.requestSnapshot(to: nil) { result in
+        away.engine?.requestSnapshot { result in
             if case .failure(let failure) = result { message.withLock { $0 = failure.message } }
         }
         #expect(message.withLock { $0 }.contains("the store is being replaced"))

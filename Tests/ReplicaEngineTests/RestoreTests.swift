@@ -18,10 +18,9 @@ struct RestoreTests {
     /// Takes a snapshot of a few znodes and an open session, and then writes once more to the source directory.
     init() throws {
         scratch = try ScratchDirectory("restore")
-        snapshot = scratch.path.appending("backup").string
         let client = try RealClient(scratch.path.appending("old").string)
         for number in 0..<20 { client.create("/n\(number)", data: [UInt8](repeating: 1, count: 2_000)) }
-        try client.snapshot(to: snapshot)
+        snapshot = try client.snapshot()
         client.create("/later", data: [1])
         try client.engine.close()
     }
@@ -54,7 +53,7 @@ struct RestoreTests {
             #expect(client.engine.appliedZxid > oldZxid && client.engine.appliedZxid > base.zxid)
             #expect(client.engine.read { $0.sessionCount } == life, "those of this directory's lives")
             client.create("/life-\(life)", data: [1])
-            client.waitUntil { client.engine.checkpointer.schedule.snapshotSlot >= base.slot }
+            client.waitUntil { client.engine.scheduler.snapshotSlot >= base.slot }
             try client.engine.close()
         }
         #expect(try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.allSatisfy(\.isWhole))
@@ -177,7 +176,7 @@ struct RestoreTests {
 
     @Test("a corrupt snapshot is refused before anything is created")
     func damaged() throws {
-        let bytes = try scratch.read("backup")
+        let bytes = try RealFileSystem().readFile(FilePath(snapshot), byteCountMax: 1 << 20)
         for place in [0, 200, bytes.count / 2, bytes.count - 1] {
             var damaged = bytes
             damaged[place] ^= 1

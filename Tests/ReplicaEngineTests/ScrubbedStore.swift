@@ -21,25 +21,23 @@ final class ScrubbedStore: EngineStore {
     }
 
     func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try store.makeReader() }
-    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
-        try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
+    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+        -> StoreWork
+    {
+        try store.writeCheckpoint(delta, allowsRuns: allowsRuns, control)
     }
     func writeSnapshot(
-        to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
+        in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime, _ control: JobControl
     ) throws(MaintenanceFailure) -> SnapshotReport {
-        try store.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
+        try store.writeSnapshot(in: snapshots, identity: identity, time: time, control)
     }
     func beginReplacement(from reader: SnapshotReader) throws(MaintenanceFailure) -> any StoreReplacement {
         try store.beginReplacement(from: reader)
     }
     func switchToPrepared() throws(MaintenanceFailure) { try store.switchToPrepared() }
-    var hasRuns: Bool { store.hasRuns }
-    var maintenanceNeed: MaintenanceNeed { store.maintenanceNeed }
-    func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
-        try store.maintain(compacts: compacts)
-    }
+    var shape: StoreShape { store.shape }
+    func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork { try store.perform(step) }
     func requireRebuild() { store.requireRebuild() }
-    var byteCount: Int { store.byteCount }
     var metrics: [Metric] { store.metrics }
     func close() { store.close() }
 }

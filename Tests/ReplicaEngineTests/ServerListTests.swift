@@ -119,9 +119,9 @@ struct ServerListTests {
         let replica = try #require(cluster.replicas.first { !$0.isServing })
         let engine = try #require(replica.engine)
         replica.isMaintenanceHeld = true
-        #expect(engine.checkpointer.requestSnapshotForPeer() && engine.checkpointer.isSnapshotComing())
+        #expect(engine.jobs.requestSnapshotForPeer() && engine.jobs.isSnapshotComing())
         engine.storeFailed("test")
-        #expect(engine.isInstalling && !engine.checkpointer.isSnapshotComing())
+        #expect(engine.isInstalling && !engine.jobs.isSnapshotComing())
     }
 
     @Test("a leader can be removed by a change that fills the list")

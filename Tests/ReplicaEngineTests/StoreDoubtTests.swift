@@ -11,7 +11,8 @@ import ZnodeTree
 @Suite("A store that may be corrupt")
 struct StoreDoubtTests {
     /// The counters of one of three replicas, after its scrubs have returned `result`.
-    private func counters(_ result: Result<[String], MaintenanceFailure>) throws -> EngineCounters {
+    private func counters(_ result: Result<[String], MaintenanceFailure>) throws -> (EngineCounters, lastError: String?)
+    {
         let cluster = try TestCluster.serving { options in
             options.scrub = ScrubOptions()
             options.scrub?.intervalMilliseconds = 50
@@ -24,15 +25,15 @@ struct StoreDoubtTests {
         try replica.start(now: cluster.now)
         cluster.wait("a scrub") { (replica.engine?.counters.scrubs ?? 0) > 0 }
         cluster.pass(milliseconds: 200)
-        return try #require(replica.engine?.counters)
+        return (try #require(replica.engine?.counters), replica.engine?.status(of: .scrub).lastError)
     }
 
     @Test("is replaced from a peer only if corruption is proven")
     func proof() throws {
-        let unchecked = try counters(.failure(MaintenanceFailure("too many open files")))
+        let (unchecked, lastError) = try counters(.failure(MaintenanceFailure("too many open files")))
         #expect(unchecked.storeRepairs == 0 && unchecked.scrubFindings == [])
-        #expect(unchecked.lastMaintenanceError == "too many open files")
-        let damaged = try counters(.success(["a page is damaged"]))
+        #expect(lastError == "too many open files")
+        let (damaged, _) = try counters(.success(["a page is damaged"]))
         #expect(damaged.storeRepairs > 0 && damaged.scrubFindings == ["a page is damaged"])
     }
 

@@ -101,7 +101,7 @@ struct StoreRebuildTests {
         for number in 0..<30 {
             client.create("/s\(number)", data: [1])
             client.engine.requestCheckpoint()
-            client.engine.requestSnapshot(to: nil) { _ in }
+            client.engine.requestSnapshot { _ in }
         }
         try client.snapshot()
         let snapshots = SnapshotDirectory(scratch.path.appending("snapshots"), fileSystem: RealFileSystem())
@@ -117,9 +117,9 @@ struct StoreRebuildTests {
         let directory = scratch.path.string
         try fill(directory, takesSnapshot: true)
         var options = EngineOptions()
-        options.scrub?.intervalMilliseconds = 1
         options.scrub?.bytesPerSecond = 1 << 30
         let client = try RealClient(directory, options)
+        client.engine.requestScrub { _ in }
         client.waitUntil { client.engine.counters.scrubs > 0 }
         #expect(client.engine.counters.scrubFindings == [])
         // Corrupt the middle of the snapshot, and a group in the log.
@@ -131,12 +131,14 @@ struct StoreRebuildTests {
             let garbage: [UInt8] = [0xA5, 0x5A, 0xA5]
             try file.write(garbage.span.bytes, at: path == log ? 3 * 4_096 + 100 : 300)
         }
-        let count = client.engine.counters.scrubs
-        client.waitUntil { client.engine.counters.scrubs > count + 1 }
+        client.engine.requestScrub { _ in }
+        client.waitUntil { client.engine.counters.scrubs > 1 }
         let findings = client.engine.counters.scrubFindings
         #expect(
             findings.contains { $0.contains("snapshot-") } && findings.contains { $0.contains("log-") }, "\(findings)")
+        client.waitUntil { client.engine.counters.snapshots > 0 }
         #expect(client.engine.checkHealth()[.fileCorrupt]?.cause.contains("log-") == true)
+        #expect(try RealFileSystem().exists(snapshot) == false)
         try client.engine.close()
     }
 
@@ -160,15 +162,13 @@ struct StoreRebuildTests {
         try check(scratch.path.string, notice: "the store was rebuilt")
     }
 
-    @Test("a failed snapshot is reported until one succeeds, unless it was an export")
+    @Test("a failed snapshot is reported until one succeeds")
     func snapshotFailure() throws {
         let scratch = try ScratchDirectory("rebuild")
         let client = try RealClient(scratch.path.string)
         client.create("/a", data: [])
-        #expect(throws: MaintenanceFailure.self) { try client.snapshot(to: "\(scratch.path)/missing/export") }
         #expect(client.engine.checkHealth().warning == nil)
-        client.engine.checkpointer.snapshotEnded(
-            .failure(MaintenanceFailure("no space")), isOwn: true, { _ in })
+        client.engine.jobs.snapshotEnded(.failure(MaintenanceFailure("no space")), files: [])
         client.create("/b", data: [])
         let count = client.engine.counters.checkpoints
         client.engine.requestCheckpoint()
@@ -185,7 +185,7 @@ struct StoreRebuildTests {
         let client = try RealClient(scratch.path.string)
         client.create("/a", data: [1])
         let counter = Counter()
-        for _ in 0..<5 { client.engine.requestSnapshot(to: nil) { _ in counter.count += 1 } }
+        for _ in 0..<5 { client.engine.requestSnapshot { _ in counter.count += 1 } }
         try client.engine.close()
         #expect(counter.count == 5)
     }
@@ -237,11 +237,12 @@ final class RealClient: ClientGateway {
         waitUntil { answerCount == sequence }
     }
 
-    func snapshot(to path: String? = nil) throws {
+    @discardableResult
+    func snapshot() throws -> String {
         let box = Box()
-        engine.requestSnapshot(to: path) { box.result = $0 }
+        engine.requestSnapshot { box.result = $0 }
         waitUntil { box.result != nil }
-        _ = try box.result?.get()
+        return try box.result?.get().path ?? ""
     }
 
     func byteCount(_ path: String) -> Int? {

@@ -28,7 +28,6 @@ final class Workload {
         var options = ZnodeStoreOptions()
         (options.tuning.pageCreditByteCount, options.tuning.pagesPerMergeStep) = (1, 2)
         options.tuning.bytesPerCompactionStep = 24_000
-        options.tuning.idleNanoseconds = 0
         options.tuning.combinedRunByteCounts = 8_000...8_000
         store = try ZnodeStore.open(directory, options: options)
         say("opened")
@@ -98,13 +97,19 @@ for round in 0..<(CommandLine.arguments.count > 2 ? 6 : 0) {
     let status = workload.store.status
     if runCount > 0, status.runCount == runCount, status.last?.counts.deferredRowCount != 0 { combinedCount += 1 }
     // The first run stays, so that the second checkpoint can combine with it.
-    for step in 0..<(round == 0 ? 0 : 3) { _ = try workload.store.maintain(compacts: round == 1 && step == 0) }
+    for step in 0..<(round == 0 ? 0 : 3) { try maintain(workload.store, compacts: round == 1 && step == 0) }
     try workload.tree.renewReader()
 }
 guard CommandLine.arguments.count > 2 else { exit(0) }
-for _ in 0..<100 where workload.store.status.runCount > 0 {
-    _ = try workload.store.maintain()
+for _ in 0..<100 where workload.store.status.runCount > 0 || workload.store.shape.copy != nil {
+    try maintain(workload.store, compacts: false)
     try workload.tree.renewReader()
 }
 let status = workload.store.status
 exit(combinedCount > 0 && status.mergeStepCount > 0 && status.runCount == 0 && status.compactionCount == 1 ? 0 : 1)
+
+func maintain(_ store: ZnodeStore, compacts: Bool) throws {
+    try store.perform(.release)
+    try store.perform(.merge)
+    if compacts || store.shape.copy != nil { try store.perform(.compact) }
+}

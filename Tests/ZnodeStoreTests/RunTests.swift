@@ -3,7 +3,6 @@ import Foundation
 import LMDB
 import PosixIO
 import SnapshotFile
-import Synchronization
 import SystemPackage
 import TestDoubles
 import TestSupport
@@ -21,7 +20,6 @@ extension ZnodeStoreOptions {
         options.tuning.pagesPerMergeStep = 2
         options.tuning.rowsPerMergeStep = 12
         options.tuning.bytesPerCompactionStep = 6_000
-        options.tuning.idleNanoseconds = 0
         options.tuning.combinedRunByteCounts = 0...0
         return options
     }
@@ -81,7 +79,7 @@ struct RunTests {
             try compare(driver, isThorough: round % 7 == 0, "seed \(seed) round \(round)")
         }
         let last = try #require(driver)
-        while last.store.maintenanceNeed != .none, last.store.status.runCount > 0 || last.store.isCompacting {
+        while last.store.status.runCount > 0 || last.store.shape.copy != nil {
             if try last.store.maintain() != nil { compactionCount += 1 }
         }
         try compare(last, isThorough: true, "seed \(seed), merged")
@@ -166,7 +164,7 @@ struct RunTests {
             for number in [100, 350, 650] { try driver.set("/dir/z\(number)", [UInt8(round)]) }
             try driver.checkpoint(allowsRuns: true)
             #expect(driver.store.status.runCount <= RunTable.slotCount)
-            if round == 30 { #expect(driver.store.maintenanceNeed == .overdue) }
+            if round == 30 { #expect(driver.store.shape.backlog.runs.count > MergeBacklog.runsPerPassMax) }
         }
         #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) })
     }
@@ -181,7 +179,7 @@ struct RunTests {
                 to: directory.file(name), origin: sampleOrigin, fileSystem: RealFileSystem())
             snapshots.append(try directory.read(name))
             versions.append(try driver.store.systemRows().first { $0.key == StoreMarker.key }?.value[8])
-            while driver.store.maintenanceNeed != .none { _ = try driver.store.maintain() }
+            while driver.store.status.runCount > 0 { _ = try driver.store.maintain() }
         }
         #expect(snapshots[0] == snapshots[1])
         #expect(versions == [2, 1])
@@ -246,21 +244,19 @@ struct RunTests {
     func space() throws {
         let directory = try ScratchDirectory("runs-space")
         var options = ZnodeStoreOptions.miniature
-        options.tuning.toleratedByteCount = 200_000
         options.tuning.bytesPerCompactionStep = 100_000
         let driver = try StoreDriver(directory.path, options: options)
         try driver.open()
         for number in 0..<200 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: 40_000)) }
         try driver.checkpoint()
-        #expect(driver.store.maintenanceNeed == .none)
+        #expect(!driver.store.isWorthCompacting)
         var old: ZnodeStoreReader? = try driver.store.makeStoreReader()
         for number in 20..<200 { try driver.delete("/\(number)") }
         try driver.checkpoint()
         try directory.link("znodes.mdb", as: "backup")
         let before = try directory.read("backup")
-        var report: CompactionReport?
-        while report == nil, driver.store.maintenanceNeed == .due { report = try driver.store.maintain() }
-        #expect(try #require(report).byteCount < before.count / 8)
+        #expect(driver.store.isWorthCompacting)
+        #expect(try driver.store.compact().byteCount < before.count / 8)
         try driver.tree.renewReader()
         _ = try driver.store.maintain()
         let name = Array("199".utf8)
@@ -268,7 +264,7 @@ struct RunTests {
             try old?.read(parent: .root, keyName: name.span.bytes, includingLargeData: true, into: ZnodeBuffer())
                 == true)
         old = nil
-        while driver.store.isReleasing { _ = try driver.store.maintain() }
+        while driver.store.shape.retiredByteCount > 0 { _ = try driver.store.maintain() }
         #expect(try directory.read("backup") == before)
         #expect(try directory.fileSystem.list(directory.path).sorted() == ["backup", "znodes.mdb"])
         #expect(#expect(throws: StoreError.self) { try ZnodeStore.open(directory.path) }?.kind == .inUse)
@@ -278,10 +274,7 @@ struct RunTests {
     @Test("compact once when scattered deletions leave pages mostly empty", arguments: [100, 1_000])
     func sparsePages(dataByteCount: Int) throws {
         let directory = try ScratchDirectory("runs-sparse")
-        var options = ZnodeStoreOptions()
-        options.tuning.toleratedByteCount = 100_000
-        options.tuning.idleNanoseconds = 0
-        let driver = try StoreDriver(directory.path, options: options)
+        let driver = try StoreDriver(directory.path)
         try driver.open()
         let paths = (10_000..<10_000 + 1_000_000 / dataByteCount).map { "/\($0)" }
         for path in paths { try driver.create(path, data: [UInt8](repeating: 7, count: dataByteCount)) }
@@ -293,11 +286,9 @@ struct RunTests {
             if index.isMultiple(of: paths.count / 20) { try driver.checkpoint() }
         }
         try driver.checkpoint()
-        for _ in 0..<100 where driver.store.maintenanceNeed != .none {
-            _ = try driver.store.maintain()
-            try driver.tree.renewReader()
-        }
-        #expect(driver.store.status.compactionCount == 1)
+        #expect(driver.store.isWorthCompacting)
+        _ = try driver.store.compact()
+        #expect(!driver.store.isWorthCompacting)
         #expect(driver.store.usedByteCount < before / 2)
     }
 
@@ -305,7 +296,7 @@ struct RunTests {
     func spaceBehindTombstones() throws {
         let directory = try ScratchDirectory("runs-tombstones")
         var options = ZnodeStoreOptions()
-        (options.tuning.toleratedByteCount, options.tuning.pageCreditByteCount) = (100_000, 0)
+        options.tuning.pageCreditByteCount = 0
         let driver = try StoreDriver(directory.path, options: options)
         try driver.open()
         let paths = (10_000..<13_000).map { "/\($0)" }
@@ -314,8 +305,7 @@ struct RunTests {
         for (index, path) in paths.enumerated() where !index.isMultiple(of: 10) { try driver.delete(path) }
         try driver.checkpoint(allowsRuns: true)
         #expect(driver.store.status.runCount == 1)
-        let plan = driver.store.state.withLock { $0.plan }
-        #expect(plan.isCompactionDue(now: MonotonicClock.nanoseconds + plan.tuning.idleNanoseconds))
+        #expect(driver.store.isWorthCompacting)
     }
 
     @Test("take only scattered deletions, whose tombstones count towards a list and a compaction step")
@@ -342,86 +332,42 @@ struct RunTests {
         #expect(compaction.position.section == .nodes)
     }
 
-    @Test("postpone a compaction during a mass deletion, but not during churn", arguments: [10, 1_000])
-    func massDeletion(rowCount: Int) {
-        var (plan, counts) = (MaintenancePlan(), CheckpointCounts())
-        (plan.liveByteCount, plan.usedByteCount) = (100 << 20, 400 << 20)
-        (counts.rowCount, counts.removedRowCount) = (rowCount, 1_000)
-        plan.noteCheckpoint(counts, now: 1)
-        #expect(plan.isCompactionDue(now: 2) == (rowCount == 1_000))
-        #expect(plan.isCompactionDue(now: 1 + plan.tuning.idleNanoseconds))
+    @Test("keep large values packed when they are overwritten", arguments: [10, 60_000, 100_000, 150_000])
+    func overwrittenValues(formerByteCount: Int) throws {
+        let directory = try ScratchDirectory("runs-overwritten")
+        let driver = try StoreDriver(directory.path)
+        try driver.open()
+        for number in 0..<20 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: formerByteCount)) }
+        try driver.create("/last", data: [UInt8](repeating: 7, count: 5_000))
+        try driver.checkpoint()
+        for number in 0..<20 { try driver.set("/\(number)", [UInt8](repeating: 8, count: 100_000)) }
+        try driver.checkpoint()
+        #expect(try driver.store.verify().findings == [])
+        let live = driver.store.shape.liveByteCount
+        _ = try driver.store.compact()
+        #expect(live < driver.store.shape.liveByteCount / 8 * 9)
     }
 
-    @Test("are merged ahead of schedule when writes are rare, and eventually under any load")
-    func idleMerge() {
-        var plan = MaintenancePlan()
-        (plan.runCount, plan.lateness) = (3, -1)
-        let needs = [1, 6, 70, 80].map { plan.need(now: $0 * 1_000_000_000) }
-        #expect(needs == [.none, .whenQuiet, .whenQuiet, .due])
-    }
-
-    @Test("a scrub that rests between steps stops resting before the file has grown by its allowance")
-    func growthDuringScrub() throws {
-        let directory = try ScratchDirectory("runs-scrub")
-        let driver = Mutex(try StoreDriver(directory.path))
-        let store = try driver.withLock { driver in
-            try driver.open()
-            for number in 0..<4_000 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: 900)) }
-            try driver.checkpoint()
-            return driver.store
-        }
-        let before = store.usedByteCount
-        var pace = VerifyPace()
-        // Each rest is as long as five checkpoints, which together copy about 8 MiB.
-        pace.afterStep = { progress in
-            driver.withLock { driver in
-                for round in 0..<UInt8(progress.byteCount > 0 ? 5 : 0) {
-                    for number in stride(from: 0, to: 4_000, by: 10) {
-                        _ = try? driver.set("/\(number)", [UInt8](repeating: round, count: 900))
-                    }
-                    try? driver.checkpoint()
-                }
-            }
-            return true
-        }
-        #expect(try store.verify(pace).findings == [])
-        #expect((4 << 20..<20 << 20).contains(store.usedByteCount - before))
-    }
-
-    @Test("a snapshot limits the bytes that may be written while it runs")
-    func growthDuringSnapshot() throws {
-        let directory = try ScratchDirectory("runs-snapshot")
-        let store = try makeStoreWithRuns(directory.path).store
-        let wasExceeded = Mutex(false)
-        var pace = SnapshotPace()
-        pace.afterBlock = { _ in
-            store.longReads.noteWritten(byteCount: 20 << 20)
-            wasExceeded.withLock { $0 = store.longReads.isExceeded }
-            return true
-        }
-        _ = try store.writeSnapshot(
-            to: directory.file("snapshot"), origin: sampleOrigin, fileSystem: directory.fileSystem, pace: pace)
-        #expect(wasExceeded.withLock { $0 } && !store.longReads.isExceeded)
-    }
-
-    @Test("a long read hurries when half of its allowance is written, and pauses the writer when all of it is")
-    func allowance() {
-        let (reads, mebibyte) = (LongReads(), 1_048_576)
-        reads.begin(0)
-        reads.noteWritten(byteCount: 7 * mebibyte)
-        #expect(!reads.advance(0, byteCount: 0, passCount: 1))
-        reads.noteWritten(byteCount: 10 * mebibyte)
-        #expect(reads.advance(0, byteCount: 0, passCount: 1) && reads.isExceeded)
-        #expect(!reads.advance(0, byteCount: 50 * mebibyte, passCount: 1) && !reads.isExceeded)
-        reads.noteWritten(byteCount: 100 * mebibyte)
-        reads.end(0)
-        #expect(!reads.isExceeded)
+    @Test("do not replace the file if a row or a chunk was lost", arguments: [false, true])
+    func lostRow(isChunk: Bool) throws {
+        let directory = try ScratchDirectory("runs-lost-row")
+        let driver = try makeStoreWithRuns(directory.path)
+        try driver.create("/large", data: [UInt8](repeating: 7, count: 9_000))
+        try driver.checkpoint()
+        let file = driver.store.file
+        let database = isChunk ? file.databases.chunks : file.databases.nodes
+        let key = try #require(try driver.store.rows(database).last).key
+        var transaction = try file.beginWriting()
+        try transaction.remove(database, key.span.bytes)
+        try transaction.commit()
+        #expect(#expect(throws: StoreError.self) { try driver.store.compact() }?.kind == .damaged)
+        #expect(driver.store.file === file)
+        #expect(try directory.fileSystem.list(directory.path) == ["znodes.mdb"])
     }
 }
 
 extension ZnodeStore {
-    fileprivate var isCompacting: Bool { state.withLock { $0.plan.isCompacting } }
-    fileprivate var isReleasing: Bool { state.withLock { $0.plan.releaseTime != nil } }
+    fileprivate var isWorthCompacting: Bool { shape.usedByteCount > shape.packedByteCount * 9 / 5 }
 
     func runRows() throws -> [[StoredRow]] { try file.runDatabases.map { try rows($0) } }
 }

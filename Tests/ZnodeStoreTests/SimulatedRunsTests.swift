@@ -102,18 +102,23 @@ private final class MirroredStore: EngineStore, @unchecked Sendable {
         return try real.makeReader()
     }
 
-    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
-        try model.writeCheckpoint(delta, allowsRuns: allowsRuns)
+    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+        -> StoreWork
+    {
+        let work = try model.writeCheckpoint(delta, allowsRuns: allowsRuns, control)
         change { try $0.writeCheckpoint(delta, allowsRuns: allowsRuns) }
+        return work
     }
 
-    func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
-        let report = try model.maintain(compacts: compacts)
+    func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork {
+        let work = try model.perform(step)
         stepCount += 1
         change {
-            if try $0.maintain(compacts: compacts || stepCount % 16 == 4) != nil { files.counts.compactions += 1 }
+            if try $0.maintain(compacts: step == .compact || stepCount % 16 == 4) != nil {
+                files.counts.compactions += 1
+            }
         }
-        return report
+        return work
     }
 
     func switchToPrepared() throws(MaintenanceFailure) {
@@ -122,18 +127,16 @@ private final class MirroredStore: EngineStore, @unchecked Sendable {
     }
 
     func writeSnapshot(
-        to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
+        in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime, _ control: JobControl
     ) throws(MaintenanceFailure) -> SnapshotReport {
-        try model.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
+        try model.writeSnapshot(in: snapshots, identity: identity, time: time, control)
     }
 
     func beginReplacement(from reader: SnapshotReader) throws(MaintenanceFailure) -> any StoreReplacement {
         model.beginReplacement(from: reader)
     }
 
-    var hasRuns: Bool { model.hasRuns }
-    var maintenanceNeed: MaintenanceNeed { model.maintenanceNeed }
-    var byteCount: Int { model.byteCount }
+    var shape: StoreShape { model.shape }
     var metrics: [Metric] { [] }
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) -> [String] { [] }
     func requireRebuild() {}

@@ -132,3 +132,17 @@ extension ZnodeStore {
     func systemRows() throws -> [StoredRow] { try rows(file.databases.system) }
     func leafPageCount() throws -> Int { try file.beginReading().statistics(file.databases.nodes).leafPageCount }
 }
+
+extension ZnodeStore {
+    /// Does a merge step, and a step of a compaction that is running or that `compacts` begins.
+    func maintain(compacts: Bool = false) throws(StoreError) -> CompactionReport? {
+        try perform(.release)
+        if shape.copy != nil { try perform(.mergeCopy) }
+        if !compacts { try perform(.merge) }
+        return compacts || shape.copy != nil ? try perform(.compact).compaction : nil
+    }
+
+    func compact() throws(StoreError) -> CompactionReport {
+        while true { if let report = try perform(.compact).compaction { return report } }
+    }
+}

@@ -51,7 +51,10 @@ struct AviaryControl: AsyncParsableCommand {
                 name: "ZooKeeper", subcommands: [ImportZooKeeperCommand.self, ExportZooKeeperCommand.self]),
             CommandGroup(
                 name: "Server",
-                subcommands: [StatusCommand.self, ClusterCommand.self, LeaderCommand.self, CompactCommand.self]),
+                subcommands: [
+                    StatusCommand.self, ClusterCommand.self, LeaderCommand.self, CompactCommand.self, ScrubCommand.self,
+                    JobsCommand.self,
+                ]),
             CommandGroup(
                 name: "Diagnostic", subcommands: [TopCommand.self, SessionCommand.self, LogLevelCommand.self]),
             CommandGroup(name: "Security", subcommands: [CertificatesCommand.self, UserCommand.self]),

@@ -12,7 +12,7 @@ struct RebuildCommand: ParsableCommand {
             A server does this automatically if it finds the store corrupt at startup. Use this command for \
             corruption that only a full read finds; see "aviaryctl verify". No acknowledged write is lost: the \
             snapshot and the log are verified first, and without a gap they hold everything that the store held. \
-            The old file is kept next to the new one.
+            The old file is kept next to the new one. If both do not fit, nothing changes.
 
             In a cluster, if the snapshot and the log are not sufficient, the store is left empty. The next start \
             fills it from the other replicas.
@@ -26,18 +26,17 @@ struct RebuildCommand: ParsableCommand {
     func run() throws {
         printError("reading the snapshots and the transaction log")
         do throws(EngineError) {
-            print(try StoreRebuild.run(place.directory, logDirectory: place.logDirectory))
+            let rebuild = try OfflineRebuild(place.directory, logDirectory: place.logDirectory)
+            printError("applying the transaction log, and compacting the store")
+            let result = try rebuild.finish()
+            print(rebuild.notice)
+            switch result {
+            case .success(let byteCount): print("the new store takes \(size(byteCount))")
+            case .failure(let error): printError("the store was not compacted: \(error)")
+            }
         } catch {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
-        }
-        printError("applying the transaction log, and compacting the store")
-        do throws(EngineError) {
-            let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
-            print("the new store takes \(size(try StoreCatchUp.run(directory)))")
-        } catch {
-            // The rebuild itself is complete, and the next start applies the log.
-            printError("the store was not compacted: \(error)")
         }
     }
 }

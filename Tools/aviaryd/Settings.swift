@@ -70,6 +70,7 @@ struct Settings {
         }
         engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / engine.log.segmentByteCount
         engine.enforcesQuotas = file?.enforcesQuotas ?? false
+        engine.reservesDiskSpace = file?.reservesDiskSpace ?? true
         engine.aclSetting = server.security.aclSetting
         engine.isFirstStart = !hasServedBefore
         if isUnsafe { engine.log.syncMode = .unsafeNoSync }

@@ -274,7 +274,7 @@ final class EngineDriver: @unchecked Sendable {
         let (compacted, saved) = (OneShotValue<Bool>(), OneShotValue<Bool>())
         engine.requestCompaction { _ in compacted.set(true) }
         run(until: compacted, deadline)
-        engine.requestSnapshot(to: nil) { _ in saved.set(true) }
+        engine.requestSnapshot { _ in saved.set(true) }
         run(until: saved, deadline)
     }
 
@@ -350,8 +350,6 @@ final class EngineDriver: @unchecked Sendable {
 
     /// Takes all work out of the mailbox, and runs the jobs and submits the writes in their order.
     ///
-    /// - Parameter count: the number of writes that the driver still expects before it syncs, including those drained
-    ///   now, or 0.
     /// - Returns: the number of writes drained.
     private func drainMailbox() -> Int {
         mailbox.takeAll(into: &taken)

@@ -116,6 +116,7 @@ extension PeerFieldReader {
             return .fetchSnapshot(after: try slot(), try snapshotName(), offset: try integer())
         case .snapshotPiece: return .snapshotPiece(try snapshotName(), offset: try integer())
         case .admission: return .admission
+        case .lowSpace: return .lowSpace
         case .directory:
             let replica = ReplicaID(rawValue: try integer())
             let incarnation = Incarnation(Identifier128(high: try integer(), low: try integer()))
@@ -179,7 +180,8 @@ extension PeerFieldReader {
                 token: ReadToken(rawValue: try integer()), ballot: try ballot(), slot: try optionalSlot())
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
-        case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced,
+        case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
+            .synced,
             .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,
             .probeRequest:
             invariantBroken("not a consensus message", #fileID, #line)

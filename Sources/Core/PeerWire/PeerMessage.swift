@@ -33,6 +33,8 @@ package enum PeerMessage: Hashable, Sendable {
     /// Asks the leader to let the sender rejoin as a voter, after its data directory was lost and replaced. The new
     /// incarnation is the one that the transport authenticated. There is no payload.
     case admission
+    /// The sender is low on disk space, or cannot write. It repeats this message while that lasts.
+    case lowSpace
     /// What the sender has found out about a data directory.
     case directory(ReplicaIdentity, DirectoryFinding)
     /// Tells the receiver that it is not a member after `slot`, and that the sender withholds new slots from it.

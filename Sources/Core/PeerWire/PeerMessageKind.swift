@@ -47,6 +47,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case probe = 82
     case probeReply = 83
     case probeRequest = 84
+    case lowSpace = 85
 }
 
 extension PeerMessageKind {
@@ -60,6 +61,7 @@ extension PeerMessageKind {
         case .fetchSnapshot: self = .fetchSnapshot
         case .snapshotPiece: self = .snapshotPiece
         case .admission: self = .admission
+        case .lowSpace: self = .lowSpace
         case .directory: self = .directory
         case .removed: self = .removed
         case .standing: self = .standing

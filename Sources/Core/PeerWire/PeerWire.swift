@@ -13,7 +13,8 @@ package enum PeerWire {
     /// the newest version that both support.
     package static let version: UInt16 = 4
     package static let versionMin: UInt16 = 2
-    /// The version that added `PeerMessage.directory`, `PeerMessage.removed` and `PeerMessage.probes`.
+    /// The version that added `PeerMessage.directory`, `PeerMessage.removed`, `PeerMessage.probes` and
+    /// `PeerMessage.lowSpace`.
     package static let versionWithIdentityReports: UInt16 = 4
     /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
     package static let versionWithHistoryChecks: UInt16 = 3
@@ -59,7 +60,7 @@ package enum PeerWire {
             expected = nil
         case .formation:
             expected = nil
-        case .admission:
+        case .admission, .lowSpace:
             expected = 0
         case .directory(let identity, let finding):
             builder.append(littleEndian: identity.replica.rawValue)
@@ -105,7 +106,7 @@ package enum PeerWire {
             try check(actual, is: message.payloadByteCount, at: reader.offset)
         case .probes(let message):
             try check(actual, is: message.payloadByteCount, at: reader.offset)
-        case .digest, .fetchSnapshot, .admission, .standing, .synced, .history, .directory, .removed:
+        case .digest, .fetchSnapshot, .admission, .standing, .lowSpace, .synced, .history, .directory, .removed:
             try check(actual, is: 0, at: reader.offset)
         case .snapshotPiece:
             try check(actual, isAtMost: Limits.snapshotPieceByteCountMax, at: reader.offset)
@@ -135,7 +136,8 @@ package enum PeerWire {
         }
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
-            .readIndexReply, .askLease, .lease, .touches, .standing, .synced, .activity, .confirmation, .succession,
+            .readIndexReply, .askLease, .lease, .touches, .standing, .lowSpace, .synced, .activity, .confirmation,
+            .succession,
             .probeReply, .probeRequest:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,

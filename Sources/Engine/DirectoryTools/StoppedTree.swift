@@ -286,7 +286,7 @@ package final class StoppedTree {
     /// - Parameter commandCount: the number of commands since the last call.
     func writeCheckpointIfLarge(after commandCount: Int = 1) throws(EngineError) {
         changeCount += commandCount
-        let isDue = changeCount >= CheckpointSchedule.commandCountDue(storeByteCount: store.usedByteCount)
+        let isDue = changeCount >= WriteLoad.commandCountDue(storeByteCount: store.usedByteCount)
         if isScratch, isDue || tree.activeByteCount >= Limits.deltaByteCountCheckpoint { try writeCheckpoint() }
     }
 
@@ -297,7 +297,7 @@ package final class StoppedTree {
         let delta = tree.freeze()
         // Release the previous checkpoint's pages, so that they do not add to the peak memory of this one.
         store.trimResidentPages()
-        try EngineError.ofStore { () throws(StoreError) in try store.writeCheckpoint(delta) }
+        _ = try EngineError.ofStore { () throws(StoreError) in try store.writeCheckpoint(delta) }
         store.trimResidentPages()
         do throws(StorageFault) {
             try tree.dropFrozen()

@@ -50,6 +50,8 @@ package struct EngineOptions: Sendable {
     package var undurableByteCountMax = Limits.undurableByteCountMax
     /// The number of verified snapshots to keep.
     package var snapshotCountKept = 3
+    /// Whether writes that grow the tree are refused while deletes still have room; see `DiskSpace`.
+    package var reservesDiskSpace = true
     /// If false, the caller runs checkpoints, snapshots and scrubs with `ReplicaEngine.stepMaintenance`.
     package var runsMaintenanceThreads = true
     /// Whether requests pass through a `Lookahead` even if the store is small enough for the page cache.

@@ -17,14 +17,16 @@ extension ReplicaEngine {
         records.retryMembership()
         takeDurable()
         links.flush()
-        receiver.switchIfRecorded(isStoreIdle: checkpointer.isIdle && reads.isIdle) { continueFromSnapshot(at: $0) }
+        if receiver.isInstalling {
+            receiver.switchIfRecorded(isStoreIdle: jobs.isIdle && reads.isIdle) { continueFromSnapshot(at: $0) }
+        }
         if resumes {
             deferred.resume()
             stepDeferredWork()
         }
         applyChosen()
         if let failure = log.failure { stop("the transaction log failed: \(failure)") }
-        checkpointer.startDueWork()
+        jobs.startDueWork()
         forwarder.sendUnsent()
         proposeWaiting()
         endIteration()
@@ -34,15 +36,15 @@ extension ReplicaEngine {
     func processMaintenance() {
         for outcome in maintenance.takeOutcomes() {
             switch outcome {
-            case .checkpoint(let result): checkpointer.checkpointEnded(result)
-            case .upkeep(let result): checkpointer.upkeepStepEnded(result)
-            case .snapshot(let result, let isOwn, let done):
-                if isOwn, case .success = result { healthMonitor.snapshotTaken() }
-                checkpointer.snapshotEnded(result, isOwn: isOwn, done)
+            case .checkpoint(let slot, let result, let time): jobs.checkpointEnded(slot, result, nanoseconds: time)
+            case .step(let step, let result, let time): jobs.stepEnded(step, result, nanoseconds: time)
+            case .snapshot(let result, let files):
+                if case .success = result { healthMonitor.snapshotTaken() }
+                jobs.snapshotEnded(result, files: files)
             case .scrub(let findings): scrubber.ended(findings)
             case .pieceWritten(let failure): receiver.pieceWritten(failure)
             case .prepared(let prepared): receiver.storeIsPrepared(prepared)
-            case .offered(let answer, let request): snapshotSender.finished(answer, request, source: checkpointer)
+            case .offered(let answer, let request): snapshotSender.finished(answer, request, source: jobs)
             case .peersUnsaved(let error): peerMemory.writeFailed(error)
             case .done: break
             }
@@ -145,7 +147,7 @@ extension ReplicaEngine {
         deliver(observer)
         if !done.isLast { deferred.yield() }
         // A checkpoint that has waited starts before the next slot can be split too.
-        if done.isLast, isContinued { checkpointer.startDueWork() }
+        if done.isLast, isContinued { jobs.startDueWork() }
         return 1 + done.cost
     }
 
@@ -158,7 +160,7 @@ extension ReplicaEngine {
         if let batch { barriers.release(before: batch) }
         output.removeAll()
         delivery.reset()
-        let isTimed = checkpointer.schedule.isWorthTiming(bytes: bytes.count)
+        let isTimed = scheduler.load.isWorthTiming(bytes: bytes.count)
         deferred.slotNanoseconds = isTimed ? 0 : nil
         return true
     }
@@ -193,8 +195,8 @@ extension ReplicaEngine {
                 $0.commandVersion
             )
         }
-        checkpointer.schedule.noteLoaded(rowCount: rowCount)
-        checkpointer.schedule.noteApplied(
+        scheduler.load.noteLoaded(rowCount: rowCount)
+        scheduler.load.noteApplied(
             commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
             nanoseconds: deferred.slotNanoseconds)
         digests.history.add(batch, in: slot)
@@ -238,7 +240,7 @@ extension ReplicaEngine {
         versions.follow(version, since: slot)
         slots.skip(through: slot)
         membership.readList()
-        (diagnostics.counters.storeCorruption, diagnostics.counters.lastSnapshotError) = (nil, nil)
+        diagnostics.counters.storeCorruption = nil
         delivery.reset()
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))
         barriers.removeAll()
@@ -247,9 +249,9 @@ extension ReplicaEngine {
         digests.reset()
         for gateway in gateways.all { gateway.commandsDropped() }
         intake.noteCongestion()
-        checkpointer.installed(slot: slot)
+        jobs.installed(slot: slot)
         step { $0.installed(through: slot, memberships, into: &$1) }
         _ = try? log.append(chosenThrough: slot)
-        checkpointer.releaseLog()
+        jobs.releaseLog()
     }
 }

@@ -23,6 +23,9 @@ extension ReplicaEngine {
     /// Whether even the smallest write would be rejected with `SubmitResult.diskFull`.
     package var refusesWrites: Bool { intake.refusesWrites }
 
+    /// Whether clients should use another server, because this one cannot write and the others can.
+    package var isSidelined: Bool { capacity.isSidelined }
+
     /// The number of the batch that is currently collecting commands. Commands submitted while it has the same value
     /// share a slot.
     package var batchNumber: UInt64 { intake.batchNumber }
@@ -75,11 +78,16 @@ extension ReplicaEngine {
             ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? log.sessionsRoomByteCount : 0)
         guard refusal == .accepted else { return refusal }
         if isWrite, capacity.isStuck { return .diskFull }
+        let operation = OpCode(rawValue: kind)
+        if isWrite, !capacity.admitsGrowth(byteCount: intake.proposals.byteCount + body.byteCount),
+            operation.mayGrowTree(body)
+        {
+            return .diskFull
+        }
         if !isClustered, commandVersion < options.commandVersionMax {
             versions.want(CommandVersion.needed(by: kind, body))
         }
         let header = CommandHeader(kind: kind, session: session, attachment: attachment, sequence: sequence)
-        let operation = OpCode(rawValue: kind)
         if operation != .setData, TicketAdmission.applies(to: operation, body) {
             let rewritten = shared.withLock { TicketAdmission.rewrite(operation, body, identities: identities, &$0) }
             intake.take(header, identities: identities, body: rewritten.bytes)

@@ -50,28 +50,34 @@ extension ReplicaEngine {
             closedStore: ClosedDiskStore(), wake: onProgress)
     }
 
-    /// Takes a snapshot that holds all writes acknowledged so far.
-    ///
-    /// - Parameters:
-    ///   - path: the file, which may replace only another snapshot; nil for a snapshot in the data directory.
-    ///   - done: called on the driver's thread.
-    package func requestSnapshot(
-        to path: String?, done: @escaping @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void
-    ) {
+    /// Takes a snapshot in the data directory that holds all writes acknowledged so far. `done` is called on the driver's
+    /// thread.
+    package func requestSnapshot(done: @escaping @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void) {
         if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
-        checkpointer.requestSnapshot(to: path.map { FilePath($0) }, through: begunSlot, done: done)
+        jobs.requestSnapshot(through: begunSlot, done: done)
     }
+
+    /// Verifies all files. `done` receives the findings on the driver's thread.
+    package func requestScrub(done: @escaping @Sendable (Result<[String], MaintenanceFailure>) -> Void) {
+        if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
+        jobs.requestScrub(done: done)
+    }
+
+    package func status(of job: Job) -> JobStatus { jobs.status(of: job) }
+
+    /// - Returns: false if the job is not running.
+    package func cancel(_ job: Job) -> Bool { jobs.cancel(job) }
 
     /// Rewrites the store without its free space, while the engine serves. `done` is called on the engine's thread.
     package func requestCompaction(done: @escaping @Sendable (Result<CompactionReport, MaintenanceFailure>) -> Void) {
         if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
-        checkpointer.requestCompaction(done: done)
+        jobs.requestCompaction(done: done)
     }
 
     /// Starts a checkpoint soon, even if none is due.
     package func requestCheckpoint() {
-        checkpointer.schedule.isRequested = true
-        checkpointer.startDueWork()
+        scheduler.isCheckpointRequested = true
+        jobs.startDueWork()
     }
 
     /// Replaces a store that is corrupt, or differs from those of the other replicas, with a peer's snapshot. A standalone
@@ -96,7 +102,7 @@ extension ReplicaEngine {
         consensus.feed { $0.storageFailed(into: &$1) }
         sender.sendEffects()
         if consensus.follow(.none, ballot: .none) { forwarder.leaderChanged() }
-        checkpointer.failRequests(reason)
+        jobs.failRequests(reason)
         for gateway in gateways.all { gateway.engineStopped(reason) }
     }
 
@@ -110,11 +116,11 @@ extension ReplicaEngine {
         finishBegunSlot()
         reads.stop()
         shared.endLoads()
-        checkpointer.failRequests("cancelled because the store was closed")
-        scrubber.cancel()
+        jobs.cancelForShutdown()
         receiver.cancel()
         maintenance.stop()
         processMaintenance()
+        jobs.failRequests("cancelled because the store was closed")
         receiver.close()
         peerMemory.close()
         journal?.stop()
@@ -148,7 +154,7 @@ extension ReplicaEngine {
                 // Wait for a slow disk or a running checkpoint, but not for a full or hanging disk.
                 let isProgress = progress.wait(nanoseconds: 1_000_000_000)
                 idleSecondCount = isProgress ? 0 : idleSecondCount + 1
-                if !isProgress, log.status.isShortOfSpace || checkpointer.schedule.retryTick != nil { return }
+                if !isProgress, log.status.isShortOfSpace || scheduler[.checkpoint].lastFailure != nil { return }
                 if idleSecondCount == Self.hangSecondCountMax { return }
             } else {
                 log.stepWriter()
@@ -178,7 +184,7 @@ extension ReplicaEngine {
     /// Writes the in-memory deltas to the store on this thread. Returns the error message if that fails.
     private func lastCheckpoint() -> String? {
         do throws(MaintenanceFailure) {
-            guard appliedSlot > checkpointer.schedule.checkpointSlot else { return nil }
+            guard appliedSlot > scheduler.checkpointSlot else { return nil }
             // A store without runs stays so, because the operator may be stopping it to roll back.
             let allowsRuns = versions.allowsRuns() && store.hasRuns
             guard !deferred.isWithinSlot else { return "a slot is partly applied; the next start will replay it" }

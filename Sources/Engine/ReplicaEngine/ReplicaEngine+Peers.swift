@@ -78,9 +78,10 @@ extension ReplicaEngine {
         case .fetchSnapshot(let after, let name, let offset):
             snapshotSender.receive(
                 SnapshotOffers.PieceRequest(receiver: peer, after: after, name: name, offset: offset),
-                source: checkpointer)
+                source: jobs)
         case .snapshotPiece(let name, let offset): receiver.receive(payload, of: name, at: offset, from: peer)
         case .formation: break
+        case .lowSpace: capacity.peers.receiveLowSpace(from: peer)
         case .admission: admission.receiveRequest(from: sender)
         case .directory(let directory, let finding): directories.receive(finding, of: directory)
         case .removed(let slot): membership.noteRemoval(asOf: slot, from: peer)

@@ -37,7 +37,7 @@ extension ReplicaEngine {
         }
         if isClustered { clusterTick() }
         stepDeferredWork()
-        checkpointer.tick()
+        jobs.tick()
         if let notice = journal?.takeNotice() { diagnostics.log(notice) }
         if stopReason == nil { noteStoreSize() }
     }
@@ -69,6 +69,7 @@ extension ReplicaEngine {
         cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
         handover.tick()
         reports.tick()
+        capacity.clusterTick(now: time.now)
         digests.tick()
         peerMemory.tick()
         admission.tick()

@@ -67,12 +67,14 @@ package final class ReplicaEngine {
     let versions: CommandVersions
     let acls: ACLChecks
     let records: RecordLog
+    let scheduler: MaintenanceScheduler
     let scrubber: Scrubber
     let receiver: SnapshotReceiver
     let snapshotSender: SnapshotSender
     let deferred: DeferredWork
-    let checkpointer: Checkpointer
+    let jobs: BackgroundJobs
     let digests: DigestExchange
+    let reports: ProgressReports
     let capacity: WriteCapacity
     let intake: CommandIntake
     let hosts: SessionHosts
@@ -86,7 +88,6 @@ package final class ReplicaEngine {
     let reaper: Reaper
     let delivery: Delivery
     let barriers: Barriers
-    let reports: ProgressReports
     let directories: KnownDirectories
     let positions: SyncedPositions
     let peerMemory: PeerMemory
@@ -111,23 +112,23 @@ package final class ReplicaEngine {
             options, diagnostics, faults, directory, links, consensus, slots, cluster, tree: shared)
         acls = ACLChecks(shared, versions, setting: options.aclSetting)
         records = RecordLog(options, faults, log, journal, consensus, slots, cluster, versions)
-        scrubber = Scrubber(time, diagnostics, faults, directory, log, store, maintenance, parts: parts)
+        scheduler = MaintenanceScheduler(options)
+        scrubber = Scrubber(time, diagnostics, faults, slots, scheduler, parts: parts)
         receiver = SnapshotReceiver(
             time, diagnostics, faults, directory, log, store, shared, maintenance, links, consensus, slots, cluster,
             gateways, scrubber, commandVersionMax: options.commandVersionMax)
         snapshotSender = SnapshotSender(time, diagnostics, maintenance, links, slots, cluster, directory: directory)
         deferred = DeferredWork(diagnostics, shared, wake: parts.wake)
-        let jobs = StoreJobs(
-            store, journal, maintenance, cluster, snapshots: directory.snapshots,
-            snapshotCountKept: options.snapshotCountKept, wallClock: parts.wallClock)
-        let upkeep = StoreUpkeep(time, diagnostics, faults, store, shared, maintenance)
-        checkpointer = Checkpointer(
-            options, time, diagnostics, faults, log, store, shared, slots, versions, records, scrubber, receiver,
-            snapshotSender, deferred, jobs, upkeep, parts: parts)
+        jobs = BackgroundJobs(
+            time, diagnostics, faults, slots, cluster, versions, records, scheduler, scrubber, receiver, snapshotSender,
+            deferred, parts: parts)
         let history = HistoryExchange(diagnostics, faults, directory, links, slots, cluster)
         digests = DigestExchange(
             time, diagnostics, faults, directory, shared, links, consensus, slots, cluster, receiver, deferred, history)
-        capacity = WriteCapacity(options, diagnostics, faults, log, slots, cluster, records, checkpointer)
+        reports = ProgressReports(time, log, links, consensus, slots, cluster, records, receiver)
+        capacity = WriteCapacity(
+            diagnostics, faults, log, slots, cluster, records, scheduler, jobs, PeerSpace(time, links, cluster, reports)
+        )
         intake = CommandIntake(consensus, cluster, gateways, records, capacity)
         hosts = SessionHosts(shared, cluster)
         sender = ConsensusSender(options, time, faults, links, consensus, slots, cluster, records, hosts)
@@ -143,7 +144,6 @@ package final class ReplicaEngine {
         reaper = Reaper(time, diagnostics, shared, slots, cluster, versions, intake, clock)
         delivery = Delivery(diagnostics, output, cluster, gateways, acls, deferred, forwarder, sessions)
         barriers = Barriers(time, consensus, slots, gateways, intake, delivery, runNumber: parts.runNumber)
-        reports = ProgressReports(time, log, links, consensus, slots, cluster, records, receiver)
         directories = KnownDirectories(diagnostics, links, consensus, cluster)
         positions = SyncedPositions(replay, diagnostics, faults, directory, log, links, consensus, cluster)
         peerMemory = PeerMemory(

@@ -5,7 +5,6 @@ import Logging
 import NIOCore
 import PeerTransport
 import ReplicaEngine
-import ZnodeTree
 
 /// Requests from `aviaryctl` over the control socket; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
@@ -16,7 +15,7 @@ extension ZooKeeperServer {
 
     private func answer(to request: ControlMessage) -> EventLoopFuture<ControlMessage> {
         switch request["command"] {
-        case "compact": return compact()
+        case "compact", "scrub", "jobs": return JobRequests(engine: engine, eventLoop: eventLoop).answer(to: request)
         case "status": return eventLoop.makeSucceededFuture(status())
         case "cluster": return eventLoop.makeSucceededFuture(describeCluster())
         case "change-cluster": return changeCluster(request)
@@ -87,19 +86,6 @@ extension ZooKeeperServer {
         }
         gateway.asOneTurn { engine.discardTornWrites() }
         return listing
-    }
-
-    private func compact() -> EventLoopFuture<ControlMessage> {
-        let promise = eventLoop.makePromise(of: ControlMessage.self)
-        engine.requestCompaction { result in
-            switch result {
-            case .success(let report):
-                promise.succeed(
-                    ControlMessage(("before", "\(report.formerByteCount)"), ("after", "\(report.byteCount)")))
-            case .failure(let failure): promise.succeed(.failure(failure.message))
-            }
-        }
-        return promise.futureResult
     }
 }
 

@@ -284,11 +284,35 @@ package final class DurableLog: @unchecked Sendable {
     package func retain(checkpoint: Slot, snapshot: Slot) {
         shared.locked {
             shared.catalog.dropIndexes(through: checkpoint)
+            let affordable = shared.budget.optionalSegmentCount * shared.usualSegmentByteCount
             shared.catalog.retire(
-                through: min(checkpoint, snapshot), tailByteCount: shared.options.retainedTailByteCount)
+                through: min(checkpoint, snapshot), tailByteCount: min(shared.options.retainedTailByteCount, affordable)
+            )
         }
         shared.preparerWake.signal()
         archiver?.note(snapshot: snapshot)
+    }
+
+    /// - Returns: whether the limits have changed. The caller must then call `retain`.
+    package func limit(to budget: LogBudget) -> Bool {
+        let abandons = budget.optionalSegmentCount == 0 && archiver?.failure != nil
+        return shared.locked {
+            defer { (shared.budget, shared.abandonsUnarchived) = (budget, abandons) }
+            return shared.budget != budget || shared.abandonsUnarchived != abandons
+        }
+    }
+
+    /// The size of the next segment. Thread-safe.
+    package var segmentByteCount: Int { shared.locked { shared.usualSegmentByteCount } }
+
+    /// The size of the segments that a snapshot of `slot` would make obsolete, and the snapshot of `former` does not.
+    package func byteCount(releasedBy slot: Slot, after former: Slot) -> Int {
+        shared.locked { () throws(Never) -> Int in
+            zip(shared.catalog.live, shared.catalog.live.dropFirst()).reduce(0) { sum, pair in
+                let last = pair.1.highestSlotBefore
+                return former < last && last <= slot ? sum + Int(pair.0.header.segmentByteCount) : sum
+            }
+        }
     }
 
     /// The size of the full segments that began after `slot` was written.

@@ -112,8 +112,8 @@ internal import Synchronization
         var flags = UInt32(MDB_NOSUBDIR | MDB_NOTLS)
         if !options.readsAhead { flags |= UInt32(MDB_NORDAHEAD) }
         if options.isReadOnly { flags |= UInt32(MDB_RDONLY) }
-        try check(
-            unsafe mdb_env_set_mapsize(pointer, AddressSpace.fitting(options.mapByteCount)), "reserve the map", path)
+        let mapByteCount = options.reducesMap ? AddressSpace.fitting(options.mapByteCount) : options.mapByteCount
+        try check(unsafe mdb_env_set_mapsize(pointer, mapByteCount), "reserve the map", path)
         try check(unsafe mdb_env_set_maxdbs(pointer, UInt32(options.databaseCountMax)), "reserve databases", path)
         try check(unsafe mdb_env_set_maxreaders(pointer, UInt32(options.readerCountMax)), "reserve readers", path)
         try check(unsafe aviary_lmdb_open_exclusive(pointer, path, flags, 0o600), "open", path)
@@ -126,6 +126,8 @@ package struct EnvironmentOptions: Sendable {
     /// The address space to reserve, which is also the maximum file size. It is reduced if it does not fit. The default
     /// is large because a reservation costs no memory, and LMDB cannot grow a map while transactions are open.
     package var mapByteCount = 1 << 40
+    /// False for the copy of an open file, which needs a map of the same size.
+    package var reducesMap = true
     /// The maximum number of named databases.
     package var databaseCountMax = 60
     /// The maximum number of concurrent read transactions.
@@ -148,13 +150,16 @@ enum AddressSpace {
     /// A multiple of every machine's page size.
     private static let unit = 65_536
 
-    /// Halves the wanted size until twice that much address space is available. A machine with 39-bit addresses has
-    /// only 512 GiB, and a process may be limited to less. The factor of two leaves space for building a second store
-    /// while the first is open, and for the rest of the process.
+    /// What the rest of the process may still map, mostly for the stacks and allocator arenas of its threads.
+    private static let spareByteCountMax = 2 << 30
+
+    /// Reduces the wanted size until two such maps fit with space to spare, because a compaction builds a second store. A
+    /// machine with 39-bit addresses has only 512 GiB, and a process may be limited to less.
     static func fitting(_ wanted: Int) -> Int {
-        var byteCount = max(wanted, byteCountMin)
-        while byteCount > byteCountMin, byteCount > Int.max / 2 || aviary_lmdb_has_room(2 * byteCount) == 0 {
-            byteCount /= 2
+        var byteCount = min(max(wanted, byteCountMin), Int.max / 4)
+        while byteCount > byteCountMin, aviary_lmdb_has_room(2 * byteCount + min(2 * byteCount, spareByteCountMax)) == 0
+        {
+            byteCount = max(byteCount - byteCount / 16, byteCountMin)
         }
         return byteCount / unit * unit
     }

@@ -14,29 +14,13 @@ package struct StoreStatus: Sendable {
     package var runCount = 0
     package var mergeStepCount: UInt64 = 0
     package var compactionCount: UInt64 = 0
-    /// Write transactions ever committed to this file.
-    package var transactionCount: UInt64 = 0
     package var readerCount = 0
     /// The age of the oldest read transaction. It has prevented page reuse for that long.
     package var oldestReaderNanoseconds: UInt64 = 0
-    /// The checkpoint that is being written.
-    package var current: CurrentCheckpoint?
     /// The last checkpoint that was written by this process.
     package var last: WrittenCheckpoint?
-    package var checkpointCount: UInt64 = 0
-    package var failedCheckpointCount: UInt64 = 0
-    /// The error of the last checkpoint; nil if it succeeded.
-    package var failure: StoreError?
 
     package init() {}
-
-    /// A checkpoint in progress.
-    package struct CurrentCheckpoint: Sendable {
-        package var slot: Slot
-        package var rowCount: Int
-        package var rowCountTotal: Int
-        package var elapsedNanoseconds: UInt64
-    }
 }
 
 /// A checkpoint that is durable.

@@ -9,35 +9,28 @@ internal import ZnodeTree
 final class StoreWriter: @unchecked Sendable {
     private(set) var file: StoreFile
     private(set) var compaction: Compaction?
-    private(set) var plan = MaintenancePlan()
+    private(set) var shape = StoreShape()
     private let directory: FilePath
     private let options: ZnodeStoreOptions
     private var retired: [RetiredFile] = []
     /// Whether the rename that ended a compaction may not be durable yet. A crash would then bring back the old file.
     private var needsDirectorySync = false
-    /// Whether the last step was a merge step. Merging and compacting take turns.
-    private var didMerge = false
     /// The used share of the leaf pages of `nodes`: at the last sample, and as a compaction leaves it.
     private var fill = (current: 1.0, packed: StoreWriter.packedFillMax)
 
     private static let packedFillMax = 0.85
     private static let fillSampleCount = 32
 
-    /// The free disk space that a compaction must leave for the transaction log.
-    private static let spareByteCount = 128 * 1_048_576
-
     init(_ file: StoreFile, in directory: FilePath, _ options: ZnodeStoreOptions) throws(StoreError) {
         self.file = file
         self.directory = directory
         self.options = options
-        plan.tuning = options.tuning
-        plan.lastRunTime = MonotonicClock.nanoseconds
         try measure()
     }
 
     private var location: FilePath { StoreFiles.data(in: directory) }
 
-    func write(_ delta: Delta, allowsRuns: Bool, progress: (_ rowCount: Int) -> Void) throws(StoreError) -> Written {
+    func write(_ delta: Delta, allowsRuns: Bool, progress: (_ rowCount: Int) -> Bool) throws(StoreError) -> Written {
         try syncDirectoryIfNeeded()
         let written = try CheckpointWriter.write(
             delta, to: file, allowsRuns: allowsRuns, upTo: .end, progress: progress)
@@ -46,10 +39,9 @@ final class StoreWriter: @unchecked Sendable {
             compaction.write { () throws(StoreError) in
                 _ = try CheckpointWriter.write(
                     delta, to: compaction.target, allowsRuns: allowsRuns, upTo: compaction.position
-                ) { _ in }
+                ) { _ in true }
             }
         }
-        plan.noteCheckpoint(written.counts, now: MonotonicClock.nanoseconds)
         // The checkpoint is durable. If its runs cannot be read, the next reader reports that.
         sampleFill()
         try? measure()
@@ -58,43 +50,47 @@ final class StoreWriter: @unchecked Sendable {
 
     typealias Written = (counts: CheckpointCounts, commitNanoseconds: UInt64)
 
-    /// Does one step of background work, if any is due.
-    ///
-    /// - Parameter compacts: begins a compaction even if it would gain little.
-    /// - Returns: the bytes written to the store's file, and the result of a compaction that this step completed.
-    func maintain(compacts: Bool) throws(StoreError) -> (byteCount: Int, compaction: CompactionReport?) {
-        let now = MonotonicClock.nanoseconds
+    func perform(_ step: StoreStep) throws(StoreError) -> StoreWork {
         defer { try? measure() }
-        releaseRetired(now: now)
-        if compaction == nil, compacts || plan.isCompactionDue(now: now) { try beginCompaction(now: now) }
-        // A compaction copies the runs' rows too, so the merge then runs only when it is late.
-        didMerge = compaction == nil ? plan.isMergeDue(now: now) : plan.lateness > 0 && !didMerge || plan.isOverdue
-        if didMerge, !plan.isTargetLater {
+        switch step {
+        case .merge:
             defer {
                 file.didCommit(at: location)
-                if plan.runCount > 0, (try? file.runSet(file.beginReading())) == nil { sampleFill() }
+                if !shape.backlog.runs.isEmpty, (try? file.runSet(file.beginReading())) == nil { sampleFill() }
             }
-            return (try RunMerge.step(file), nil)
-        }
-        guard let compaction else { return (0, nil) }
-        do throws(StoreError) {
-            return (0, try advance(compaction))
-        } catch {
-            self.compaction = nil
-            plan.postponeCompaction(now: now)
-            throw error
+            return StoreWork(byteCount: try RunMerge.step(file))
+        case .compact:
+            return try advanceCompaction(byteCount: options.tuning.bytesPerCompactionStep) {
+                compaction throws(StoreError) in
+                try compaction.step(file)
+            }
+        case .mergeCopy:
+            return try advanceCompaction(byteCount: 0) { compaction in
+                compaction.write { () throws(StoreError) in _ = try RunMerge.step(compaction.target) }
+            }
+        case .abandonCompaction:
+            compaction = nil
+            return StoreWork(byteCount: 0)
+        case .release:
+            for index in retired.indices.reversed() where retired[index].release() { retired.remove(at: index) }
+            let isBlocked = !retired.isEmpty && retired.allSatisfy(\.isInUse)
+            return StoreWork(byteCount: isBlocked ? 0 : RetiredFile.byteCountPerStep)
         }
     }
 
-    private func advance(_ compaction: Compaction) throws(StoreError) -> CompactionReport? {
-        if didMerge {
-            compaction.write { () throws(StoreError) in _ = try RunMerge.step(compaction.target) }
-        } else {
-            try compaction.step(file)
-        }
-        if let failure = compaction.failure { throw Self.abandoned(failure) }
-        guard compaction.position.section == .end else { return nil }
-        try RunVerifier.countRows(StoreView(file))
+    /// Any error ends the compaction, and removes its file.
+    private func advanceCompaction(byteCount: Int, _ work: (Compaction) throws(StoreError) -> Void) throws(StoreError)
+        -> StoreWork
+    {
+        let running = if let begun = compaction.take() { begun } else { try beginCompaction() }
+        try work(running)
+        if let failure = running.failure { throw Self.abandoned(failure) }
+        if running.isVerified { return StoreWork(byteCount: byteCount, compaction: try adopt(running)) }
+        compaction = running
+        return StoreWork(byteCount: byteCount)
+    }
+
+    private func adopt(_ compaction: Compaction) throws(StoreError) -> CompactionReport {
         let fileSystem = RealFileSystem()
         let handle = try? fileSystem.open(location, [.write]) as? RealFile
         do throws(FileError) {
@@ -104,7 +100,7 @@ final class StoreWriter: @unchecked Sendable {
         }
         compaction.target.environment.takeName(of: file.environment)
         retired.append(RetiredFile(exchange(&file, with: compaction.target), handle: handle))
-        (self.compaction, needsDirectorySync, plan.releaseTime) = (nil, true, 0)
+        needsDirectorySync = true
         // Some row sizes pack badly. Remembering that keeps one compaction from causing the next.
         fill.packed = min(compaction.fill ?? 1, Self.packedFillMax)
         sampleFill()
@@ -113,9 +109,9 @@ final class StoreWriter: @unchecked Sendable {
         return CompactionReport(formerByteCount: compaction.formerByteCount, byteCount: file.usedByteCount)
     }
 
-    private func beginCompaction(now: UInt64) throws(StoreError) {
+    private func beginCompaction() throws(StoreError) -> Compaction {
         do throws(StoreError) {
-            let needed = (plan.liveByteCount - plan.sparseByteCount) / 4 * 5 + Self.spareByteCount
+            let needed = shape.copyByteCountMax + 1_048_576
             let free = try StoreError.ofFiles { () throws(FileError) in try options.fileSystem.freeByteCount(directory)
             }
             guard free >= needed else {
@@ -123,9 +119,8 @@ final class StoreWriter: @unchecked Sendable {
                     .outOfSpace, file.path,
                     "\(needed >> 20) MiB of free space are needed, and \(free >> 20) MiB are free")
             }
-            compaction = try Compaction(of: file, in: directory, options)
+            return try Compaction(of: file, in: directory, options)
         } catch {
-            plan.postponeCompaction(now: now)
             throw Self.abandoned(error)
         }
     }
@@ -142,12 +137,6 @@ final class StoreWriter: @unchecked Sendable {
         needsDirectorySync = false
     }
 
-    private func releaseRetired(now: UInt64) {
-        guard let time = plan.releaseTime, now >= time else { return }
-        for index in retired.indices.reversed() where retired[index].release() { retired.remove(at: index) }
-        plan.releaseTime = retired.isEmpty ? nil : retired.allSatisfy(\.isInUse) ? now + 100_000_000 : now
-    }
-
     /// LMDB merges pages only when they are three quarters empty, so the number of pages overstates the rows' size.
     private func sampleFill() {
         guard let transaction = try? file.beginReading() else { return }
@@ -155,53 +144,52 @@ final class StoreWriter: @unchecked Sendable {
             ofDatabaseNamed: StoreDatabases.nodesName, sampleCount: Self.fillSampleCount)
     }
 
-    /// Updates the plan from the newest state. This also loads the filter of a new run, so that no reader has to.
+    /// Updates the shape from the newest state. This also loads the filter of a new run, so that no reader has to.
     private func measure() throws(StoreError) {
-        let own = try StoreShape(file)
-        let target = compaction.flatMap { try? StoreShape($0.target) }
-        plan.runCount = own.runCount
-        plan.liveByteCount = own.liveByteCount
-        plan.sparseByteCount = Int(Double(own.leafByteCount) * (1 - min(fill.current / fill.packed, 1) * own.liveShare))
-        plan.usedByteCount = file.usedByteCount
-        plan.isCompacting = compaction != nil
-        plan.isTargetLater = target.map { $0.lateness > max(own.lateness, 0) } ?? false
-        plan.lateness = max(own.lateness, target?.lateness ?? -.infinity)
+        shape.copy = compaction.map {
+            ($0.target.usedByteCount, (try? FileSizes($0.target))?.backlog ?? MergeBacklog())
+        }
+        shape.retiredByteCount = retired.reduce(0) { $0 + $1.byteCount }
+        let sizes = try FileSizes(file)
+        let sparseShare = 1 - min(fill.current / fill.packed, 1) * sizes.liveShare
+        (shape.usedByteCount, shape.liveByteCount, shape.backlog) = (
+            file.usedByteCount, sizes.liveByteCount, sizes.backlog
+        )
+        shape.packedByteCount =
+            sizes.liveByteCount - sizes.sparseChunkByteCount - Int(Double(sizes.leafByteCount) * sparseShare)
     }
 }
 
 /// The sizes of one state of a file.
-private struct StoreShape {
-    var runCount = 0
+private struct FileSizes {
+    var backlog = MergeBacklog()
     /// The size of the pages that hold rows.
     var liveByteCount = 0
     /// The size of the leaf pages of `nodes`.
     var leafByteCount = 0
     /// The share of the rows in `nodes` that remain. Tombstones in runs hide the others.
     var liveShare = 1.0
-    var lateness = -Double.infinity
+    /// What a compaction saves at least in `chunks`, where a packed row takes at most 2 KiB.
+    var sparseChunkByteCount = 0
 
     init(_ file: StoreFile) throws(StoreError) {
         let view = try StoreView(file)
-        func byteCount(_ database: Database, _ pages: (DatabaseStatistics) -> Int = { $0.pageCount }) throws(StoreError)
-            -> Int
-        {
-            do throws(LMDBError) {
-                return min(pages(try view.transaction.statistics(database)), 1 << 32)
-                    * file.environment.pageByteCount
-            } catch {
-                throw StoreError(error)
-            }
+        func statistics(_ database: Database) throws(StoreError) -> DatabaseStatistics {
+            do throws(LMDBError) { return try view.transaction.statistics(database) } catch { throw StoreError(error) }
         }
-        let mainByteCount = try byteCount(file.databases.nodes)
-        leafByteCount = try byteCount(file.databases.nodes) { $0.leafPageCount }
-        liveByteCount = try mainByteCount + byteCount(file.databases.chunks) + byteCount(file.databases.system)
-        guard let table = view.runs?.table else { return }
-        runCount = table.runs.count
-        liveByteCount = table.runs.reduce(liveByteCount) { $0 + $1.byteCount }
-        lateness = table.lateness(mainByteCount: mainByteCount)
-        guard let nodeCount = try? view.meta()?.nodeCount,
-            let rowCount = try? view.transaction.statistics(file.databases.nodes).entryCount
-        else { return }
-        liveShare = min(Double(nodeCount) / Double(max(rowCount, 1)), 1)
+        // A corrupt count must not overflow.
+        func bounded(_ count: Int) -> Int { min(max(count, 0), 1 << 32) }
+        func size(_ pageCount: Int) -> Int { bounded(pageCount) * file.environment.pageByteCount }
+        let (nodes, chunks) = (try statistics(file.databases.nodes), try statistics(file.databases.chunks))
+        backlog.mainByteCount = size(nodes.pageCount)
+        leafByteCount = size(nodes.leafPageCount)
+        liveByteCount =
+            try size(nodes.pageCount) + size(chunks.pageCount) + size(statistics(file.databases.system).pageCount)
+        sparseChunkByteCount = max(size(chunks.leafPageCount) - bounded(chunks.entryCount) * 2_048, 0)
+        guard let runs = view.runs?.table.runs else { return }
+        backlog.runs = runs.map { ($0.rowCount, $0.mergedCount, $0.byteCount) }
+        liveByteCount = runs.reduce(liveByteCount) { $0 + $1.byteCount }
+        guard let nodeCount = try? view.meta()?.nodeCount else { return }
+        liveShare = min(Double(nodeCount) / Double(max(nodes.entryCount, 1)), 1)
     }
 }

@@ -9,8 +9,8 @@ extension ZnodeStore {
     /// Verifies the whole last checkpoint: LMDB's page structure, the row checksums, data stored in chunks, each
     /// parent's count and digest of its children, and the totals in the meta row, which describes the whole tree.
     ///
-    /// May run concurrently with checkpoints and readers. It holds one read transaction, and `LongReads` limits the
-    /// growth of the file meanwhile. For a background scrub, `pace` waits between steps. Memory use is a few pages, one bit per page, and
+    /// May run concurrently with checkpoints and readers. It holds one read transaction, so LMDB reuses no page
+    /// meanwhile. For a background scrub, `pace` waits between steps. Memory use is a few pages, one bit per page, and
     /// eight bytes per znode with large data.
     ///
     /// - Throws: if the verification cannot run or is cancelled. Corruption is returned in the report instead.
@@ -18,12 +18,7 @@ extension ZnodeStore {
     package func verify(_ pace: VerifyPace = .init()) throws(StoreError) -> VerifyReport {
         let start = MonotonicClock.nanoseconds
         let number = readers.enter()
-        longReads.begin(number)
-        defer {
-            longReads.end(number)
-            readers.leave(number)
-        }
-        let pace = hurried(pace, number)
+        defer { readers.leave(number) }
         var report = VerifyReport()
         do throws(StoreError) {
             var transaction: ReadTransaction?
@@ -51,18 +46,6 @@ extension ZnodeStore {
         }
         report.nanoseconds = MonotonicClock.nanoseconds - start
         return report
-    }
-
-    /// Returns a pace that reports no bytes while the file grows too fast, so that a caller who limits the rate does not
-    /// wait.
-    private func hurried(_ pace: VerifyPace, _ reader: Int) -> VerifyPace {
-        var made = pace
-        made.afterStep = { [longReads] progress in
-            var progress = progress
-            if longReads.advance(reader, byteCount: progress.byteCount, passCount: 2) { progress.byteCount = 0 }
-            return pace.afterStep?(progress) ?? true
-        }
-        return made
     }
 
     private func walkPages(

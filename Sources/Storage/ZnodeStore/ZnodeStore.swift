@@ -8,7 +8,7 @@ package import ZnodeTree
 /// The znodes as of the last checkpoint, in one LMDB file. The store is derived from the transaction log, which is the
 /// source of truth.
 ///
-/// One thread writes checkpoints and calls `maintain`. Any number of threads may read, each with its own reader. The article *ZnodeStore*
+/// One thread writes checkpoints and calls `perform`. Any number of threads may read, each with its own reader. The article *ZnodeStore*
 /// covers checkpoints and crashes, and the article *RowFormat* covers the rows.
 // Safe to share: LMDB's environment is thread-safe, and Mutexes and atomics guard the mutable state.
 package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
@@ -21,26 +21,16 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     /// Nil unless that happened when this instance was opened.
     package let conversionNotice: String?
     let readers = ReaderRegistry()
-    let longReads = LongReads()
     /// Locked during each change of the file.
     let writer: Mutex<StoreWriter>
     let state: Mutex<State>
-    /// The number of rows that the current checkpoint has written.
-    let rowsWritten = Atomic(0)
 
     struct State: Sendable {
         var file: StoreFile
-        var plan: MaintenancePlan
-        /// The duration of the last checkpoint or step of maintenance.
-        var workNanoseconds: UInt64 = 0
+        var shape: StoreShape
         var mergeStepCount: UInt64 = 0
         var compactionCount: UInt64 = 0
         var last: WrittenCheckpoint?
-        var checkpointCount: UInt64 = 0
-        var failedCheckpointCount: UInt64 = 0
-        var failure: StoreError?
-        /// The checkpoint in progress, and its start time.
-        var current: (slot: Slot, rowCount: Int, start: UInt64)?
     }
 
     /// The current data file. A compaction replaces it.
@@ -114,7 +104,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         try StoreMarker.check(file)
         if !options.isReadOnly { try file.reserveSlack(at: StoreFiles.data(in: directory)) }
         let writer = try StoreWriter(file, in: directory, options)
-        state = Mutex(State(file: file, plan: writer.plan))
+        state = Mutex(State(file: file, shape: writer.shape))
         self.writer = Mutex(writer)
         self.path = path
         self.directory = directory

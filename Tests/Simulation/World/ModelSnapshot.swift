@@ -15,14 +15,14 @@ enum ModelSnapshot {
 
     /// Writes a snapshot, which is complete and durable on return.
     static func write(
-        _ base: ModelZnodeBase, to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity,
+        _ base: ModelZnodeBase, in snapshots: SnapshotDirectory, identity: DirectoryIdentity,
         time: WallClockTime, fileSystem: any FileSystem
     ) throws -> SnapshotReport {
         let meta = try MetaRow.read(from: base.makeReader()) ?? MetaRow()
         let header = SnapshotHeader(
             cluster: identity.cluster, incarnation: identity.incarnation, slot: meta.appliedSlot, zxid: meta.lastZxid,
             time: time, stateMachineVersion: UInt32(identity.commandVersion))
-        let path = path ?? snapshots.path(of: meta.appliedSlot)
+        let path = snapshots.path(of: meta.appliedSlot)
         // Small blocks let a receiver load some rows before it has the whole file.
         var pace = SnapshotPace()
         pace.blockByteCount = 2_048

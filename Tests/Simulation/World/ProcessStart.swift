@@ -151,6 +151,8 @@ final class ProcessStart {
         options.applyClock = { 0 }
         options.alwaysLooksAhead = world.options.hasSmallSteps && world.options.hasColdPages
         options.scrub = nil
+        // Without the reserve, writes continue until the log is full, as they do under a quota.
+        options.reservesDiskSpace = world.options.seed % 4 < 2
         options.journal = world.feed?.journalOptions
         // The first replica keeps whole slots, so that the others are compared with it.
         if world.options.hasSmallSteps, replica.place > 0 || world.replicas.count == 1 {

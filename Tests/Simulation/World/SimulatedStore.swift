@@ -3,7 +3,7 @@ package import PosixIO
 package import ReplicaEngine
 package import SnapshotFile
 internal import Synchronization
-package import SystemPackage
+internal import SystemPackage
 package import TestDoubles
 package import ZnodeTree
 
@@ -34,30 +34,43 @@ package final class SimulatedStore: EngineStore {
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { base.makeReader() }
 
-    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
+    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+        -> StoreWork
+    {
         try refuseIfCorrupt()
         base.writeCheckpoint(delta)
         if mutant == .tornCheckpoint, base.rows.count > 8 { base.removeRow(at: base.rows.count - 1) }
         if allowsRuns { owedStepCount.add(Int(delta.meta.appliedSlot.rawValue % 5), ordering: .relaxed) }
+        return StoreWork(byteCount: Int(delta.meta.appliedSlot.rawValue % 3) * Self.stepByteCount / 2)
     }
 
-    package var hasRuns: Bool { owedStepCount.load(ordering: .relaxed) > 0 }
-
-    package var maintenanceNeed: MaintenanceNeed {
-        let count = owedStepCount.load(ordering: .relaxed)
-        return count > 2 ? .overdue : count + compactionStepCount.load(ordering: .relaxed) > 0 ? .due : .none
+    package var shape: StoreShape {
+        var shape = StoreShape()
+        // With three runs for each step, the merge is overdue from three steps on.
+        shape.backlog.runs = Array(repeating: (1_000, 0, 1), count: 3 * owedStepCount.load(ordering: .relaxed))
+        if compactionStepCount.load(ordering: .relaxed) > 0 { shape.copy = (0, MergeBacklog()) }
+        return shape
     }
 
-    package func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
+    package func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork {
         try refuseIfCorrupt()
-        if hasRuns { owedStepCount.subtract(1, ordering: .relaxed) }
         let stepCount = compactionStepCount.load(ordering: .relaxed)
-        if stepCount == 0, compacts, let meta = try? MetaRow.read(from: base.makeReader()) {
-            compactionStart.withLock { $0 = meta.appliedSlot }
+        switch step {
+        case .merge: owedStepCount.store(max(owedStepCount.load(ordering: .relaxed) - 1, 0), ordering: .relaxed)
+        case .compact:
+            if stepCount == 0, let meta = try? MetaRow.read(from: base.makeReader()) {
+                compactionStart.withLock { $0 = meta.appliedSlot }
+            }
+            compactionStepCount.store(stepCount > 0 ? stepCount - 1 : 3, ordering: .relaxed)
+        case .abandonCompaction: compactionStepCount.store(0, ordering: .relaxed)
+        case .mergeCopy, .release: break
         }
-        compactionStepCount.store(stepCount > 0 ? stepCount - 1 : compacts ? 3 : 0, ordering: .relaxed)
-        return stepCount == 1 ? CompactionReport(formerByteCount: 0, byteCount: 0) : nil
+        let report = step == .compact && stepCount == 1 ? CompactionReport(formerByteCount: 0, byteCount: 0) : nil
+        return StoreWork(byteCount: Self.stepByteCount, compaction: report)
     }
+
+    /// Large enough that a few checkpoints make a compaction overdue.
+    private static let stepByteCount = 16 * 1_048_576
 
     /// The checkpoint with which the last compaction began.
     var compactedSlot: Slot { compactionStart.withLock { $0 } }
@@ -70,11 +83,12 @@ package final class SimulatedStore: EngineStore {
     }
 
     package func writeSnapshot(
-        to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
+        in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime, _ control: JobControl
     ) throws(MaintenanceFailure) -> SnapshotReport {
+        guard !control.isCancelled else { throw .cancelled }
         do {
             return try ModelSnapshot.write(
-                base, to: path, in: snapshots, identity: identity, time: time, fileSystem: fileSystem)
+                base, in: snapshots, identity: identity, time: time, fileSystem: fileSystem)
         } catch {
             throw MaintenanceFailure("\(error)")
         }
@@ -95,7 +109,6 @@ package final class SimulatedStore: EngineStore {
     }
 
     package func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) -> [String] { [] }
-    package var byteCount: Int { 0 }
     package var metrics: [Metric] { [] }
     package func close() {}
 }

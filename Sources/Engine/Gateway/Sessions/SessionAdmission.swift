@@ -43,6 +43,7 @@ package final class SessionAdmission {
         if engine.isLeftOut { return "this server is not a member of the cluster" }
         if let reason = host.closedReason { return reason }
         if engine.isInstalling { return "this server is installing a snapshot" }
+        if engine.isSidelined { return "this server cannot write to its disk" }
         guard let age = engine.unconfirmedMilliseconds, age > Self.electionMilliseconds else { return nil }
         if engine.mode == .electing { return "no leader is known" }
         return age > staleMillisecondsMax ? "this server is lagging: its data is \(age) ms stale" : nil
@@ -228,7 +229,9 @@ package final class SessionAdmission {
             if connection.wait?.isDelayByServer == true || connection.outbox.hasLargeReads {
                 connection.heardFromClient()
             }
-            if connection.session != .none {
+            if let refusal, engine.isSidelined, connection.lease != nil {
+                redirect(connection, refusal)
+            } else if connection.session != .none {
                 closeIfStale(connection)
             } else if let refusal, connection.phase == .connecting {
                 redirect(connection, refusal)

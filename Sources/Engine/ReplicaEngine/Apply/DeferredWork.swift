@@ -96,18 +96,18 @@ extension ReplicaEngine {
     /// Whether a gateway should hold back a list until the rows of ended sessions have left the deltas. A list
     /// waits only for work in progress, because a checkpoint may be unable to start.
     package func shouldPostpone(_ list: ListAccess, of path: RawSpan) -> Bool {
-        guard deferred.hasBackgroundWork || checkpointer.isWriting else { return false }
+        guard deferred.hasBackgroundWork || jobs.maintainer.isWritingCheckpoint else { return false }
         return shared.withLock { $0.awaitsCleanup(list, of: path) }
     }
 
     func stepDeferredWork() {
         guard deferred.hasBackgroundWork, !isInstalling else { return }
         do throws(StorageFault) {
-            if try deferred.step() >= options.deltaByteCountCheckpoint { checkpointer.schedule.isRequested = true }
+            if try deferred.step() >= options.deltaByteCountCheckpoint { scheduler.isCheckpointRequested = true }
         } catch {
             return storeFailed("reading the store failed while completing a large write: \(error)")
         }
         // A checkpoint that has waited starts before the next slot can defer more work.
-        if !deferred.isPending { checkpointer.startDueWork() }
+        if !deferred.isPending { jobs.startDueWork() }
     }
 }

@@ -40,7 +40,7 @@ extension ReplicaEngine {
     ///   the backup from the transaction log, which must reach that slot.
     package func requestBackup(done: @escaping @Sendable (Result<Backup, MaintenanceFailure>) -> Void) {
         let (slot, fileSystem) = (begunSlot, directory.fileSystem)
-        requestSnapshot(to: nil) { result in
+        requestSnapshot { result in
             switch result {
             case .success(let report):
                 do throws(FileError) {

@@ -32,7 +32,7 @@ final class SnapshotSender {
     func status(now: Tick) -> TransferStatus { requests.status(now: now) }
 
     /// A peer requests a piece of a snapshot.
-    func receive(_ request: SnapshotOffers.PieceRequest, source: Checkpointer) {
+    func receive(_ request: SnapshotOffers.PieceRequest, source: BackgroundJobs) {
         // A request that specifies no snapshot starts a new transfer, so its offset must be 0.
         guard request.name != .none || request.offset == 0 else { return }
         let now = time.now
@@ -66,7 +66,7 @@ final class SnapshotSender {
 
     /// Handles the transfer thread's result for a peer's request: a piece to send, progress in verifying the snapshot,
     /// or no suitable snapshot.
-    func finished(_ answer: SnapshotOffers.Answer, _ request: SnapshotOffers.PieceRequest, source: Checkpointer) {
+    func finished(_ answer: SnapshotOffers.Answer, _ request: SnapshotOffers.PieceRequest, source: BackgroundJobs) {
         let now = time.now
         var status = TransferStatus(step: .writing, peer: request.receiver)
         switch answer {

@@ -12,7 +12,7 @@ struct Maintenance: Sendable {
     let snapshots: MaintenanceThread
     /// Reads all files periodically to detect corruption.
     let scrubs: MaintenanceThread
-    /// The thread that sends and receives snapshots. A peer or a caller is waiting for its work, which must not queue
+    /// The thread that sends and receives snapshots. A peer is waiting for its work, which must not queue
     /// behind a scheduled snapshot.
     let transfers: MaintenanceThread
 
@@ -148,12 +148,10 @@ final class MaintenanceThread: Sendable {
 
 /// The outcome of a maintenance job.
 enum MaintenanceOutcome: Sendable {
-    case checkpoint(Result<CheckpointReport, MaintenanceFailure>)
-    /// A step of merging or compacting the store has ended. The report is that of a compaction that it completed.
-    case upkeep(Result<CompactionReport?, MaintenanceFailure>)
-    case snapshot(
-        Result<SnapshotReport, MaintenanceFailure>, isOwn: Bool,
-        @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void)
+    case checkpoint(Slot, Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64)
+    case step(StoreStep, Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64)
+    /// After a success, the list has the snapshots that remain.
+    case snapshot(Result<SnapshotReport, MaintenanceFailure>, [StoredSnapshot])
     /// The corruption found by a scrub; nil if it was cancelled.
     case scrub(ScrubFindings?)
     /// A piece of a peer's snapshot was written, or the write failed.
@@ -166,12 +164,6 @@ enum MaintenanceOutcome: Sendable {
     case peersUnsaved(FileError?)
     /// The job has no result.
     case done
-}
-
-/// A checkpoint that is durable.
-struct CheckpointReport: Sendable {
-    var slot: Slot
-    var milliseconds: UInt64
 }
 
 /// A snapshot that is durable and was read back.
@@ -200,6 +192,10 @@ package struct MaintenanceFailure: Error, Sendable {
     package var isPermanent = false
     /// Set if a snapshot failed only because no checkpoint could be written: the slot that it was to include.
     package var uncheckpointedSlot: Slot?
+
+    package static let cancelled = MaintenanceFailure("cancelled")
+
+    var isCancellation: Bool { message == Self.cancelled.message }
 
     package init(_ message: String, isOutOfSpace: Bool = false) {
         self.message = message

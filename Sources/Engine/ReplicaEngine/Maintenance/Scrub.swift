@@ -8,38 +8,32 @@ internal import ZnodeTree
 /// Reads the store, the log and the snapshots, in that order and at a limited rate, to find corruption while another
 /// copy of the data still exists.
 ///
-/// It runs on its own thread while the engine serves. `cancel` ends it within a tenth of a second.
-final class Scrub: Sendable {
-    private let bytesPerSecond: Int
-    private let isCancelled = Atomic<Bool>(false)
-    private let cancelled = WakeSignal()
-
-    init(bytesPerSecond: Int) { self.bytesPerSecond = bytesPerSecond }
-
-    func cancel() {
-        isCancelled.store(true, ordering: .releasing)
-        cancelled.signal()
-    }
+/// It runs on its own thread while the engine serves.
+struct Scrub: Sendable {
+    let control: JobControl
+    let bytesPerSecond: Int
 
     /// Runs the scrub.
     ///
     /// - Returns: the corruption found; nil if the scrub was cancelled.
     func run(_ store: any EngineStore, _ log: DurableLog, _ snapshots: SnapshotDirectory) -> ScrubFindings? {
         var findings = ScrubFindings()
+        control.pinsStore.store(true, ordering: .relaxed)
         do throws(MaintenanceFailure) {
             findings.ofStore = try store.scrub { self.rest(afterByteCount: $0) }
         } catch {
             findings.obstacle = error.message
         }
-        findings.ofFiles = scrub(log)
+        control.pinsStore.store(false, ordering: .relaxed)
+        findings.ofLog = scrub(log)
         do throws(SnapshotError) {
-            for slot in try snapshots.slots() where !isCancelled.load(ordering: .acquiring) {
-                try scrub(snapshots, slot, &findings.ofFiles)
+            for slot in try snapshots.slots() where !control.isCancelled {
+                try scrub(snapshots, slot, &findings)
             }
         } catch {
-            findings.ofFiles.append(error.description)
+            findings.obstacle = error.description
         }
-        return isCancelled.load(ordering: .acquiring) ? nil : findings
+        return control.isCancelled ? nil : findings
     }
 
     private func scrub(_ log: DurableLog) -> [String] {
@@ -57,35 +51,43 @@ final class Scrub: Sendable {
     }
 
     private func scrub(
-        _ snapshots: SnapshotDirectory, _ slot: Slot, _ findings: inout [String]
+        _ snapshots: SnapshotDirectory, _ slot: Slot, _ findings: inout ScrubFindings
     ) throws(SnapshotError) {
         do throws(SnapshotError) {
             try snapshots.verify(slot) { self.rest(afterByteCount: $0) }
         } catch {
             // The snapshot may have been deleted in favour of a newer one. Report it only if it still exists.
             let isThere = try snapshots.slots().contains(slot)
-            if isThere, !isCancelled.load(ordering: .acquiring) { findings.append(error.description) }
+            guard isThere, !control.isCancelled else { return }
+            // A corrupt snapshot is removed, so a file that merely cannot be opened or parsed now must not count as one.
+            switch error.kind {
+            case .file(let failure) where failure.operation != .read || failure.isTransient:
+                findings.obstacle = error.description
+            case .newerVersion: findings.obstacle = error.description
+            default: findings.ofSnapshots.append((slot, error.description))
+            }
         }
     }
 
     /// Sleeps to enforce the rate limit. Returns false once the scrub is cancelled.
     private func rest(afterByteCount count: Int) -> Bool {
-        if isCancelled.load(ordering: .acquiring) { return false }
-        let nanoseconds = UInt64(count) * 1_000_000_000 / UInt64(bytesPerSecond)
-        if nanoseconds > 0 { _ = cancelled.wait(nanoseconds: nanoseconds) }
-        return !isCancelled.load(ordering: .acquiring)
+        control.done.add(count, ordering: .relaxed)
+        control.rest(nanoseconds: UInt64(count) * 1_000_000_000 / UInt64(bytesPerSecond))
+        return !control.isCancelled
     }
 }
 
 /// The corruption that a scrub found. Each finding gives the file, the position and the remedy.
 struct ScrubFindings: Sendable {
+    typealias OfSnapshot = (slot: Slot, text: String)
+
     var ofStore: [String] = []
-    /// The findings in the log and the snapshots.
-    var ofFiles: [String] = []
-    /// The reason why the store could not be checked; nil if it was checked.
+    var ofLog: [String] = []
+    var ofSnapshots: [OfSnapshot] = []
+    /// The reason why a file could not be checked; nil if all were checked.
     var obstacle: String?
 
-    var all: [String] { ofStore + ofFiles }
+    var all: [String] { ofStore + ofSnapshots.map(\.text) + ofLog }
 }
 
 /// The schedule and rate of the scrub, which reads all files to detect corruption.
@@ -107,12 +109,4 @@ package struct ScrubOptions: Sendable {
         if wasClean { return intervalMilliseconds / UInt64(count) * UInt64(count - index) }
         return delayMilliseconds + UInt64(index * 2 * byteCount / bytesPerSecond) * 1_000
     }
-}
-
-/// The scheduling state of the scrub.
-struct ScrubSchedule {
-    /// When the next scrub is due.
-    var tick: Tick
-    /// The running scrub, if any.
-    var running: Scrub?
 }

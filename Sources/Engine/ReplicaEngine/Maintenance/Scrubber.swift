@@ -1,64 +1,110 @@
 internal import Consensus
 internal import CoreTypes
 internal import DurableLog
+internal import SnapshotFile
 
-/// Starts each scrub when it is due, and reports its findings.
+/// Runs scrubs, and keeps their findings until the corrupt files are replaced.
 final class Scrubber {
     private let time: DriverClock
     private let diagnostics: Diagnostics
     private let faults: Faults
-    private let directory: DataDirectory
     private let log: DurableLog
     private let store: any EngineStore
-    private let maintenance: Maintenance
-
+    private let snapshots: SnapshotDirectory
+    private let thread: MaintenanceThread
+    private let slots: Slots
+    private let scheduler: MaintenanceScheduler
     private let options: ScrubOptions?
-    @safe @exclusivity(unchecked) private var schedule: ScrubSchedule
+    private let record: ScrubRecord
+    private let wallClock: @Sendable () -> WallClockTime
 
-    /// The delay before the next scrub, after a scrub that could not read the store.
-    private static let retryMilliseconds: UInt64 = 3_600_000
+    /// The control of the last scrub that was begun.
+    private(set) var control = JobControl()
+    /// A scrub answers only the callers that asked before it began.
+    private var waiters: (next: [JobWaiters<[String]>.Completion], current: [JobWaiters<[String]>.Completion]) = (
+        [], []
+    )
+    private(set) var corruptSnapshots: [ScrubFindings.OfSnapshot] = []
+    /// The first finding in the log, and the log's last slot at that time.
+    private var corruptLog: (text: String, slot: Slot)?
 
     init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
-        _ log: DurableLog, _ store: any EngineStore, _ maintenance: Maintenance, parts: EngineParts
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots,
+        _ scheduler: MaintenanceScheduler, parts: EngineParts
     ) {
-        (self.time, self.diagnostics, self.faults, self.directory) = (time, diagnostics, faults, directory)
-        (self.log, self.store, self.maintenance) = (log, store, maintenance)
-        options = parts.options.scrub
-        let wasClean = parts.replay.notices.isEmpty && (parts.replay.log.wasCleanStop || parts.replay.log.isNew)
+        (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
+        (self.scheduler, log, store, thread) = (scheduler, parts.log, parts.store, parts.maintenance.scrubs)
+        (snapshots, options, wallClock) = (parts.directory.snapshots, parts.options.scrub, parts.wallClock)
+        record = ScrubRecord(in: parts.directory.storePath, parts.directory.fileSystem)
+        guard let options else { return }
         let members = parts.consensus.memberships.last?.membership
-        let scrubDelay = options?.firstDelay(
-            wasClean: wasClean, member: members?.index(of: parts.options.replica) ?? 0, of: members?.members.count ?? 1,
-            byteCount: store.byteCount)
-        schedule = ScrubSchedule(tick: time.now.adding(milliseconds: scrubDelay ?? 0))
+        let firstDelay = { (wasClean: Bool) in
+            options.firstDelay(
+                wasClean: wasClean, member: members?.index(of: parts.options.replica) ?? 0,
+                of: members?.members.count ?? 1, byteCount: parts.store.byteCount)
+        }
+        let wasClean = parts.replay.notices.isEmpty && (parts.replay.log.wasCleanStop || parts.replay.log.isNew)
+        let stored = record.delay(at: wallClock())
+        // An overdue scrub waits as one after a crash does, so that servers that start together do not scrub together.
+        let resumed = stored.map { min(max($0, firstDelay(false)), options.intervalMilliseconds) }
+        let delay = wasClean ? resumed ?? firstDelay(true) : firstDelay(false)
+        if delay < stored ?? .max { record.write(delay: delay, at: wallClock()) }
+        scheduler.scrubTick = time.now.adding(milliseconds: delay)
     }
 
-    var isRunning: Bool { schedule.running != nil }
-
-    func cancel() { schedule.running?.cancel() }
-
-    func startIfDue() {
-        guard time.now >= schedule.tick, schedule.running == nil, let options else { return }
-        schedule.tick = time.now.adding(milliseconds: options.intervalMilliseconds)
-        let scrub = Scrub(bytesPerSecond: options.bytesPerSecond)
-        schedule.running = scrub
-        let (store, log, snapshots) = (store, log, directory.snapshots)
-        let job: @Sendable () -> MaintenanceOutcome = { .scrub(scrub.run(store, log, snapshots)) }
-        maintenance.scrubs.perform(job) { .scrub(nil) }
+    /// A finding in a snapshot or a segment that is still in use.
+    var corruptFile: String? {
+        corruptSnapshots.first?.text ?? corruptLog.flatMap { log.firstRetainedSlot > $0.slot ? nil : $0.text }
     }
 
-    /// Records the findings of a scrub.
-    ///
+    /// Forgets the findings in snapshots that were removed or overwritten.
+    func snapshotWritten(_ slot: Slot, files: [StoredSnapshot]) {
+        corruptSnapshots.removeAll { finding in finding.slot == slot || !files.contains { $0.slot == finding.slot } }
+    }
+
+    func request(done: @escaping JobWaiters<[String]>.Completion) {
+        waiters.next.append(done)
+        scheduler.request(.scrub, after: .none)
+    }
+
+    func failRequests(_ failure: MaintenanceFailure) {
+        let all = exchange(&waiters, with: ([], []))
+        for done in all.current + all.next { done(.failure(failure)) }
+    }
+
+    func cancel() { control.cancel() }
+
+    func start() {
+        (control, waiters) = (JobControl(), ([], waiters.next))
+        scheduler.began(.scrub, now: time.now)
+        let (interval, now) = (options?.intervalMilliseconds, wallClock())
+        scheduler.scrubTick = interval.map { time.now.adding(milliseconds: $0) }
+        let scrub = Scrub(control: control, bytesPerSecond: options?.bytesPerSecond ?? .max)
+        thread.perform { [store, log, snapshots, record] in
+            let findings = scrub.run(store, log, snapshots)
+            if let interval, let findings, findings.obstacle == nil { record.write(delay: interval, at: now) }
+            return .scrub(findings)
+        } cancel: {
+            .scrub(nil)
+        }
+    }
+
     /// - Parameter findings: nil if the scrub was cancelled.
     func ended(_ findings: ScrubFindings?) {
-        schedule.running = nil
+        let failure = findings == nil ? .cancelled : findings?.obstacle.map { MaintenanceFailure($0) }
+        scheduler.ended(.scrub, failure: failure, now: time.now)
+        let all = findings?.all ?? []
+        for done in exchange(&waiters.current, with: []) {
+            if let failure, all.isEmpty { done(.failure(failure)) } else { done(.success(all)) }
+        }
         guard let findings else { return }
         diagnostics.counters.scrubs += 1
-        diagnostics.counters.scrubFindings = findings.all
-        if let obstacle = findings.obstacle {
-            diagnostics.counters.lastMaintenanceError = obstacle
-            schedule.tick = min(schedule.tick, time.now.adding(milliseconds: Self.retryMilliseconds))
-        }
-        if let finding = findings.ofStore.first { faults.corruptionFound(finding) }
+        diagnostics.counters.scrubFindings = all
+        for finding in all.prefix(8) { diagnostics.log("scrub found corruption", ["finding": finding]) }
+        corruptSnapshots = findings.ofSnapshots
+        corruptLog = findings.ofLog.first.map { ($0, slots.pending.lastSlot) }
+        if let finding = findings.ofStore.first { return faults.corruptionFound(finding) }
+        // The store may now be the only intact copy of the tree.
+        if !all.isEmpty { scheduler.request(.snapshot, after: slots.applied) }
     }
 }

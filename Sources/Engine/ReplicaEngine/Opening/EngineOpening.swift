@@ -146,7 +146,7 @@ struct EngineOpening {
         var report = ReplayReport()
         (report.notices, report.storeWarning) = (notices, store.warning)
         if let notice = store.conversionNotice { report.notices.append(notice) }
-        report.checkpointSlot = tree.appliedSlot
+        (report.checkpointSlot, report.storeSlot) = (tree.appliedSlot, tree.appliedSlot)
         let base = known == nil ? try directory.restoredBase(in: &tree) : nil
         if let base {
             let epoch: RestoreEpoch? =
@@ -182,8 +182,8 @@ struct EngineOpening {
             let journal = options.journal.map {
                 Journal(JournalFolder(directory, identity.incarnation), at: checkpoint, $0, wallClock: wallClock)
             }
-            try replay(
-                recovered, log, journal, into: &tree, storeByteCount: store.byteCount, isShared: isShared, &report)
+            try LogReplay(path: path, options: options, store: store, observer: observer).run(
+                recovered, log, journal, into: &tree, isShared: isShared, &report)
             let life = try directory.takeRunNumber(
                 atLeast: max(recovered.promised.round + 1, identity.firstRunNumber))
             return try makeEngine(directory, identity, store, tree, log, recovered, report, life, journal)
@@ -298,89 +298,6 @@ struct EngineOpening {
         }
     }
 
-    // MARK: Replay
-
-    /// Applies the slots after the checkpoint, in order. A standalone server applies every accepted slot. A cluster
-    /// member applies only the slots that its log records as chosen.
-    private func replay(
-        _ recovered: RecoveredLog, _ log: DurableLog, _ journal: Journal?, into tree: inout ZnodeTree,
-        storeByteCount: Int, isShared: Bool,
-        _ report: inout ReplayReport
-    ) throws(EngineError) {
-        let start = MonotonicClock.nanoseconds
-        let bytes = ByteBuilder(capacity: 1_048_576)
-        let output = ApplyOutput()
-        output.keepsEvents = false
-        output.changes = journal?.makeRecorder()
-        guard recovered.reachedSlot >= tree.appliedSlot else {
-            throw EngineError(
-                .damaged,
-                "\(path): the store is at slot \(tree.appliedSlot.rawValue), but the log ends at slot "
-                    + "\(recovered.reachedSlot.rawValue): the log's newest segments are missing or corrupt; "
-                    + "restore them")
-        }
-        let commandCountMax = min(
-            options.commandsPerCheckpointMax, CheckpointSchedule.commandCountDue(storeByteCount: storeByteCount))
-        var lookahead = storeByteCount > Limits.auditedAtOpenByteCountMax ? Lookahead() : nil
-        for entry in recovered.accepted where entry.slot > tree.appliedSlot {
-            if isShared, entry.slot > recovered.chosenThrough || recovered.mayMissRecords { break }
-            bytes.removeAll()
-            output.removeAll()
-            guard entry.slot == tree.appliedSlot.next, try read(entry, log, into: bytes) else {
-                // A cluster member fetches the slot from its peers.
-                if isShared { break }
-                throw EngineError(
-                    .damagedStore,
-                    "\(path): the log has no intact record for slot \(tree.appliedSlot.next.rawValue), which the store "
-                        + "needs next; run aviaryctl verify on the directory")
-            }
-            lookahead?.load(proposal: bytes.bytes, &tree)
-            try apply(entry.slot, bytes, &tree, output)
-            if journal?.record(entry.slot, lastZxid: tree.lastZxid, output) == true { journal?.flush() }
-            report.activeCommandCount += max(output.results.count, 1)
-            // The previous run may have ended with a checkpoint in progress and an almost full active delta, so the
-            // replay can hold two deltas' worth of commands. Split it into two deltas, because a single checkpoint of
-            // all of it would need twice the memory.
-            if tree.frozenDelta == nil, report.activeCommandCount >= commandCountMax {
-                _ = tree.freeze()
-                report.activeCommandCount = 0
-            }
-        }
-        // The measured time of the replay includes these reads.
-        _ = tree.takeLoadedRowCount()
-        report.slotCount = Int(tree.appliedSlot.rawValue - report.checkpointSlot.rawValue)
-        report.replayNanoseconds = MonotonicClock.nanoseconds - start
-    }
-
-    /// Reads a record that recovery found.
-    ///
-    /// - Returns: false if the record is missing or corrupt, which can happen even after recovery has read it. The
-    ///   caller must check, because empty bytes would be applied as a no-op.
-    private func read(
-        _ entry: AcceptedEntry, _ log: DurableLog, into bytes: ByteBuilder
-    ) throws(EngineError) -> Bool {
-        guard entry.state == .whole else { return false }
-        do throws(LogError) {
-            return try log.read(entry.slot, into: bytes)?.isRecord(of: entry) ?? false
-        } catch {
-            throw EngineError(log: error)
-        }
-    }
-
-    private func apply(
-        _ slot: Slot, _ bytes: ByteBuilder, _ tree: inout ZnodeTree, _ output: ApplyOutput
-    ) throws(EngineError) {
-        if let refusal = options.refusal(of: bytes.bytes, in: slot) {
-            throw EngineError(.newerVersion, "\(path): \(refusal)")
-        }
-        do throws(StorageFault) {
-            try tree.apply(slot: slot, proposal: bytes.bytes, into: output)
-        } catch {
-            throw EngineError(.damagedStore, "reading the store failed during log replay: \(error)")
-        }
-        observer?.applied(slot, proposal: bytes.bytes, lastZxid: tree.lastZxid, output: output)
-    }
-
     // MARK: Engine
 
     private func makeEngine(
@@ -414,7 +331,10 @@ struct EngineOpening {
         let engine = ReplicaEngine(parts)
         engine.observer = observer
         engine.shared.withLock { engine.membership.adopt($0, recovered: recovered) }
-        engine.checkpointer.replaceMissingSnapshot(logBase: recovered.baseSlot)
+        // A log that does not start at the first slot cannot rebuild a lost store without a snapshot.
+        if recovered.baseSlot > .none, parts.snapshotSlot == .none {
+            engine.scheduler.request(.snapshot, after: recovered.baseSlot)
+        }
         let archiver = SnapshotArchiver(
             identity: directory.identityCopyPath, snapshots: directory.snapshots,
             lastSlot: max(recovered.highestSlot, appliedSlot),

@@ -36,6 +36,8 @@ package struct ReplayReport: Sendable {
     package var log = RecoveryReport()
     /// The slot of the checkpoint from which the replay started.
     package var checkpointSlot = Slot.none
+    /// The slot of the last checkpoint after the replay, which writes checkpoints if it is long.
+    var storeSlot = Slot.none
     /// The number of replayed slots.
     package var slotCount = 0
     package var replayNanoseconds: UInt64 = 0

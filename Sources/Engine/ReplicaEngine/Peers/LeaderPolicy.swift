@@ -22,6 +22,8 @@ final class LeaderPolicy {
         /// A new leader lacks values that other replicas know to be chosen.
         case catchingUp
         case logFull
+        /// This leader refuses writes, and this voter has space.
+        case diskFull(ReplicaID)
         case checkpointBehind
         /// A chosen value is corrupt in this leader's log. Other replicas may hold the value without knowing that it is
         /// chosen, so they cannot serve a fetch. One of them recovers the value when it becomes the leader.
@@ -44,6 +46,7 @@ final class LeaderPolicy {
             case .storeFailed: (0, 500, "the store has failed")
             case .slowDisk: (0, 5_000, "the disk is slower than those of a quorum")
             case .cannotCatchUp, .logFull: (500, 500, "the transaction log has no free space")
+            case .diskFull: (0, 5_000, "this server cannot write to its disk")
             case .catchingUp: (500, 500, "this server lacks committed writes")
             // A checkpoint that makes normal progress ends within these five seconds, so only a stalled one causes a
             // leadership transfer.
@@ -186,6 +189,7 @@ final class LeaderPolicy {
             guard slots.pending.isEmpty else { return nil }
             comparison.reset()
             return .transferLeadership(to: successor)
+        case .diskFull(let successor): return .transferLeadership(to: successor)
         case .preferred(let id):
             preferredAt = now
             return .transferLeadership(to: id.replica)
@@ -258,9 +262,16 @@ final class LeaderPolicy {
         if consensus.state.isDamaged(slots.applied.next) { return .corruptValue }
         if admission.needsSuccessor { return .losesVote }
         if !consensus.state.mayVote { return .hasNoVote }
+        if capacity.isSidelined, let successor = capacity.peers.ableVoters.first(where: isFitToLead) {
+            return .diskFull(successor)
+        }
         if let successor = comparison.successor { return .slowLinks(successor) }
         if hasBadLinks() { return .badLinks }
         return preferredLeader().map(Reason.preferred)
+    }
+
+    private func isFitToLead(_ replica: ReplicaID) -> Bool {
+        reports.health(of: replica) == .current && !consensus.state.barredLeaders.contains(replica)
     }
 
     /// Needs evidence of an outage, because links that are only slow may be as slow for every other leader.
@@ -290,7 +301,7 @@ final class LeaderPolicy {
                 return false
             }
             return time.now >= since.adding(milliseconds: Self.probationMilliseconds)
-                && cluster.listedServers?.voters.contains(replica) != false
+                && cluster.listedServers?.voters.contains(replica) != false && !capacity.peers.isShort(replica)
         }
         let best = eligible.map(cluster.serverID(of:)).min { policy.rank(of: $0) < policy.rank(of: $1) }
         return best.flatMap { policy.rank(of: $0) < policy.rank(of: cluster.identity.serverID) ? $0 : nil }

@@ -3,34 +3,74 @@ internal import DurableLog
 
 /// Decides whether the log and the deltas have room for a command or a batch.
 final class WriteCapacity {
-    private let options: EngineOptions
     private let diagnostics: Diagnostics
     private let faults: Faults
     private let log: DurableLog
     private let slots: Slots
     private let cluster: ClusterView
     private let records: RecordLog
-    private let checkpointer: Checkpointer
+    private let scheduler: MaintenanceScheduler
+    private let jobs: BackgroundJobs
+    let peers: PeerSpace
+
+    /// See `PeerSpace.needsShortPeer`; as of the last tick.
+    @safe @exclusivity(unchecked) private(set) var needsShortPeer = false
+    /// Since when this replica has had no room for a large write.
+    private var fullSince: Tick?
+    /// Whether this replica leaves its clients and the leadership to the others, because only they can write.
+    private(set) var isSidelined = false
+
+    private static let sidelineMilliseconds: UInt64 = 500
 
     init(
-        _ options: EngineOptions, _ diagnostics: Diagnostics, _ faults: Faults, _ log: DurableLog, _ slots: Slots,
-        _ cluster: ClusterView, _ records: RecordLog, _ checkpointer: Checkpointer
+        _ diagnostics: Diagnostics, _ faults: Faults, _ log: DurableLog, _ slots: Slots, _ cluster: ClusterView,
+        _ records: RecordLog, _ scheduler: MaintenanceScheduler, _ jobs: BackgroundJobs, _ peers: PeerSpace
     ) {
-        (self.options, self.diagnostics, self.faults, self.log, self.slots) = (options, diagnostics, faults, log, slots)
-        (self.cluster, self.records, self.checkpointer) = (cluster, records, checkpointer)
+        (self.diagnostics, self.faults, self.log, self.slots, self.cluster) = (diagnostics, faults, log, slots, cluster)
+        (self.records, self.scheduler, self.jobs, self.peers) = (records, scheduler, jobs, peers)
+    }
+
+    func clusterTick(now: Tick) {
+        let isFull = refusesWrites(behind: log.sessionsRoomByteCount / 4)
+        fullSince = isFull ? fullSince ?? now : nil
+        peers.tick(isShort: isFull || scheduler.space.isLow)
+        needsShortPeer = peers.needsShortPeer
+        isSidelined =
+            fullSince.map { now >= $0.adding(milliseconds: Self.sidelineMilliseconds) && peers.othersSuffice } ?? false
+    }
+
+    /// Whether the tree may grow by `byteCount` bytes, which the log, the store and its copy must each hold.
+    func admitsGrowth(byteCount: Int) -> Bool {
+        let (headroom, slack) = (scheduler.space.headroom, scheduler.space.segmentByteCount / 2)
+        let fits = headroom >= 0 && 3 * (jobs.unmeasuredByteCount + byteCount) <= headroom + slack
+        return fits ? !needsShortPeer : peers.othersSuffice
+    }
+
+    /// Why growth is refused, and the remedy.
+    var lowSpaceText: String {
+        let remedy = "delete znodes, which still works, or free space on the volume"
+        if needsShortPeer, !scheduler.space.isLow {
+            return "the disks of too many voters are nearly full, so creates and sets are refused; \(remedy)"
+        }
+        let effect = peers.othersSuffice ? "this server may soon fall behind" : "creates and sets are refused"
+        return
+            "the disk of \(jobs.fullerDirectory) is full except for a reserve of up to \(scheduler.space.reserveByteCount >> 20) MiB, so \(effect); \(remedy)"
     }
 
     /// Whether the deltas are at their limit, and wait for the running checkpoint.
-    var mustWait: Bool { checkpointer.schedule.mustWait(options) }
+    var mustWait: Bool { scheduler.mustWait }
 
     /// Whether the deltas are at their limit, and checkpoints keep failing.
-    var isStuck: Bool { checkpointer.schedule.isStuck(options) }
+    var isStuck: Bool { scheduler.isStuck }
 
     /// The cause and the remedy, after a command was rejected with `SubmitResult.diskFull`.
     var writeRefusal: MaintenanceFailure {
         if let shortage = records.shortage { return shortage }
-        guard isStuck, let failure = checkpointer.lastFailure else {
-            return MaintenanceFailure("the transaction log's disk is full; free some space", isOutOfSpace: true)
+        guard isStuck, let failure = scheduler[.checkpoint].lastFailure else {
+            let reservesSpace = needsShortPeer || scheduler.space.freeByteCount < DiskSpace.unlimited
+            return MaintenanceFailure(
+                reservesSpace ? lowSpaceText : "the transaction log's disk is full; free some space", isOutOfSpace: true
+            )
         }
         return MaintenanceFailure(
             "checkpoints keep failing: \(failure.message); writes resume when a checkpoint succeeds",

@@ -46,7 +46,6 @@ package struct EngineStatus: Sendable {
 extension ReplicaEngine {
     /// The engine's current status.
     package var status: EngineStatus {
-        let checkpoints = checkpointer.schedule
         let acls = aclStatus
         let journal = journal?.status ?? JournalStatus()
         return shared.withLock { tree in
@@ -54,7 +53,7 @@ extension ReplicaEngine {
                 identity: identity, dataDirectory: directory.path.string, log: log.status,
                 counters: diagnostics.counters,
                 replay: replay, appliedSlot: appliedSlot, lastZxid: appliedZxid,
-                checkpointSlot: checkpoints.checkpointSlot, snapshotSlot: checkpoints.snapshotSlot,
+                checkpointSlot: scheduler.checkpointSlot, snapshotSlot: scheduler.snapshotSlot,
                 znodeCount: Int(tree.nodeCount), ephemeralCount: tree.ephemeralCount, sessionCount: tree.sessionCount,
                 approximateByteCount: Int(clamping: tree.approximateByteCount), deltaByteCount: tree.deltaByteCount,
                 watchCount: gateways.watches.count, storeByteCount: store.byteCount, storeHasRuns: store.hasRuns,
@@ -85,7 +84,7 @@ package struct EngineCounters: Sendable {
     package var checkpoints: UInt64 = 0
     package var failedCheckpoints: UInt64 = 0
     package var lastCheckpointMilliseconds: UInt64 = 0
-    /// Checkpoints that waited for the store to merge its runs.
+    /// Checkpoints that waited for a merge or a compaction.
     package var heldCheckpoints: UInt64 = 0
     package var coldLookups: UInt64 = 0
     package var largeReads: UInt64 = 0
@@ -132,10 +131,6 @@ package struct EngineCounters: Sendable {
     package var clockSkewMilliseconds: UInt64 = 0
     /// How often input had to wait for a checkpoint or for the log.
     package var congestions: UInt64 = 0
-    /// The last failure of background work; empty after a successful checkpoint.
-    package var lastMaintenanceError = ""
-    /// The failure of the last snapshot in the data directory.
-    package var lastSnapshotError: String?
     /// Corruption that lasts until the store is rebuilt or replaced.
     package var storeCorruption: String?
 }

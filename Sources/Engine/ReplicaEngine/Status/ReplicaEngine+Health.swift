@@ -34,16 +34,24 @@ extension ReplicaEngine {
         } else {
             add(.storeCorrupt, counters.storeCorruption, remedy: "restart this server to rebuild the store")
         }
-        add(.fileCorrupt, corruptFile, remedy: "stop this server, and run aviaryctl repair on its data directory")
-        if records.shortage != nil || refusesWrites {
+        add(
+            .fileCorrupt, scrubber.corruptFile,
+            remedy: "if this lasts, stop this server, and run aviaryctl repair on its data directory")
+        if records.shortage != nil || refusesWrites || isSidelined {
             let refusal = writeRefusal
-            add(refusal.isOutOfSpace ? .diskFull : .writesRefused, refusal.message)
+            var condition = HealthCondition(refusal.isOutOfSpace ? .diskFull : .writesRefused, error: refusal.message)
+            condition.blocksReadiness = isSidelined
+            add(condition)
         }
-        let checkpointError = checkpointer.schedule.retryTick == nil ? nil : checkpointer.lastFailure?.message
-        let otherError = counters.lastMaintenanceError
-        add(.checkpointFailing, checkpointError)
-        add(.mergeFailing, otherError.isEmpty || otherError == checkpointer.lastFailure?.message ? nil : otherError)
-        add(.snapshotFailing, counters.lastSnapshotError)
+        if scheduler.space.isLow || capacity.needsShortPeer { add(.lowDiskSpace, capacity.lowSpaceText) }
+        func error(of job: Job) -> String? {
+            scheduler[job].lastFailure.flatMap { $0.isCancellation ? nil : $0.message }
+        }
+        add(.checkpointFailing, error(of: .checkpoint))
+        add(.mergeFailing, error(of: .merge))
+        add(.compactionFailing, error(of: .compaction))
+        add(.snapshotFailing, error(of: .snapshot))
+        add(.scrubFailing, error(of: .scrub))
         add(.archiveFailing, log.status.archiveFailure.map { "cannot archive the transaction log: \($0)" })
         add(.installationFailing, receiver.lastFailure)
         // During an outage, this replica may not have applied the leader's setting yet.
@@ -57,9 +65,6 @@ extension ReplicaEngine {
         return outage(ageMax: Self.embeddedAgeMillisecondsMax)
     }
 
-    /// The last scrub's first finding outside the store. A finding in the store is obsolete once the store is replaced.
-    private var corruptFile: String? { counters.scrubFindings.first { !$0.contains(directory.storePath.string + "/") } }
-
     /// Free space, and the age of the newest snapshot. The archive is not measured, because its share may hang.
     package func diskMetrics() -> [Metric] {
         func freeByteCount(_ path: FilePath) -> Int64 {
@@ -72,6 +77,9 @@ extension ReplicaEngine {
             .gauge(
                 "log_dir_free_bytes", freeByteCount(directory.logPath),
                 "Free bytes on the file system of the transaction log; -1 if unknown."),
+            .gauge(
+                "disk_reserve_bytes", options.reservesDiskSpace ? scheduler.space.reserveByteCount : 0,
+                "Free bytes below which creates and sets are refused."),
             .gauge(
                 "snapshot_age_seconds", healthMonitor.snapshotAgeSeconds ?? -1,
                 "Age of the newest snapshot in the data directory; -1 if there is none."),

@@ -40,8 +40,7 @@ struct ClosedDiskStore: ClosedStore {
                     in: directory.storePath, from: snapshot, keepsOld: true, afterStep: WorkProgress.loading(snapshot)
                 ).aside
             } else {
-                aside = try ZnodeStore.setAside(in: directory.storePath)
-                _ = try ZnodeStore.open(directory.storePath)
+                aside = try ZnodeStore.reset(in: directory.storePath)
             }
             // The recorded crashes and corruption concern the old file.
             StoreCrashCounter(in: directory.storePath, fileSystem: directory.fileSystem).pagesWereVerified()

@@ -2,7 +2,7 @@ package import CoreTypes
 internal import PosixIO
 package import SnapshotFile
 internal import Synchronization
-package import SystemPackage
+internal import SystemPackage
 package import ZnodeStore
 package import ZnodeTree
 
@@ -62,17 +62,23 @@ package final class DiskStore: EngineStore {
         return store
     }
 
-    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
-        try change { () throws(StoreError) in try store.writeCheckpoint(delta, allowsRuns: allowsRuns) }
+    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+        -> StoreWork
+    {
+        let work = try change { () throws(StoreError) in
+            try store.writeCheckpoint(delta, allowsRuns: allowsRuns) { rowCount in
+                control.done.store(rowCount, ordering: .relaxed)
+                return !control.isCancelled
+            }
+        }
         deaths.checkpointWasWritten()
+        return work
     }
 
-    package var hasRuns: Bool { opened.withLock { $0 }?.status.runCount ?? 0 > 0 }
+    package var shape: StoreShape { opened.withLock { $0 }?.shape ?? StoreShape() }
 
-    package var maintenanceNeed: MaintenanceNeed { opened.withLock { $0 }?.maintenanceNeed ?? .none }
-
-    package func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
-        try change { () throws(StoreError) in try store.maintain(compacts: compacts) }
+    package func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork {
+        try change { () throws(StoreError) in try store.perform(step) }
     }
 
     /// Runs a write to the store, and records a failure after which the store must be rebuilt.
@@ -94,21 +100,24 @@ package final class DiskStore: EngineStore {
     }
 
     package func writeSnapshot(
-        to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
+        in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime, _ control: JobControl
     ) throws(MaintenanceFailure) -> SnapshotReport {
         let origin = SnapshotOrigin(
             cluster: identity.cluster, incarnation: identity.incarnation, time: time,
             stateMachineVersion: UInt32(identity.commandVersion))
         do throws(StoreError) {
-            let target: FilePath
-            if let path {
-                try refuseOther(path)
-                target = path
-            } else {
-                target = snapshots.path(of: try store.meta()?.slot ?? .none)
+            var pace = SnapshotPace()
+            pace.afterBlock = { byteCount in
+                control.fileByteCount.add(byteCount, ordering: .relaxed)
+                return !control.isCancelled
             }
-            let written = try store.writeSnapshot(to: target, origin: origin, fileSystem: fileSystem)
-            let final = path ?? snapshots.path(of: written.slot)
+            let target = snapshots.path(of: try store.meta()?.slot ?? .none)
+            control.pinsStore.store(true, ordering: .relaxed)
+            let written = try store.writeSnapshot(to: target, origin: origin, fileSystem: fileSystem, pace: pace) {
+                control.done.add($0, ordering: .relaxed)
+            }
+            control.pinsStore.store(false, ordering: .relaxed)
+            let final = snapshots.path(of: written.slot)
             // The file was named after the store's slot before the snapshot began. If a checkpoint completed in
             // between, the snapshot holds a later slot, and must be renamed.
             if final != target { try rename(target, to: final, in: snapshots) }
@@ -122,14 +131,6 @@ package final class DiskStore: EngineStore {
             // A snapshot verifies every row that it reads. `notAStore` only means that there is no checkpoint yet.
             failure.isPermanent = error.kind == .damaged
             throw failure
-        }
-    }
-
-    private func refuseOther(_ path: FilePath) throws(StoreError) {
-        do throws(SnapshotError) {
-            try SnapshotWriter.refuseOther(at: path, fileSystem: fileSystem)
-        } catch {
-            throw StoreError(.failed, path.string, "snapshot: \(error)")
         }
     }
 
@@ -195,8 +196,6 @@ package final class DiskStore: EngineStore {
 
     package func requireRebuild() { deaths.requireRebuild() }
 
-    package var byteCount: Int { opened.withLock { $0 }?.usedByteCount ?? 0 }
-
     package var warning: String? {
         opened.withLock { $0 }?.probeFailure.map { "cannot probe the page cache: \($0)" }
     }
@@ -241,7 +240,9 @@ extension StorePreparation: StoreReplacement {
 }
 
 extension MaintenanceFailure {
-    init(_ error: StoreError) { self.init(error.description, isOutOfSpace: error.isOutOfSpace) }
+    init(_ error: StoreError) {
+        self = error.kind == .cancelled ? .cancelled : Self(error.description, isOutOfSpace: error.isOutOfSpace)
+    }
 }
 
 extension EngineError {

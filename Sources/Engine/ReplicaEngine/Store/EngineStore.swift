@@ -1,6 +1,5 @@
 package import CoreTypes
 package import SnapshotFile
-package import SystemPackage
 package import ZnodeTree
 
 /// The engine's interface to its store, which holds the tree as of the last checkpoint, receives checkpoints and
@@ -17,27 +16,20 @@ package protocol EngineStore: ZnodeBase {
     ///
     /// - Parameter allowsRuns: whether the store may defer scattered rows to a later merge, in a layout that 0.1 and 0.2
     ///   cannot read.
-    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure)
+    @discardableResult
+    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+        -> StoreWork
 
-    /// Whether the store holds runs that are not merged yet.
-    var hasRuns: Bool { get }
+    var shape: StoreShape { get }
 
-    /// Whether `maintain` has work to do.
-    var maintenanceNeed: MaintenanceNeed { get }
+    /// Runs on the thread that writes checkpoints.
+    func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork
 
-    /// Does one small step of merging or compacting, on the thread that writes checkpoints. The contents do not change.
+    /// Writes a snapshot of the last checkpoint, with the slot as its name. Durable and verified on return.
     ///
-    /// - Parameter compacts: begins a compaction, unless one is running.
-    /// - Returns: the result of a compaction that this step completed.
-    func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport?
-
-    /// Writes a snapshot of the last checkpoint. Durable and verified on return.
-    ///
-    /// - Parameters:
-    ///   - path: the file to write; nil to write into `snapshots`, with the slot as the name.
-    ///   - identity: the origin to record in the snapshot.
+    /// - Parameter identity: the origin to record in the snapshot.
     func writeSnapshot(
-        to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
+        in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime, _ control: JobControl
     ) throws(MaintenanceFailure) -> SnapshotReport
 
     /// Begins to build a new store next to this one, from a snapshot that may still be growing.
@@ -60,9 +52,6 @@ package protocol EngineStore: ZnodeBase {
     /// Records that the store is corrupt, so that the next start rebuilds it.
     func requireRebuild()
 
-    /// Bytes on disk.
-    var byteCount: Int { get }
-
     /// A problem of the environment that slows the store down, with the remedy.
     var warning: String? { get }
 
@@ -75,6 +64,13 @@ package protocol EngineStore: ZnodeBase {
 
 extension EngineStore {
     package var warning: String? { nil }
+    /// Bytes on disk.
+    var byteCount: Int { shape.usedByteCount }
+    var hasRuns: Bool { !shape.backlog.runs.isEmpty }
+
+    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
+        try writeCheckpoint(delta, allowsRuns: allowsRuns, JobControl())
+    }
 }
 
 /// A store that is being built from a peer's snapshot. Used by one thread at a time.

@@ -110,7 +110,7 @@ extension ServerOpening {
         let isSent = (request["streaming"] ?? "true").lowercased() == "true"
         let promise = eventLoop.makePromise(of: HTTPResponse.self)
         promise.futureResult.assumeIsolated().whenComplete { _ in self.isTakingSnapshot = false }
-        server.engine.requestSnapshot(to: nil) { result in
+        server.engine.requestSnapshot { result in
             switch result {
             case .success(let report):
                 let headers = [

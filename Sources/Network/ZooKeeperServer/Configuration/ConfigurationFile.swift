@@ -38,6 +38,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     package internal(set) var archiveRetentionDays: Int?
     /// `enforceQuota`: whether writes that exceed a hard quota are refused.
     package internal(set) var enforcesQuotas = false
+    /// `aviary.reserveDiskSpace`
+    package internal(set) var reservesDiskSpace = true
     /// The `server.N` lines, in file order. `ClusterSettings` validates them as a cluster.
     package internal(set) var servers: [ServerEntry] = []
     /// `aviary.peerSecretFile`.

@@ -156,6 +156,9 @@ final class SegmentPreparer: @unchecked Sendable {
 
     private func takeSurplus() -> FilePath? {
         let (count, options) = (shared.locked { shared.catalog.spares.count }, shared.options)
+        if count > shared.locked({ shared.budget.optionalSegmentCount }) {
+            return shared.locked { shared.catalog.spares.popLast() }
+        }
         guard count > options.spareCountMax else { return nil }
         if count <= options.spareCountMaxWithRoom, let free = try? shared.fileSystem.freeByteCount(shared.directory),
             free >= UInt64(16 * options.spareCountMaxWithRoom * options.segmentByteCount(ordinal: .max))
@@ -172,7 +175,8 @@ final class SegmentPreparer: @unchecked Sendable {
     private func takeForRetirement() -> LiveSegment? {
         guard let segment = shared.catalog.retiring.first else { return nil }
         if shared.options.archive == nil || segment.ordinal <= shared.archivedOrdinal { return segment }
-        guard shared.shortage?.isOutOfSpace == true, shared.catalog.spares.isEmpty else { return nil }
+        let isFull = shared.shortage?.isOutOfSpace == true && shared.budget.mayGrow
+        guard isFull || shared.abandonsUnarchived, shared.catalog.spares.isEmpty else { return nil }
         shared.archivedOrdinal = segment.ordinal
         return segment
     }
@@ -249,6 +253,7 @@ final class SegmentPreparer: @unchecked Sendable {
     /// Creates a file that reads as zeros, and whose blocks are reserved.
     private func make(_ ordinal: UInt64, _ byteCount: Int) throws(FileError) -> FilePath {
         let path = shared.directory.appending(SegmentName.new(ordinal).string)
+        guard shared.locked({ shared.budget.mayGrow }) else { throw FileError(.allocate, path, errno: .noSpace) }
         if try shared.fileSystem.exists(path) { try shared.fileSystem.remove(path) }
         do throws(FileError) {
             try fill(path, byteCount)

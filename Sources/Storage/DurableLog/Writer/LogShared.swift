@@ -73,6 +73,9 @@ final class LogShared: @unchecked Sendable {
     var writerShortage: FileError? { didSet { noteShortage() } }
     /// Set when a write to a prepared segment ran out of space. Asks the preparer to free some.
     var lacksRoom = false
+    var budget = LogBudget.unlimited
+    /// Whether the archive is failing, and the disk has no room for the segments that wait for it.
+    var abandonsUnarchived = false
     /// Whether the writer thread is waiting for the next segment.
     var isWriterStalled = false
     var isClosing = false

@@ -39,7 +39,7 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     /// - Parameter allowsRuns: if false, only the rows whose keys are already in a run are deferred.
     static func write(
         _ delta: Delta, to file: StoreFile, allowsRuns: Bool, upTo position: CopyPosition,
-        progress: (_ rowCount: Int) -> Void
+        progress: (_ rowCount: Int) -> Bool
     ) throws(StoreError) -> StoreWriter.Written {
         let defers = allowsRuns && file.usedByteCount > file.tuning.pageCreditByteCount
         if defers { try file.makeRunDatabases() }
@@ -102,14 +102,16 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
 
     @_lifetime(self: copy self)
     private mutating func put(
-        _ delta: Delta, _ view: borrowing StoreView, _ progress: (_ rowCount: Int) -> Void
+        _ delta: Delta, _ view: borrowing StoreView, _ progress: (_ rowCount: Int) -> Bool
     ) throws(StoreError) -> CheckpointCounts {
         var (rowCount, yields) = (0, YieldSchedule())
         try delta.forEachRow { row throws(StoreError) in
             if position.includes(.nodes, row.key) { try put(row, view) }
             rowCount += 1
             yields.noteRow()
-            if rowCount.isMultiple(of: Self.rowsPerProgressUpdate) { progress(rowCount) }
+            if rowCount.isMultiple(of: Self.rowsPerProgressUpdate), !progress(rowCount) {
+                throw StoreError(.cancelled, path, "checkpoint")
+            }
         }
         do throws(LMDBError) { try nodes.finish() } catch { throw StoreError(error) }
         try delta.forEachSystemRow { key, value, isRemoved throws(StoreError) in
@@ -149,7 +151,12 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
             } else if isStored == true {
                 try nodes.removeFound()
             }
-            if let obsolete { try removeChunks(of: obsolete) }
+            if let obsolete {
+                // Chunks that are overwritten keep their place in their pages.
+                let isOverwritten = obsolete == row.node && row.largeDataChange == .replaced
+                try removeChunks(
+                    of: obsolete, from: isOverwritten ? ChunkKey.count(dataByteCount: row.largeData.byteCount) : 0)
+            }
             if row.largeDataChange == .replaced { try putChunks(row.node, row.largeData) }
         } catch {
             throw StoreError(error, key: row.key)
@@ -205,9 +212,9 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     }
 
     @_lifetime(self: copy self)
-    private mutating func removeChunks(of node: NodeID) throws(LMDBError) {
+    private mutating func removeChunks(of node: NodeID, from index: Int) throws(LMDBError) {
         let key = chunkKey
-        ChunkKey.replace(key, node: node, index: 0)
+        ChunkKey.replace(key, node: node, index: index)
         let prefix = key.bytes.extracting(0..<ChunkKey.prefixByteCount)
         var isAtRow = try chunks.move(toOrAfter: key.bytes)
         while isAtRow, chunks.key.begins(with: prefix) {
@@ -223,16 +230,18 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
         ChunkKey.replace(key, node: node, index: 0)
         guard position.includes(.chunks, key.bytes) else { return }
         counts.writtenByteCount += data.byteCount + pageByteCount
-        for index in 0..<ChunkKey.count(dataByteCount: data.byteCount) {
+        let count = ChunkKey.count(dataByteCount: data.byteCount)
+        let (isAppended, evenCount) = (last.count == 0 || last.bytes.precedes(key.bytes), (count + 1) / 2)
+        for number in 0..<count {
+            // Inserts in key order leave half of each page empty, unless they are appends. The odd chunks fill those halves.
+            let index = isAppended ? number : number < evenCount ? 2 * number : 2 * (number - evenCount) + 1
             let start = index * ChunkKey.dataByteCount
             let piece = data.extracting(start..<min(start + ChunkKey.dataByteCount, data.byteCount))
             ChunkKey.replace(key, node: node, index: index)
+            if isAppended { try chunks.append(key.bytes, piece) } else { try chunks.put(key.bytes, piece) }
             if last.count == 0 || last.bytes.precedes(key.bytes) {
-                try chunks.append(key.bytes, piece)
                 last.removeAll()
                 last.append(key.bytes)
-            } else {
-                try chunks.put(key.bytes, piece)
             }
             counts.chunkCount += 1
         }

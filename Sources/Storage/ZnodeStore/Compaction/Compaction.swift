@@ -26,7 +26,8 @@ struct CopyPosition {
 ///
 /// Invariant: before `position`, the new file holds exactly the rows of the store's last checkpoint. Each step reads
 /// the newest state, and each checkpoint also writes its rows before `position` to the new file. No read transaction
-/// outlives a step. The new file has no meaning until it is renamed, so a crash only loses the work.
+/// of the store outlives a step. The new file has no meaning until it is verified and renamed, so a crash only loses the
+/// work.
 final class Compaction {
     let target: StoreFile
     let location: FilePath
@@ -35,6 +36,9 @@ final class Compaction {
     let formerByteCount: Int
     /// The error of the last write to the new file. It says nothing about the store.
     private(set) var failure: StoreError?
+    /// Whether the new file is complete, and its rows match the digest of its checkpoint.
+    private(set) var isVerified = false
+    private var check: CopyCheck?
     /// The size of the copied znode rows, and of the leaf pages that they took.
     private var copied = (rowByteCount: 0, pageByteCount: 0)
 
@@ -49,11 +53,14 @@ final class Compaction {
         try StoreBuilder.remove(location)
         var settings = options.environmentOptions(fileByteCount: 0)
         settings.finalPath = source.path
-        let (environment, databases) = try StoreBuilder.create(location, settings)
-        guard environment.information.mapByteCount >= source.environment.information.mapByteCount else {
-            throw StoreError(.mapFull, location.string, "no address space for a second data file")
+        (settings.mapByteCount, settings.reducesMap) = (source.environment.mapByteCount, false)
+        do throws(StoreError) {
+            let (environment, databases) = try StoreBuilder.create(location, settings)
+            target = try StoreFile(environment, databases, options)
+        } catch {
+            try? StoreBuilder.remove(location)
+            throw error
         }
-        target = try StoreFile(environment, databases, options)
         formerByteCount = source.usedByteCount
         self.location = location
     }
@@ -67,10 +74,12 @@ final class Compaction {
         target.didCommit(at: location)
     }
 
-    /// Copies the next rows.
+    /// Copies the next rows, or verifies them once all are copied.
     ///
     /// - Throws: if the store cannot be read or is corrupt.
     func step(_ source: StoreFile) throws(StoreError) {
+        guard failure == nil else { return }
+        guard position.section != .end else { return try verify() }
         let view = try StoreView(source)
         let (rows, section) = (RowList(), position.section)
         let next: CopyPosition
@@ -89,6 +98,13 @@ final class Compaction {
             }
         }
         position = next
+    }
+
+    private func verify() throws(StoreError) {
+        let running = if let check { check } else { try CopyCheck(target) }
+        // Reading cached rows takes a fraction of the time to write and sync them.
+        isVerified = try running.advance(byteCount: 4 * target.tuning.bytesPerCompactionStep)
+        check = isVerified ? nil : running
     }
 
     private func leafByteCount() throws(LMDBError) -> Int {

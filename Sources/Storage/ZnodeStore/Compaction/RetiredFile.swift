@@ -12,12 +12,15 @@ struct RetiredFile {
 
     /// Unmapping holds the lock of the address space, which the event loop's allocations may need. This much takes
     /// about 0.7 ms.
-    private static let unmappedByteCountPerStep = 32 * 1_048_576
+    static let byteCountPerStep = 32 * 1_048_576
 
     init(_ file: StoreFile, handle: RealFile?) {
         mapped = file
         self.handle = handle
     }
+
+    /// The size that remains to be freed, which is never 0.
+    var byteCount: Int { max(Int(clamping: (try? handle?.byteCount()) ?? 0), 1) }
 
     /// Whether the last `release` had to wait for a reader.
     private(set) var isInUse = true
@@ -29,7 +32,7 @@ struct RetiredFile {
         if mapped != nil {
             isInUse = !isKnownUniquelyReferenced(&mapped)
             guard !isInUse else { return false }
-            let part = unmappedByteCount..<unmappedByteCount + Self.unmappedByteCountPerStep
+            let part = unmappedByteCount..<unmappedByteCount + Self.byteCountPerStep
             try? mapped?.environment.releaseResidentPages(part)
             unmappedByteCount = part.upperBound
             guard unmappedByteCount >= mapped?.usedByteCount ?? 0 else { return false }

@@ -26,29 +26,8 @@ struct RunTable: Equatable {
     static let key: [UInt8] = [UInt8(ascii: "M")]
     /// The number of run databases, and so the maximum number of runs.
     static let slotCount = 40
-    /// The maximum number of runs that one pass of the merge collects.
-    static let runsPerPassMax = 32
-    /// The `lateness` above which checkpoints wait for the merge.
-    static let latenessMax = 4.0
 
     var freeSlot: Int? { (0..<Self.slotCount).first { slot in !runs.contains { $0.slot == slot } } }
-
-    /// How far the merge is behind its schedule, in runs; negative if it is ahead.
-    ///
-    /// The merge should pass once over all keys while a certain number of runs is written. The more runs that is, the
-    /// more rows share each page write. It is limited so that the runs stay below two fifths of the main database,
-    /// even while the merge is late.
-    func lateness(mainByteCount: Int) -> Double {
-        let byteCount = runs.reduce(1) { $0 + $1.byteCount }
-        let fittingCount = mainByteCount / 5 * 2 * runs.count / byteCount
-        let runsPerPass = min(max(fittingCount - Int(Self.latenessMax), fittingCount / 2, 1), Self.runsPerPassMax)
-        var (owed, rowCount) = (0, 1)
-        for (age, run) in runs.enumerated() {
-            owed += (age + 1) * run.rowCount - runsPerPass * run.mergedCount
-            rowCount += run.rowCount
-        }
-        return max(Double(owed) / Double(rowCount), Double(runs.count - Self.runsPerPassMax))
-    }
 
     /// Removes a run from the table, and deletes its rows and its filter.
     mutating func drop(at index: Int, _ transaction: inout WriteTransaction, _ file: StoreFile) throws(LMDBError) {

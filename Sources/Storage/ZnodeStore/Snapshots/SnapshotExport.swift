@@ -9,13 +9,7 @@ final class SnapshotExport {
     private let writer: SnapshotWriter
     private let path: String
     private let meta: MetaRow
-    private let buffer = ZnodeBuffer()
-    @safe @exclusivity(unchecked) private var digest = TreeDigest()
-    @safe @exclusivity(unchecked) private var rowCount: UInt64 = 0
-    @safe @exclusivity(unchecked) private var yields = YieldSchedule()
-    private var failure: StoreError?
     private let progress: (_ byteCount: Int) -> Void
-    @safe @exclusivity(unchecked) private var unreportedByteCount = 0
 
     /// - Parameter progress: called periodically with the bytes copied since the last call.
     init(_ writer: SnapshotWriter, meta: MetaRow, path: String, progress: @escaping (_ byteCount: Int) -> Void) {
@@ -27,42 +21,18 @@ final class SnapshotExport {
 
     /// Copies everything and finishes the file.
     func run(_ view: borrowing StoreView) throws(StoreError) -> SnapshotFooter {
+        var totals = RowTotals()
         try copy(view, nil, "nodes", StoreSection.nodes) { key, value throws(StorageFault) in
-            guard ZnodeRow.verify(key: key, value: value) else {
-                throw StorageFault("the checksum of the row does not match its key and value", path, "nodes", key: key)
-            }
-            try checkNode(key, value, view)
+            _ = try totals.addNode(key, value, view)
             return true
         }
         try copy(view, view.databases.chunks, "chunks", StoreSection.chunks) { _, _ in true }
         try copy(view, view.databases.system, "system", StoreSection.system) { key, value throws(StorageFault) in
-            guard StoreMarker.isReplicated(key) else { return false }
-            guard ZnodeRow.verify(key: key, value: value) else {
-                throw StorageFault("the checksum of the row does not match its key and value", path, "system", key: key)
-            }
-            if SystemKey.isInDigest(key) {
-                digest.sessions &+= value.integer(at: 0, UInt64.self)
-            }
-            return true
+            try totals.addSystem(key, value, view)
+            return StoreMarker.isReplicated(key)
         }
-        guard digest == meta.digest, rowCount == meta.nodeCount else {
-            throw StoreError(.damaged, path, "snapshot: the rows' digest or count does not match the checkpoint")
-        }
+        try totals.check(against: meta, "snapshot", path: path)
         return try StoreError.ofSnapshots { () throws(SnapshotError) in try writer.finish(digest: meta.snapshotDigest) }
-    }
-
-    private func checkNode(
-        _ key: RawSpan, _ value: RawSpan, _ view: borrowing StoreView
-    ) throws(StorageFault) {
-        rowCount += 1
-        digest.znodes &+= value.integer(at: 0, UInt64.self)
-        guard ZnodeRow.hasLargeData(value: value) else { return }
-        do throws(RowError) {
-            try ZnodeRow.decode(key: key, value: value, into: buffer, verifying: false)
-        } catch {
-            throw StorageFault(error.description, path, "nodes", key: key)
-        }
-        try view.readLargeData(key, into: buffer)
     }
 
     /// Copies the rows of a database for which `check` returns true.
@@ -72,6 +42,8 @@ final class SnapshotExport {
         _ view: borrowing StoreView, _ database: Database?, _ name: String, _ section: SnapshotSection,
         _ check: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StoreError) {
+        var (unreportedByteCount, yields) = (0, YieldSchedule())
+        var failure: StoreError?
         do throws(StorageFault) {
             try view.scan(database, name) { key, value throws(StorageFault) in
                 unreportedByteCount += key.byteCount + value.byteCount

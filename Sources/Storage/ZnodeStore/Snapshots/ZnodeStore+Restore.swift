@@ -32,6 +32,8 @@ extension ZnodeStore {
         let start = MonotonicClock.nanoseconds
         try checkNotOpen(directory, "restore")
         let preparation = try StorePreparation(in: directory, from: reader)
+        // An unfinished file may have filled the disk.
+        defer { try? preparation.discard() }
         while true {
             let byteCount = try preparation.step()
             guard let (slot, zxid, nodeCount) = preparation.result else {
@@ -44,6 +46,18 @@ extension ZnodeStore {
                 slot: slot, zxid: zxid, nodeCount: nodeCount, aside: aside,
                 nanoseconds: MonotonicClock.nanoseconds - start)
         }
+    }
+
+    /// Replaces a store that is not open with an empty one. An error leaves the old store in place.
+    ///
+    /// - Returns: the old file's new path; nil if there was no file.
+    package static func reset(in directory: FilePath) throws(StoreError) -> FilePath? {
+        try StoreBuilder.removeTemporary(in: directory)
+        defer { try? StoreBuilder.removeTemporary(in: directory) }
+        _ = try StoreBuilder.create(StoreFiles.temporary(in: directory))
+        let aside = try setAside(in: directory)
+        try switchToPrepared(in: directory)
+        return aside
     }
 
     /// Renames the file of a complete `StorePreparation` to the store's data file. Durable on return.

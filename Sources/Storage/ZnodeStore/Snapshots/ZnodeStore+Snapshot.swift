@@ -9,18 +9,16 @@ extension ZnodeStore {
     /// Writes the last checkpoint to a snapshot at `path`. The result is a complete, durable file or no file.
     ///
     /// Verifies every row and all large data. Runs concurrently with checkpoints and readers, from one read transaction
-    /// that cannot be renewed, because a snapshot is a single state. `LongReads` limits the growth of the file
-    /// meanwhile.
+    /// that cannot be renewed, because a snapshot is a single state. LMDB reuses no page meanwhile.
+    ///
+    /// - Parameter afterRows: called periodically with the bytes read since the last call.
     package func writeSnapshot(
-        to path: FilePath, origin: SnapshotOrigin, fileSystem: any FileSystem, pace: SnapshotPace = .init()
+        to path: FilePath, origin: SnapshotOrigin, fileSystem: any FileSystem, pace: SnapshotPace = .init(),
+        afterRows: @escaping (_ byteCount: Int) -> Void = { _ in }
     ) throws(StoreError) -> WrittenSnapshot {
         let start = MonotonicClock.nanoseconds
         let number = readers.enter()
-        longReads.begin(number)
-        defer {
-            longReads.end(number)
-            readers.leave(number)
-        }
+        defer { readers.leave(number) }
         let view = try StoreView(file)
         guard let meta = try view.meta() else {
             throw StoreError(.notAStore, self.path, "snapshot: the store has no checkpoint yet")
@@ -31,9 +29,7 @@ extension ZnodeStore {
         let writer = try StoreError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotWriter(path, header: header, fileSystem: fileSystem, pace: releasing(pace))
         }
-        let footer = try SnapshotExport(writer, meta: meta, path: self.path) { [longReads] in
-            longReads.advance(number, byteCount: $0, passCount: 1)
-        }.run(view)
+        let footer = try SnapshotExport(writer, meta: meta, path: self.path, progress: afterRows).run(view)
         return WrittenSnapshot(
             slot: meta.appliedSlot, zxid: meta.lastZxid, rowCount: footer.rowCount, byteCount: writer.byteCount,
             rowByteCount: footer.rowByteCount, nanoseconds: MonotonicClock.nanoseconds - start)

@@ -33,7 +33,7 @@ enum RunVerifier {
 
     /// Counts the rows of the runs from `first` on, before they are dropped. A corrupt page header can hide rows, and the
     /// older rows that it uncovers have valid checksums.
-    static func countRows(_ view: borrowing StoreView, from first: Int = 0) throws(StoreError) {
+    static func countRows(_ view: borrowing StoreView, from first: Int) throws(StoreError) {
         guard let runs = view.runs else { return }
         do throws(StorageFault) {
             for (run, database) in zip(runs.table.runs, runs.databases).dropFirst(first) {

@@ -73,6 +73,7 @@ enum GeneralSettings {
             .number(2...1_000_000_000, "a number of commands") { $0.commandsPerCheckpointMax = $1 }.orProperty,
             note: "The number of commands after which a checkpoint is written."),
         .honored("enforceQuota", .flag { $0.enforcesQuotas = $1 }.orProperty),
+        .own("aviary.reserveDiskSpace", .flag { $0.reservesDiskSpace = $1 }),
         .own(
             "aviary.groupWaitMicroseconds",
             .number(0...5_000_000, "a number of microseconds") { $0.groupWaitMicroseconds = $1 }),

@@ -1,0 +1,83 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+package import ReplicaEngine
+internal import SystemPackage
+internal import ZnodeStore
+internal import ZnodeTree
+
+/// Rebuilds the store of a stopped server, and brings it up to date. If the disk has no room for that, the old store stays.
+package struct OfflineRebuild {
+    private let path: String
+    private let logDirectory: String?
+    /// The files in the store's directory before the rebuild. The small ones record that the store is corrupt or disputed.
+    private let files: [(name: String, bytes: [UInt8]?)]
+    /// A report for the operator.
+    package let notice: String
+
+    /// Replaces the store with one that is as old as its snapshot.
+    package init(_ path: String, logDirectory: String?) throws(EngineError) {
+        (self.path, self.logDirectory) = (path, logDirectory)
+        let (folder, fileSystem) = (FilePath(path).appending("store"), RealFileSystem())
+        files = ((try? fileSystem.list(folder)) ?? []).map {
+            (
+                $0,
+                $0.hasPrefix(Self.dataName) ? nil : try? fileSystem.readFile(folder.appending($0), byteCountMax: 65_536)
+            )
+        }
+        notice = try StoreRebuild.run(path, logDirectory: logDirectory)
+    }
+
+    private static let dataName = "znodes.mdb"
+
+    /// Applies the log, and compacts the store. Each step is a durable checkpoint, as on a server.
+    ///
+    /// - Returns: the size of the store, or the reason why the next start has to finish this work.
+    /// - Throws: `.diskFull` after the rebuild was undone.
+    package func finish() throws(EngineError) -> Result<Int, EngineError> {
+        let directory = try StoppedDirectory(path, logDirectory: logDirectory)
+        let store: ZnodeStore
+        do throws(EngineError) { store = try Self.applyLog(in: directory) } catch {
+            guard error.kind == .diskFull, (try? undo(in: directory.directory.storePath)) == true else {
+                return .failure(error)
+            }
+            throw EngineError(.diskFull, "the rebuild was undone, because a second store does not fit: \(error)")
+        }
+        defer { withExtendedLifetime(directory) {} }
+        do throws(StoreError) {
+            while true { if let report = try store.perform(.compact).compaction { return .success(report.byteCount) } }
+        } catch {
+            return .failure(EngineError(store: error))
+        }
+    }
+
+    private static func applyLog(in directory: StoppedDirectory) throws(EngineError) -> ZnodeStore {
+        let store = try directory.openStoreForCheckpoints()
+        let tree = try StoppedTree(directory, store, isScratch: true)
+        guard let log = tree.log?.recovered, !log.mayMissRecords else { return store }
+        // A cluster member's store may hold only slots that consensus knows to be chosen.
+        let last = directory.state.policy == .alone ? log.highestSlot : log.chosenThrough
+        tree.output.keepsEvents = false
+        while tree.tree.appliedSlot < last, try tree.applyNext() != nil {
+            try tree.writeCheckpointIfLarge(after: tree.output.results.count)
+        }
+        try tree.writeCheckpoint()
+        return store
+    }
+
+    /// The old file returns only after the records about it. A crash before that leaves no store, which a start rebuilds.
+    ///
+    /// - Returns: false if there was no old file.
+    private func undo(in folder: FilePath) throws(FileError) -> Bool {
+        let (fileSystem, data) = (RealFileSystem(), folder.appending(Self.dataName))
+        let added = try fileSystem.list(folder).filter { name in !files.contains { $0.name == name } }
+        guard let aside = added.first(where: { $0.hasPrefix(Self.dataName + ".damaged") }) else { return false }
+        try fileSystem.remove(data)
+        for case (let name, let bytes?) in files {
+            try unsafe fileSystem.replaceFile(folder.appending(name), with: bytes.span.bytes)
+        }
+        try fileSystem.rename(folder.appending(aside), to: data)
+        try fileSystem.syncDirectory(folder)
+        return true
+    }
+}

@@ -1,0 +1,285 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import Synchronization
+internal import SystemPackage
+internal import ZnodeTree
+
+/// Feeds the `MaintenanceScheduler` with measurements, and starts the jobs that it calls for.
+final class BackgroundJobs {
+    private let options: EngineOptions
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let directory: DataDirectory
+    private let log: DurableLog
+    private let store: any EngineStore
+    private let slots: Slots
+    private let versions: CommandVersions
+    private let records: RecordLog
+    private let receiver: SnapshotReceiver
+    private let snapshotSender: SnapshotSender
+    private let deferred: DeferredWork
+    private let scheduler: MaintenanceScheduler
+    private let scrubber: Scrubber
+    let maintainer: StoreMaintainer
+    let snapshotter: Snapshotter
+
+    /// The total number of bytes written to the transaction log, as of the last tick.
+    private var logByteCount: UInt64 = 0
+    /// When the disk is next measured, and the totals of log and of applied proposals at the last measurement.
+    @safe @exclusivity(unchecked) private var measured = (
+        next: Tick(rawValue: 0), logByteCount: UInt64(0), appliedByteCount: 0
+    )
+    /// Whether a job other than a checkpoint may have become due.
+    @safe @exclusivity(unchecked) private var needsReview = true
+
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots, _ cluster: ClusterView,
+        _ versions: CommandVersions, _ records: RecordLog, _ scheduler: MaintenanceScheduler, _ scrubber: Scrubber,
+        _ receiver: SnapshotReceiver, _ snapshotSender: SnapshotSender, _ deferred: DeferredWork, parts: EngineParts
+    ) {
+        (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
+        (self.versions, self.records, self.scheduler, self.scrubber) = (versions, records, scheduler, scrubber)
+        (self.receiver, self.snapshotSender, self.deferred) = (receiver, snapshotSender, deferred)
+        (options, directory, log, store) = (parts.options, parts.directory, parts.log, parts.store)
+        maintainer = StoreMaintainer(time, diagnostics, faults, slots, versions, scheduler, parts: parts)
+        snapshotter = Snapshotter(time, diagnostics, faults, cluster, scheduler, parts: parts)
+        scheduler.reset(
+            store.shape, checkpointSlot: parts.replay.storeSlot, snapshotSlot: parts.snapshotSlot, now: time.now)
+        // Restarts must not postpone the next snapshot.
+        scheduler.load.written.sinceSnapshot = log.byteCount(after: parts.snapshotSlot)
+        // If the replay has left two deltas, both are checkpointed at once, and the first writers wait for neither.
+        let (byteCount, isCut) = parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
+        (scheduler.load.deltaByteCount, scheduler.isCheckpointRequested) = (byteCount, isCut)
+        scheduler.load.commandsSinceCheckpoint = parts.replay.activeCommandCount
+        scheduler.load.activeReplayNanoseconds = isCut ? 0 : parts.replay.replayNanoseconds
+    }
+
+    /// Whether no maintenance thread uses the store.
+    var isIdle: Bool {
+        !maintainer.isStepping && ![.checkpoint, .snapshot, .scrub].contains { scheduler[$0].isRunning }
+    }
+
+    /// The size of the proposals that `MaintenanceScheduler.space` does not include yet.
+    var unmeasuredByteCount: Int {
+        slots.pending.appliedByteCount - measured.appliedByteCount + slots.pending.byteCount
+    }
+
+    var fullerDirectory: FilePath {
+        scheduler.space.headroom < scheduler.space.dataHeadroom ? directory.logPath : directory.path
+    }
+
+    // MARK: Requests
+
+    func requestCompaction(done: @escaping JobWaiters<CompactionReport>.Completion) {
+        maintainer.waiters.add(after: slots.applied, done)
+        scheduler.request(.compaction, after: slots.applied)
+        review()
+    }
+
+    func requestSnapshot(through slot: Slot, done: @escaping JobWaiters<SnapshotReport>.Completion) {
+        snapshotter.waiters.add(after: slot, done)
+        scheduler.request(.snapshot, after: slot)
+        review()
+    }
+
+    func requestScrub(done: @escaping JobWaiters<[String]>.Completion) {
+        scrubber.request(done: done)
+        review()
+    }
+
+    /// Requests a snapshot for a lagging peer, unless one is already running or queued.
+    ///
+    /// - Returns: false if no snapshot can be written now.
+    func requestSnapshotForPeer() -> Bool {
+        scheduler.retry(.snapshot, by: time.now.adding(milliseconds: Snapshotter.retryMillisecondsForPeer))
+        guard !receiver.isInstalling, faults.stopReason == nil, scheduler.mayTakeSnapshot(now: time.now) else {
+            return false
+        }
+        if !isSnapshotComing() { scheduler.request(.snapshot, after: slots.applied) }
+        review()
+        return true
+    }
+
+    /// Whether a peer should wait for a snapshot. A queued one does not start while this replica waits for a snapshot
+    /// itself, possibly from that same peer.
+    func isSnapshotComing() -> Bool {
+        let state = scheduler[.snapshot]
+        return state.isRunning
+            || !receiver.isInstalling && !state.requests.isEmpty && scheduler.mayTakeSnapshot(now: time.now)
+    }
+
+    func failRequests(_ reason: String) {
+        let failure = MaintenanceFailure(reason)
+        for waiter in snapshotter.waiters.take(where: { _ in true }) { waiter.done(.failure(failure)) }
+        for waiter in maintainer.waiters.take(where: { _ in true }) { waiter.done(.failure(failure)) }
+        scrubber.failRequests(failure)
+    }
+
+    /// Fails the requests that would otherwise wait until a checkpoint can be written again.
+    private func failUncheckpointed(_ cause: MaintenanceFailure) {
+        func failure(_ job: Job, _ slot: Slot) -> MaintenanceFailure {
+            var failure = MaintenanceFailure(
+                "cannot write the checkpoint that a \(job) needs: \(cause.message)", isOutOfSpace: cause.isOutOfSpace)
+            failure.uncheckpointedSlot = slot
+            return failure
+        }
+        let isWaiting = { [scheduler] (slot: Slot) in !scheduler.isCheckpointed(slot) }
+        for (slot, done) in snapshotter.waiters.take(where: isWaiting) { done(.failure(failure(.snapshot, slot))) }
+        for (slot, done) in maintainer.waiters.take(where: isWaiting) { done(.failure(failure(.compaction, slot))) }
+    }
+
+    /// - Returns: false if the job is not running.
+    func cancel(_ job: Job) -> Bool {
+        guard status(of: job).percent != nil else { return false }
+        switch job {
+        case .checkpoint: maintainer.checkpoint.control.cancel()
+        case .merge: maintainer.cancelMerge()
+        case .compaction: maintainer.cancelCompaction()
+        case .snapshot: snapshotter.current.control.cancel()
+        case .scrub: scrubber.cancel()
+        }
+        diagnostics.log("job cancelled", ["job": job])
+        review()
+        return true
+    }
+
+    /// Cancels the long jobs that nothing depends on.
+    func cancelForShutdown() {
+        scrubber.cancel()
+        if !snapshotter.current.isRequested { snapshotter.current.control.cancel() }
+    }
+
+    func status(of job: Job) -> JobStatus {
+        let (state, shape) = (scheduler[job], scheduler.shape)
+        var (done, total, isRunning) = (state.byteCounts.done, shape.packedByteCount, state.isRunning)
+        switch job {
+        case .checkpoint:
+            (done, total) = (
+                maintainer.checkpoint.control.done.load(ordering: .relaxed), maintainer.checkpoint.rowCount
+            )
+        case .merge:
+            (done, total) = shape.backlog.runs.reduce((0, 0)) { ($0.0 + $1.mergedCount, $0.1 + $1.rowCount) }
+            isRunning = scheduler.isDue(.merge, now: time.now)
+        case .compaction: total += total / 4
+        case .snapshot: break
+        case .scrub:
+            total = snapshotter.files.reduce(2 * shape.liveByteCount + Int(log.status.segmentByteCount)) {
+                $0 + $1.byteCount
+            }
+        }
+        return JobStatus(
+            percent: isRunning ? min(100 * done / max(total, 1), 99) : nil, lastError: state.lastFailure?.message)
+    }
+
+    // MARK: Starting work
+
+    func tick() {
+        let written = log.writtenByteCount
+        scheduler.load.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
+        scheduler.load.noteStore(byteCount: scheduler.shape.usedByteCount, allowsRuns: versions.allowsRuns())
+        scheduler.note(commandCount: diagnostics.counters.commands, now: time.now)
+        if time.now >= measured.next || written - measured.logByteCount > scheduler.space.segmentByteCount / 32 {
+            measureDisk()
+        }
+        review()
+        guard !snapshotter.waiters.isEmpty || !maintainer.waiters.isEmpty else { return }
+        if !records.isAppliedDurable, !records.hasRoomForValues, let shortage = records.shortage {
+            failUncheckpointed(shortage)
+        }
+    }
+
+    private func review() {
+        needsReview = true
+        startDueWork()
+    }
+
+    /// Called in every event-loop iteration.
+    func startDueWork() {
+        guard faults.stopReason == nil else { return }
+        scheduler.isCheckpointDeferred = deferred.isPending
+        guard !receiver.isInstalling else {
+            maintainer.writeFrozen(mayHold: false)
+            // An installation can wait forever, for example on a removed server. Callers must not wait with it.
+            return failRequests("the store is being replaced with a peer's snapshot; try again when it is installed")
+        }
+        if needsReview { noteProgress() }
+        if scheduler.isCheckpointDue(now: time.now), records.isAppliedRecorded { maintainer.freeze() }
+        if maintainer.isCheckpointWaiting { maintainer.writeFrozen(mayHold: true) }
+        guard exchange(&needsReview, with: false) else { return }
+        maintainer.startStep()
+        let isSending = snapshotSender.status(now: time.now).step != .none
+        if scheduler.isDue(.snapshot, now: time.now, isSendingSnapshot: isSending) {
+            snapshotter.start(replacing: scrubber.corruptSnapshots.map(\.slot))
+        }
+        if scheduler.isDue(.scrub, now: time.now) { scrubber.start() }
+    }
+
+    private func noteProgress() {
+        func note(_ job: Job, _ control: JobControl) {
+            guard scheduler[job].isRunning else { return }
+            scheduler.note(
+                job, doneByteCount: control.done.load(ordering: .relaxed),
+                pinsStore: control.pinsStore.load(ordering: .relaxed))
+        }
+        note(.snapshot, snapshotter.current.control)
+        note(.scrub, scrubber.control)
+        scrubber.control.isHurried.store(scheduler.isScrubHurried, ordering: .relaxed)
+    }
+
+    private func measureDisk() {
+        measured = (time.now.adding(milliseconds: 250), logByteCount, slots.pending.appliedByteCount)
+        guard options.reservesDiskSpace, faults.stopReason == nil else { return }
+        func freeByteCount(_ path: FilePath) -> Int {
+            min(Int(clamping: (try? directory.fileSystem.freeByteCount(path)) ?? .max), DiskSpace.unlimited)
+        }
+        let shape = scheduler.shape
+        var space = DiskSpace(
+            freeByteCount: freeByteCount(directory.path) + shape.retiredByteCount + (shape.copy?.byteCount ?? 0),
+            segmentByteCount: log.segmentByteCount, copyByteCount: shape.copyByteCountMax,
+            deltaByteCount: scheduler.load.deltaByteCount,
+            releasableByteCount: log.byteCount(releasedBy: slots.applied, after: scheduler.snapshotSlot),
+            snapshotByteCounts: snapshotter.files.map(\.byteCount))
+        if scheduler[.snapshot].isRunning {
+            space.freeByteCount += snapshotter.current.control.fileByteCount.load(ordering: .relaxed)
+        }
+        if options.logDirectory != nil { space.logFreeByteCount = freeByteCount(directory.logPath) }
+        scheduler.note(space, applied: slots.applied, now: time.now)
+        if log.limit(to: space.logBudget(isCopying: scheduler.isCopying)), !receiver.isInstalling { releaseLog() }
+    }
+
+    // MARK: Finished work
+
+    func checkpointEnded(_ slot: Slot, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
+        needsReview = true
+        maintainer.checkpointEnded(slot, result, nanoseconds: nanoseconds)
+        guard case .failure(let failure) = result else { return releaseLog() }
+        if !failure.isCancellation { failUncheckpointed(failure) }
+    }
+
+    func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
+        needsReview = true
+        maintainer.stepEnded(step, result, nanoseconds: nanoseconds)
+    }
+
+    func snapshotEnded(_ result: Result<SnapshotReport, MaintenanceFailure>, files: [StoredSnapshot]) {
+        (needsReview, measured.next) = (true, time.now)
+        if case .success(let report) = result {
+            scrubber.snapshotWritten(report.slot, files: files)
+            records.release(checkpoint: scheduler.checkpointSlot, snapshot: max(report.slot, scheduler.snapshotSlot))
+        }
+        snapshotter.ended(result, files: files)
+    }
+
+    /// Called after a peer's snapshot has replaced the store. That snapshot is now the directory's newest.
+    func installed(slot: Slot) {
+        scheduler.reset(store.shape, checkpointSlot: slot, snapshotSlot: slot, now: time.now)
+        snapshotter.listFiles()
+        scrubber.snapshotWritten(slot, files: snapshotter.files)
+        failRequests("the store was replaced by a peer's snapshot, and is compact")
+    }
+
+    /// Releases the log that the last checkpoint and snapshot have made obsolete.
+    func releaseLog() { records.release(checkpoint: scheduler.checkpointSlot, snapshot: scheduler.snapshotSlot) }
+}

@@ -1,0 +1,363 @@
+internal import CoreTypes
+internal import ZnodeTree
+
+/// Decides when each job runs, and when writers wait for one. It has no clock, thread or file. The article *Maintenance*
+/// has the rules.
+final class MaintenanceScheduler {
+    struct JobState {
+        /// A compaction also runs between its steps.
+        fileprivate(set) var isRunning = false
+        /// Each request is served once a checkpoint has reached its slot.
+        fileprivate(set) var requests: [Slot] = []
+        fileprivate(set) var beganAt = Tick(rawValue: 0)
+        /// Until then, the job starts only on request.
+        fileprivate(set) var notBefore = Tick(rawValue: 0)
+        fileprivate(set) var lastFailure: MaintenanceFailure?
+        /// The job's progress, and the bytes written to the store meanwhile.
+        fileprivate(set) var byteCounts = (done: 0, written: 0)
+        fileprivate var pinsStore = false
+    }
+
+    private let options: EngineOptions
+    /// Gives each of five consecutive replicas different periods. They receive the same writes, so they would otherwise
+    /// always write their large checkpoints and snapshots together, and slow down every quorum.
+    private let periodPercent: Int
+
+    @safe @exclusivity(unchecked) var load = WriteLoad()
+    var shape = StoreShape()
+    @safe @exclusivity(unchecked) var space = DiskSpace()
+    /// The next checkpoint waits for the clean-up of a large write.
+    @safe @exclusivity(unchecked) var isCheckpointDeferred = false
+    @safe @exclusivity(unchecked) var isCheckpointRequested = false
+    /// While the frozen delta waits for an overdue job: the steps that have ended meanwhile.
+    @safe @exclusivity(unchecked) var heldStepCount: Int?
+    /// When the next periodic scrub is due; nil if there are none.
+    var scrubTick: Tick?
+
+    private(set) var checkpointSlot = Slot.none
+    /// A new store has no checkpoint, not even of slot 0.
+    private var hasCheckpoint = false
+    /// The slot of the newest verified snapshot.
+    private(set) var snapshotSlot = Slot.none
+    /// The size of the store when the last snapshot began, or at startup.
+    private var formerStoreByteCount = 0
+
+    @safe @exclusivity(unchecked) private var checkpoint = JobState()
+    private var others = (merge: JobState(), compaction: JobState(), snapshot: JobState(), scrub: JobState())
+    private var lastCheckpoint = (tick: Tick(rawValue: 0), work: StoreWork(byteCount: 0))
+    private var lastRunTick = Tick(rawValue: 0)
+    /// The start of the current period without a new run and with few commands.
+    private var lull = (since: Tick(rawValue: 0), commandCount: UInt64(0))
+    /// Whether no checkpoint has followed the last compaction.
+    private var isCompact = false
+    /// Until then, a reader is assumed to hold the files that compactions have replaced.
+    private var releaseTick = Tick(rawValue: 0)
+    /// Freeing those files is owed four steps for each checkpoint.
+    private var unreleasedStepCount = 0
+
+    /// The bytes that may be written without paying a job its share, and the runs by which the merge may lag.
+    private static let toleratedByteCount = 16 * 1_048_576
+    private static let toleratedRunCount = 4
+    private static let lullMilliseconds: UInt64 = 5_000
+    private static let lullCommandCountMax: UInt64 = 2_500
+    /// Longer than the interval between two checkpoints, so a load that adds no run in this time produces none.
+    private static let runAgeMillisecondsMax: UInt64 = 75_000
+    private static let compactionGainMin = 32 * 1_048_576
+
+    init(_ options: EngineOptions) {
+        self.options = options
+        periodPercent = 100 - (Int(options.replica.rawValue) + 4) % 5 * 6
+    }
+
+    /// Starts with a store that was just opened, or replaced by a peer's snapshot. No job may be running.
+    func reset(_ shape: StoreShape, checkpointSlot: Slot, snapshotSlot: Slot, now: Tick) {
+        (self.shape, self.checkpointSlot, self.snapshotSlot) = (shape, checkpointSlot, snapshotSlot)
+        (load, isCheckpointRequested, hasCheckpoint) = (WriteLoad(), false, checkpointSlot > .none)
+        (formerStoreByteCount, lastRunTick, lull.since) = (shape.usedByteCount, now, now)
+        for job in Job.allCases { self[job] = JobState(beganAt: now) }
+    }
+
+    private(set) subscript(job: Job) -> JobState {
+        get {
+            switch job {
+            case .checkpoint: checkpoint
+            case .merge: others.merge
+            case .compaction: others.compaction
+            case .snapshot: others.snapshot
+            case .scrub: others.scrub
+            }
+        }
+        set {
+            switch job {
+            case .checkpoint: checkpoint = newValue
+            case .merge: others.merge = newValue
+            case .compaction: others.compaction = newValue
+            case .snapshot: others.snapshot = newValue
+            case .scrub: others.scrub = newValue
+            }
+        }
+    }
+
+    // MARK: Events
+
+    func request(_ job: Job, after slot: Slot) {
+        if !self[job].requests.contains(slot) { self[job].requests.append(slot) }
+        if job != .scrub, !isCheckpointed(slot) { isCheckpointRequested = true }
+    }
+
+    func dropRequests(of job: Job, through slot: Slot) { self[job].requests.removeAll { $0 <= slot } }
+
+    func isCheckpointed(_ slot: Slot) -> Bool { hasCheckpoint && slot <= checkpointSlot }
+
+    func began(_ job: Job, now: Tick) {
+        let later = self[job].requests.filter { $0 > checkpointSlot }
+        self[job] = JobState(isRunning: true, requests: later, beganAt: now, lastFailure: self[job].lastFailure)
+        guard job == .snapshot else { return }
+        load.snapshotBegan()
+        formerStoreByteCount = shape.usedByteCount
+    }
+
+    /// - Parameter isNew: false if an older frozen delta is retried. Another checkpoint then follows at once.
+    func checkpointBegan(now: Tick, isNew: Bool) {
+        began(.checkpoint, now: now)
+        isCheckpointRequested = !isNew
+        if isNew { load.deltaFrozen() }
+    }
+
+    func ended(_ job: Job, failure: MaintenanceFailure? = nil, now: Tick) {
+        (self[job].isRunning, self[job].lastFailure) = (false, failure)
+        guard let failure else { return }
+        // A compaction that has only checked the free space is cheap to repeat.
+        let isCheap = job == .compaction && failure.isOutOfSpace && self[job].byteCounts.done == 0
+        self[job].notBefore = now.adding(milliseconds: (isCheap ? .merge : job).retryMilliseconds)
+        if job == .checkpoint { isCheckpointRequested = true }
+    }
+
+    /// Shortens the pause after a failure.
+    func retry(_ job: Job, by latest: Tick) { self[job].notBefore = min(self[job].notBefore, latest) }
+
+    func checkpointWritten(_ work: StoreWork, slot: Slot, now: Tick) {
+        ended(.checkpoint, now: now)
+        (checkpointSlot, hasCheckpoint, isCompact, lastCheckpoint) = (slot, true, false, (now, work))
+        unreleasedStepCount = shape.retiredByteCount > 0 ? 5 : 0
+        if work.addsRun { (lastRunTick, lull.since) = (now, now) }
+        for job in [Job.compaction, .snapshot, .scrub] {
+            self[job].byteCounts.written += work.byteCount
+            if self[job].requests.contains(where: { $0 > slot }) { isCheckpointRequested = true }
+        }
+    }
+
+    func snapshotWritten(slot: Slot, now: Tick) {
+        ended(.snapshot, now: now)
+        snapshotSlot = max(snapshotSlot, slot)
+        dropRequests(of: .snapshot, through: slot)
+    }
+
+    func stepDone(_ step: StoreStep, _ work: StoreWork, now: Tick) {
+        heldStepCount? += 1
+        switch step {
+        case .merge:
+            ended(.merge, now: now)
+            for job in [Job.snapshot, .scrub] { self[job].byteCounts.written += work.byteCount }
+        case .compact, .mergeCopy:
+            others.compaction.byteCounts.done += work.byteCount
+            guard work.compaction != nil else { return }
+            ended(.compaction, now: now)
+            // The new file has none of the old runs.
+            (isCompact, others.merge.lastFailure) = (true, nil)
+        case .release:
+            unreleasedStepCount = max(unreleasedStepCount - 1, 0)
+            if work.byteCount == 0 { releaseTick = now.adding(milliseconds: 100) }
+        case .abandonCompaction: ended(.compaction, failure: .cancelled, now: now)
+        }
+    }
+
+    /// Records the progress of a snapshot or a scrub.
+    func note(_ job: Job, doneByteCount: Int, pinsStore: Bool) {
+        (self[job].byteCounts.done, self[job].pinsStore) = (doneByteCount, pinsStore)
+    }
+
+    /// - Parameter commandCount: the total number of executed commands.
+    func note(commandCount: UInt64, now: Tick) {
+        if commandCount - lull.commandCount >= Self.lullCommandCountMax { lull = (now, commandCount) }
+    }
+
+    // MARK: Shares
+
+    /// How much work a job is owed for the writes so far. Above 0 it does not rest, and above 1 the writes wait for it.
+    func debt(of job: Job) -> Double {
+        let (done, written) = self[job].byteCounts
+        let paid: Int
+        switch job {
+        case .merge: return Self.debt(of: shape.backlog)
+        case .compaction where self[job].isRunning: paid = done / 2
+        case .snapshot where self[job].isRunning && self[job].pinsStore: paid = done * 2 / 5
+        // A scrub reads the store twice.
+        case .scrub where self[job].isRunning && self[job].pinsStore: paid = done / 5
+        default: return -.infinity
+        }
+        return Double(written - paid) / Double(Self.toleratedByteCount)
+    }
+
+    /// Each run is owed a fixed fraction of a pass over the keys for each later run. The smaller that is, the more rows
+    /// share each page write. It is large enough to keep the runs below two fifths of the main database.
+    private static func debt(of backlog: MergeBacklog) -> Double {
+        let (runs, countMax) = (backlog.runs, MergeBacklog.runsPerPassMax)
+        guard !runs.isEmpty else { return -.infinity }
+        let fittingCount = backlog.mainByteCount / 5 * 2 * runs.count / runs.reduce(1) { $0 + $1.byteCount }
+        let runsPerPass = min(max(fittingCount - toleratedRunCount, fittingCount / 2, 1), countMax)
+        var (owed, rowCount) = (0, 1)
+        for (age, run) in runs.enumerated() {
+            owed += (age + 1) * run.rowCount - runsPerPass * run.mergedCount
+            rowCount += run.rowCount
+        }
+        return max(Double(owed) / Double(rowCount), Double(runs.count - countMax)) / Double(toleratedRunCount)
+    }
+
+    /// The step that the checkpoint thread is owed most, if there is one to do.
+    func nextStep(now: Tick) -> (step: StoreStep, debt: Double)? {
+        var best: (step: StoreStep, debt: Double)?
+        func offer(_ step: StoreStep, _ debt: Double) {
+            if best.map({ debt > $0.debt }) ?? true { best = (step, debt) }
+        }
+        if isReleasing(now: now) {
+            offer(.release, Double(unreleasedStepCount))
+        } else if isDue(.compaction, now: now) {
+            // The first step must not wait for a gap between checkpoints.
+            return (.compact, .infinity)
+        }
+        if others.compaction.isRunning { offer(.compact, debt(of: .compaction)) }
+        if let copy = shape.copy, Self.debt(of: copy.backlog) > 0 { offer(.mergeCopy, Self.debt(of: copy.backlog)) }
+        if isDue(.merge, now: now) { offer(.merge, debt(of: .merge)) }
+        return best
+    }
+
+    /// Whether the next checkpoint waits for steps.
+    func isStepOverdue(now: Tick) -> Bool { nextStep(now: now)?.debt ?? 0 > 1 }
+
+    /// How long the checkpoint thread rests before its next work. Writes only slow down for a snapshot or a scrub, which may
+    /// hang.
+    func restNanoseconds(isOwed: Bool, afterWorkOf nanoseconds: UInt64) -> UInt64 {
+        if max(debt(of: .snapshot), debt(of: .scrub)) > 1 { return min(4 * nanoseconds, 200_000_000) }
+        return isOwed ? 0 : min(nanoseconds, 10_000_000)
+    }
+
+    /// Whether the scrub ignores its rate limit, because its read transaction keeps too much space in use.
+    var isScrubHurried: Bool {
+        debt(of: .scrub) > 0.5 || others.scrub.pinsStore && (shape.retiredByteCount > 0 || space.isLow)
+    }
+
+    // MARK: Triggers
+
+    func isCheckpointDue(now: Tick) -> Bool {
+        guard !checkpoint.isRunning, load.commandsSinceCheckpoint > 0 || isCheckpointRequested,
+            now >= checkpoint.notBefore
+        else { return false }
+        let headroom = space.headroom
+        return isCheckpointRequested || load.deltaByteCount >= staggered(options.deltaByteCountCheckpoint)
+            || load.commandsSinceCheckpoint >= min(options.commandsPerCheckpointMax, load.commandCountDue)
+            || load.activeReplayNanoseconds >= staggered(options.replayMillisecondsCheckpoint * 1_000_000)
+            // A snapshot makes the log obsolete only up to the last checkpoint.
+            || load.written.sinceCheckpoint >= staggered(options.writtenByteCountPerSnapshotMin / 2)
+            || 2 * load.deltaByteCount >= max(headroom, options.deltaByteCountCheckpoint / 4)
+            || now
+                >= checkpoint.beganAt.adding(
+                    milliseconds: headroom < 0 ? 1_000 : options.checkpointIntervalMilliseconds)
+    }
+
+    /// - Parameter isSendingSnapshot: a peer is receiving the current snapshot, and will need the log after it. The log may
+    ///   then grow to twice its usual size.
+    func isDue(_ job: Job, now: Tick, isSendingSnapshot: Bool = false) -> Bool {
+        let state = self[job]
+        guard !state.isRunning else { return false }
+        if job == .compaction || job == .snapshot, !space.fitsTwoCopies, isCopying || isReleasing(now: now) {
+            return false
+        }
+        if state.requests.contains(where: { job == .scrub || isCheckpointed($0) }) { return true }
+        guard now >= state.notBefore else { return false }
+        if state.lastFailure?.isCancellation == false { return true }
+        return switch job {
+        case .checkpoint: isCheckpointDue(now: now)
+        case .merge: isMergeDue(now: now)
+        case .compaction: isCompactionDue(now: now)
+        case .snapshot: state.lastFailure != nil || isSnapshotDue(now: now, logDivisor: isSendingSnapshot ? 2 : 1)
+        case .scrub: scrubTick.map { now >= $0 } ?? false
+        }
+    }
+
+    var isCopying: Bool { others.compaction.isRunning || others.snapshot.isRunning }
+
+    private func isReleasing(now: Tick) -> Bool { shape.retiredByteCount > 0 && now >= releaseTick }
+
+    /// Merging more than is owed costs a page for each row. That is wasted if writes are about to fill another run, or if a
+    /// compaction is copying the runs.
+    private func isMergeDue(now: Tick) -> Bool {
+        if debt(of: .merge) > 0 { return true }
+        guard !shape.backlog.runs.isEmpty, !others.compaction.isRunning else { return false }
+        return now >= lull.since.adding(milliseconds: Self.lullMilliseconds)
+            || now >= lastRunTick.adding(milliseconds: Self.runAgeMillisecondsMax)
+    }
+
+    /// Frequent checkpoints reuse the pages that the last ones have freed. During a mass deletion, a compaction would copy
+    /// rows that are about to be deleted.
+    private func isCompactionDue(now: Tick) -> Bool {
+        let isRecent = now < lastCheckpoint.tick.adding(milliseconds: Self.lullMilliseconds)
+        guard !isRecent || !lastCheckpoint.work.isMassDeletion else { return false }
+        let packed = shape.packedByteCount
+        let gain = shape.usedByteCount - packed - (isRecent ? 4 * lastCheckpoint.work.byteCount : 0)
+        return gain > max(packed / 10 * 8, Self.compactionGainMin)
+            || !isCompact && gain > max(space.dataHeadroom, packed / 8, space.segmentByteCount / 4)
+    }
+
+    private func isSnapshotDue(now: Tick, logDivisor: Int) -> Bool {
+        guard checkpointSlot > snapshotSlot else { return false }
+        let padded =
+            load.written.sinceSnapshot >= options.writtenByteCountPerSnapshotMin ? load.written.sinceSnapshot : 0
+        // A snapshot of a large store costs more than the log it frees, so wait until the log is about as large.
+        // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
+        let limit = max(
+            options.logByteCountPerSnapshot, min(shape.usedByteCount, formerStoreByteCount) * periodPercent / 100)
+        return max(load.logByteCountSinceSnapshot, padded) / logDivisor >= limit
+            || now >= others.snapshot.beganAt.adding(milliseconds: staggered(options.snapshotIntervalMilliseconds))
+    }
+
+    /// Takes a measurement of the disk, and requests a snapshot if that frees more than the headroom.
+    func note(_ space: DiskSpace, applied: Slot, now: Tick) {
+        self.space = space
+        guard space.snapshotGain >= max(space.headroom, space.segmentByteCount / 2), applied > snapshotSlot,
+            !others.snapshot.isRunning, others.snapshot.requests.isEmpty, mayTakeSnapshot(now: now)
+        else { return }
+        request(.snapshot, after: applied)
+    }
+
+    /// False for a while after a snapshot or a checkpoint has failed.
+    func mayTakeSnapshot(now: Tick) -> Bool { checkpoint.lastFailure == nil && now >= others.snapshot.notBefore }
+
+    private func staggered<Limit: BinaryInteger>(_ limit: Limit) -> Limit {
+        limit - limit / 100 * Limit(100 - periodPercent)
+    }
+
+    // MARK: Writers
+
+    /// Whether writers must wait for the running checkpoint, which bounds memory use and the replay time of the next
+    /// start.
+    ///
+    /// While the checkpoint waits for steps, each step releases a little more of these limits. Writers then slow down to
+    /// that pace, instead of using up the limits at once and stopping.
+    var mustWait: Bool {
+        guard checkpoint.isRunning else {
+            return load.deltaByteCount >= options.deltaByteCountMax
+                && (isCheckpointDeferred || checkpoint.lastFailure?.isCancellation == true)
+        }
+        let (share, whole) = heldStepCount.map { ($0 + 2, $0 + 14) } ?? (1, 1)
+        let headroom = max(options.deltaByteCountMax - options.deltaByteCountCheckpoint, 0)
+        return load.deltaByteCount >= options.deltaByteCountMax - headroom / whole * (whole - share)
+            || load.activeReplayNanoseconds >= options.replayMillisecondsWaiting * 1_000_000 / UInt64(whole)
+                * UInt64(share)
+    }
+
+    /// Whether checkpoints are failing and the deltas have reached their memory limit. No writes are accepted then.
+    var isStuck: Bool {
+        load.deltaByteCount >= options.deltaByteCountMax && checkpoint.lastFailure?.isCancellation == false
+    }
+}

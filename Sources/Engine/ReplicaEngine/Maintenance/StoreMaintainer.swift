@@ -1,0 +1,186 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import ZnodeTree
+
+/// Runs the jobs that change the store, on the checkpoint thread: checkpoints, and the steps of merges and compactions.
+///
+/// A checkpoint waits for at most one step, unless steps are overdue. The tree's reader is renewed after each, which lets the
+/// store reuse its pages.
+final class StoreMaintainer {
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let log: DurableLog
+    private let store: any EngineStore
+    private let shared: SharedTree
+    private let journal: Journal?
+    private let thread: MaintenanceThread
+    private let slots: Slots
+    private let versions: CommandVersions
+    private let scheduler: MaintenanceScheduler
+    private let mayRest: Bool
+
+    /// A frozen delta whose checkpoint may start once the transaction log is durable through `sequence`.
+    @safe @exclusivity(unchecked) private var frozen: (delta: Delta, sequence: LogSequence)?
+    /// The last checkpoint that was begun.
+    private(set) var checkpoint = (control: JobControl(), rowCount: 0)
+    private(set) var isStepping = false
+    /// The duration of the last checkpoint or step.
+    private var workNanoseconds: UInt64 = 0
+    var waiters = JobWaiters<CompactionReport>()
+    /// The checkpoint with which the last compaction began.
+    private var compactedSlot = Slot.none
+    private var isCompactionCancelled = false
+    private var isMergeCancelled = false
+
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots, _ versions: CommandVersions,
+        _ scheduler: MaintenanceScheduler, parts: EngineParts
+    ) {
+        (self.time, self.diagnostics, self.faults) = (time, diagnostics, faults)
+        (self.slots, self.versions, self.scheduler) = (slots, versions, scheduler)
+        (log, store, shared, journal) = (parts.log, parts.store, parts.shared, parts.journal)
+        (thread, mayRest) = (parts.maintenance.checkpoints, parts.options.runsMaintenanceThreads)
+    }
+
+    // MARK: Checkpoints
+
+    var isCheckpointWaiting: Bool { frozen != nil }
+    var isWritingCheckpoint: Bool { scheduler[.checkpoint].isRunning && frozen == nil }
+
+    /// Freezes the active delta, unless the delta of a failed checkpoint is still frozen or a large write is in progress.
+    func freeze() {
+        invariant(frozen == nil && !scheduler[.checkpoint].isRunning, "two checkpoints at a time")
+        let due: (Delta, Bool)? = shared.withLock { tree in
+            if let frozen = tree.frozenDelta { return (frozen, false) }
+            return tree.hasDeferredWork || tree.isWithinSlot ? nil : (tree.freeze(), true)
+        }
+        guard let (delta, isNew) = due else { return }
+        scheduler.checkpointBegan(now: time.now, isNew: isNew)
+        invariant(delta.meta.appliedSlot <= slots.applied, "a checkpoint beyond the applied slot")
+        (frozen, checkpoint) = ((delta, slots.appliedSequence), (JobControl(), delta.count))
+    }
+
+    /// Starts writing the frozen delta once its slots are durable in this replica's log, and no step is overdue.
+    ///
+    /// Invariant (article *Design*, Checkpoints): the checkpoint is never ahead of the durable log. The log records of
+    /// all slots in the frozen delta are at or before its sequence number, and the log becomes durable in order. Later slots go
+    /// into the next delta and do not raise the number. The wait therefore ends even on a disk that always lags behind the
+    /// writers.
+    func writeFrozen(mayHold: Bool) {
+        guard let (delta, sequence) = frozen, sequence <= log.durableSequence else { return }
+        if mayHold, scheduler.heldStepCount != nil && isStepping || scheduler.isStepOverdue(now: time.now) {
+            scheduler.heldStepCount = scheduler.heldStepCount ?? 0
+            return startStep()
+        }
+        if scheduler.heldStepCount.take() != nil { diagnostics.counters.heldCheckpoints += 1 }
+        frozen = nil
+        let (control, allowsRuns, slot) = (checkpoint.control, versions.allowsRuns(), delta.meta.appliedSlot)
+        perform(isOwed: true) { [store, journal] () throws(MaintenanceFailure) in
+            guard !control.isCancelled else { throw .cancelled }
+            journal?.flush()
+            return try store.writeCheckpoint(delta, allowsRuns: allowsRuns, control)
+        } outcome: {
+            .checkpoint(slot, $0, nanoseconds: $1)
+        }
+    }
+
+    func checkpointEnded(_ slot: Slot, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
+        (workNanoseconds, scheduler.shape) = (nanoseconds, store.shape)
+        switch result {
+        case .success(let work):
+            invariant(slot >= scheduler.checkpointSlot, "the checkpoint went back")
+            do throws(StorageFault) {
+                scheduler.load.deltaByteCount = try shared.withLock { tree throws(StorageFault) in
+                    try tree.dropFrozen()
+                    return tree.limitedByteCount
+                }
+            } catch {
+                // A failed store cannot be replaced while a checkpoint counts as running.
+                scheduler.ended(.checkpoint, now: time.now)
+                return faults.storeFailed("reading the store failed after a checkpoint: \(error)")
+            }
+            scheduler.checkpointWritten(work, slot: slot, now: time.now)
+            diagnostics.counters.checkpoints += 1
+            diagnostics.counters.lastCheckpointMilliseconds = nanoseconds / 1_000_000
+        case .failure(let failure):
+            if !failure.isCancellation { diagnostics.counters.failedCheckpoints += 1 }
+            scheduler.ended(.checkpoint, failure: failure, now: time.now)
+            if failure.isPermanent { faults.storeFailed("a checkpoint failed: \(failure.message)") }
+        }
+    }
+
+    // MARK: Steps
+
+    func cancelCompaction() { isCompactionCancelled = true }
+
+    func cancelMerge() {
+        if isStepping { isMergeCancelled = true } else { scheduler.ended(.merge, failure: .cancelled, now: time.now) }
+    }
+
+    func startStep() {
+        guard !isStepping else { return }
+        let isCompacting = scheduler[.compaction].isRunning
+        if exchange(&isCompactionCancelled, with: false), isCompacting {
+            return start(.abandonCompaction, isOwed: true)
+        }
+        guard !isWritingCheckpoint, let (step, debt) = scheduler.nextStep(now: time.now) else { return }
+        if step == .compact, !isCompacting {
+            scheduler.began(.compaction, now: time.now)
+            compactedSlot = scheduler.checkpointSlot
+        }
+        start(step, isOwed: debt > 0)
+    }
+
+    private func start(_ step: StoreStep, isOwed: Bool) {
+        isStepping = true
+        perform(isOwed: isOwed) { [store] () throws(MaintenanceFailure) in
+            try store.perform(step)
+        } outcome: {
+            .step(step, $0, nanoseconds: $1)
+        }
+    }
+
+    func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
+        (isStepping, workNanoseconds, scheduler.shape) = (false, nanoseconds, store.shape)
+        switch result {
+        case .success(let work):
+            scheduler.stepDone(step, work, now: time.now)
+            do throws(StorageFault) {
+                try shared.withLock { tree throws(StorageFault) in try tree.renewReader() }
+            } catch {
+                faults.storeFailed("reading the store failed after a merge: \(error)")
+            }
+            if let report = work.compaction { compactionEnded(.success(report)) }
+            if step == .abandonCompaction { compactionEnded(.failure(.cancelled)) }
+        case .failure(let failure):
+            scheduler.ended(step == .merge ? .merge : .compaction, failure: failure, now: time.now)
+            if step != .merge { compactionEnded(.failure(failure)) }
+            if failure.isPermanent { faults.storeFailed("a merge or compaction failed: \(failure.message)") }
+        }
+        if exchange(&isMergeCancelled, with: false) { cancelMerge() }
+    }
+
+    private func compactionEnded(_ result: Result<CompactionReport, MaintenanceFailure>) {
+        let slot = compactedSlot
+        scheduler.dropRequests(of: .compaction, through: slot)
+        for waiter in waiters.take(where: { $0 <= slot }) { waiter.done(result) }
+    }
+
+    private func perform(
+        isOwed: Bool, _ work: @escaping @Sendable () throws(MaintenanceFailure) -> StoreWork,
+        outcome:
+            @escaping @Sendable (Result<StoreWork, MaintenanceFailure>, _ nanoseconds: UInt64) -> MaintenanceOutcome
+    ) {
+        let rest = mayRest ? scheduler.restNanoseconds(isOwed: isOwed, afterWorkOf: workNanoseconds) : 0
+        thread.perform {
+            if rest > 0 { _ = WakeSignal().wait(nanoseconds: rest) }
+            let start = MonotonicClock.nanoseconds
+            let result = Result(catching: work)
+            return outcome(result, MonotonicClock.nanoseconds - start)
+        } cancel: {
+            outcome(.failure(.cancelled), 0)
+        }
+    }
+}

@@ -1,0 +1,266 @@
+import CoreTypes
+import DurableLog
+import PosixIO
+import SystemPackage
+import TestDoubles
+import Testing
+import ZnodeTree
+
+@testable import ReplicaEngine
+
+private func tick(_ milliseconds: UInt64) -> Tick { Tick(rawValue: milliseconds) }
+
+extension MaintenanceScheduler {
+    fileprivate convenience init(replica: UInt8 = 1, used: Int = 0, packed: Int? = nil) {
+        var (options, shape) = (EngineOptions(), StoreShape())
+        options.replica = ReplicaID(rawValue: replica)
+        (shape.usedByteCount, shape.packedByteCount) = (used, packed ?? used)
+        self.init(options)
+        reset(shape, checkpointSlot: Slot(rawValue: 9), snapshotSlot: .none, now: tick(0))
+    }
+
+    fileprivate func apply(_ commands: Int = 1, delta: Int = 1, nanoseconds: UInt64? = 1) {
+        load.noteApplied(commands: commands, bytes: 170, deltaByteCount: delta, nanoseconds: nanoseconds)
+    }
+
+    fileprivate func finishCheckpoint(_ work: StoreWork = StoreWork(byteCount: 0), at milliseconds: UInt64 = 1) {
+        load.deltaByteCount = 1
+        checkpointWritten(work, slot: checkpointSlot.next, now: tick(milliseconds))
+    }
+}
+
+@Suite("The schedule of background jobs")
+struct MaintenanceSchedulerTests {
+    private let options = EngineOptions()
+    private let failure = MaintenanceFailure("failed")
+
+    @Test("the estimated replay time triggers a checkpoint, and writers wait when as much again accumulates")
+    func replayTime() {
+        let scheduler = MaintenanceScheduler()
+        scheduler.apply(nanoseconds: 90_000_000)
+        #expect(!scheduler.isCheckpointDue(now: tick(1)))
+        scheduler.apply(nanoseconds: 20_000_000)
+        #expect(scheduler.isCheckpointDue(now: tick(1)) && !scheduler.mustWait)
+        scheduler.checkpointBegan(now: tick(1), isNew: true)
+        scheduler.apply(nanoseconds: 101_000_000)
+        #expect(scheduler.mustWait)
+        scheduler.finishCheckpoint()
+        #expect(!scheduler.mustWait && scheduler.isCheckpointDue(now: tick(2)))
+    }
+
+    @Test("scattered writes to a huge store count with the page faults that their replay would cause")
+    func pageFaults() {
+        for (gibibytes, rowCount, isDue) in [(12, 20_000, true), (12, 20, false), (1, 20_000, false)] {
+            let scheduler = MaintenanceScheduler()
+            scheduler.load.noteStore(byteCount: gibibytes << 30, allowsRuns: true)
+            scheduler.load.noteLoaded(rowCount: rowCount)
+            scheduler.apply(20_000, nanoseconds: 20_000_000)
+            #expect(scheduler.isCheckpointDue(now: tick(1)) == isDue)
+        }
+    }
+
+    @Test("unbatched writes count with their padded size, so that the log does not grow to gigabytes")
+    func blocksOnDisk() {
+        let scheduler = MaintenanceScheduler()
+        var (count, checkpointed) = (0, 0)
+        while !scheduler.isDue(.snapshot, now: tick(1)), count < 100_000 {
+            count += 1
+            scheduler.apply()
+            scheduler.load.noteWritten(byteCount: 4_096)
+            guard scheduler.isCheckpointDue(now: tick(1)) else { continue }
+            scheduler.checkpointBegan(now: tick(1), isNew: true)
+            scheduler.finishCheckpoint()
+            checkpointed = count
+        }
+        #expect(count * 4_096 == options.logByteCountPerSnapshot && checkpointed == count)
+    }
+
+    @Test("untimed commands count with the average time of measured ones, or as zero before any measurement")
+    func untimed() {
+        let scheduler = MaintenanceScheduler()
+        scheduler.apply(1_000, nanoseconds: nil)
+        scheduler.apply(10, nanoseconds: 20_000)
+        scheduler.apply(1_000, nanoseconds: nil)
+        #expect(scheduler.load.activeReplayNanoseconds == 2_020_000)
+    }
+
+    @Test(
+        "a failed or cancelled checkpoint is retried, bounds the deltas, and is followed by another",
+        arguments: [false, true])
+    func failedCheckpoint(isCancelled: Bool) {
+        let scheduler = MaintenanceScheduler()
+        scheduler.checkpointBegan(now: tick(1), isNew: true)
+        scheduler.ended(.checkpoint, failure: isCancelled ? .cancelled : failure, now: tick(1))
+        #expect(!scheduler.isCheckpointDue(now: tick(2_000)) && scheduler.isCheckpointDue(now: tick(2_001)))
+        #expect(!scheduler.isStuck)
+        scheduler.apply(delta: options.deltaByteCountMax)
+        #expect(scheduler.isStuck != isCancelled && scheduler.mustWait == isCancelled)
+        scheduler.checkpointBegan(now: tick(2_001), isNew: false)
+        scheduler.finishCheckpoint()
+        #expect(!scheduler.isStuck && scheduler.isCheckpointDue(now: tick(2_002)))
+    }
+
+    @Test("a large store limits the pages changed per checkpoint; a small store may be copied completely")
+    func pages() {
+        let most = Limits.pagesPerCheckpointMax
+        for (pages, commands) in [(most, Int.max), (2 * most, most * 13 / 10), (1_000 * most, most)] {
+            let scheduler = MaintenanceScheduler()
+            scheduler.load.noteStore(byteCount: pages * 4_096, allowsRuns: false)
+            scheduler.apply(min(commands, options.commandsPerCheckpointMax) - 1)
+            #expect(!scheduler.isCheckpointDue(now: tick(1)))
+            scheduler.apply(most / 10)
+            #expect(scheduler.isCheckpointDue(now: tick(1)))
+        }
+    }
+
+    @Test("while a checkpoint is held, each step lets writers continue a little")
+    func held() {
+        let scheduler = MaintenanceScheduler()
+        scheduler.checkpointBegan(now: tick(1), isNew: true)
+        let counts = [0, 1, 2, 3, nil].map { (step: Int?) in
+            scheduler.heldStepCount = step
+            var count = 0
+            while !scheduler.mustWait {
+                scheduler.apply(nanoseconds: 1_000_000)
+                count += 1
+            }
+            return count
+        }
+        #expect(counts == [15, 5, 5, 5, 70])
+    }
+
+    @Test(
+        "replicas with the same writes start their jobs at different times", arguments: [Job.checkpoint, .snapshot],
+        [false, true])
+    func staggered(job: Job, bySize: Bool) {
+        let percents = (1...6).map { (replica: UInt8) in
+            let scheduler = MaintenanceScheduler(replica: replica, used: 100 << 25)
+            return (1...100).first { (percent: Int) in
+                var now = tick(1)
+                switch (job, bySize) {
+                case (.snapshot, true): scheduler.load.noteWritten(byteCount: 1 << 25)
+                case (.snapshot, false): now = tick(options.snapshotIntervalMilliseconds / 100 * UInt64(percent))
+                case (_, true): scheduler.apply(delta: (options.deltaByteCountCheckpoint / 100 + 1) * percent)
+                case (_, false): scheduler.apply(nanoseconds: options.replayMillisecondsCheckpoint * 10_000)
+                }
+                return scheduler.isDue(job, now: now)
+            }
+        }
+        #expect(percents == [100, 94, 88, 82, 76, 100])
+    }
+
+    @Test("a store that grows faster than its log gets a snapshot")
+    func boundsLog() {
+        let scheduler = MaintenanceScheduler(used: 2 << 30)
+        scheduler.shape.usedByteCount = 5 << 30
+        scheduler.load.noteWritten(byteCount: 3 << 29)
+        #expect(!scheduler.isDue(.snapshot, now: tick(1)))
+        scheduler.load.noteWritten(byteCount: 1 << 29)
+        #expect(scheduler.isDue(.snapshot, now: tick(2)))
+    }
+
+    @Test("each job keeps its own error until its retry succeeds", arguments: Job.allCases.dropFirst())
+    func ownError(job: Job) {
+        let (scheduler, retry) = (MaintenanceScheduler(), job.retryMilliseconds)
+        scheduler.ended(job, failure: failure, now: tick(0))
+        scheduler.finishCheckpoint()
+        #expect(Job.allCases.filter { scheduler[$0].lastFailure != nil } == [job])
+        #expect(!scheduler.isDue(job, now: tick(retry - 1)) && scheduler.isDue(job, now: tick(retry)))
+        scheduler.ended(job, now: tick(retry))
+        #expect(scheduler[job].lastFailure == nil && !scheduler.isDue(job, now: tick(retry)))
+    }
+
+    @Test("a compaction waits during a mass deletion, but not during churn", arguments: [false, true])
+    func massDeletion(isMassDeletion: Bool) {
+        let scheduler = MaintenanceScheduler(used: 400 << 20, packed: 100 << 20)
+        var work = StoreWork(byteCount: 0)
+        work.isMassDeletion = isMassDeletion
+        scheduler.finishCheckpoint(work)
+        #expect(scheduler.isDue(.compaction, now: tick(2)) != isMassDeletion)
+        #expect(scheduler.isDue(.compaction, now: tick(5_001)))
+    }
+
+    @Test("runs are merged early when writes are rare, and eventually under any load", arguments: [10, 1_000])
+    func idleMerge(commandsPerSecond: UInt64) {
+        let scheduler = MaintenanceScheduler()
+        (scheduler.shape.backlog.runs, scheduler.shape.backlog.mainByteCount) = ([(100, 50, 1)], 1 << 30)
+        let first = (1...100).first { (second: UInt64) in
+            scheduler.note(commandCount: second * commandsPerSecond, now: tick(second * 1_000))
+            return scheduler.nextStep(now: tick(second * 1_000))?.step == .merge
+        }
+        #expect(first == (commandsPerSecond == 10 ? 5 : 75))
+    }
+
+    @Test("a merge and a compaction get their shares although checkpoints leave no gap", arguments: 1...20)
+    func shares(seed: UInt64) {
+        var random = SplitMix64(seed: seed)
+        let (scheduler, now, size) = (MaintenanceScheduler(used: 1 << 30), tick(1), 1 << 30)
+        scheduler.shape.backlog.mainByteCount = size
+        scheduler.request(.compaction, after: .none)
+        var (written, copied) = (0, 0)
+        while copied < size, written < size {
+            while scheduler.isStepOverdue(now: now), let step = scheduler.nextStep(now: now)?.step {
+                if step == .compact {
+                    if copied == 0 { scheduler.began(.compaction, now: now) }
+                    copied += 1 << 20
+                } else {
+                    let runs = scheduler.shape.backlog.runs.filter { $0.mergedCount < $0.rowCount }
+                    scheduler.shape.backlog.runs = runs.map { ($0.rowCount, $0.mergedCount + 10, $0.byteCount) }
+                }
+                scheduler.stepDone(step, StoreWork(byteCount: 1 << 20), now: now)
+            }
+            let byteCount = Int.random(in: 1...Int(seed) + 4, using: &random) << 20
+            scheduler.shape.backlog.runs.insert((1_000, 0, byteCount), at: 0)
+            scheduler.finishCheckpoint(StoreWork(byteCount: byteCount))
+            written += byteCount
+            #expect(scheduler.shape.backlog.runs.count < 40)
+        }
+        #expect(written < size / 5 * 3)
+    }
+
+    @Test(
+        "a long read slows down the writer while it lags, and a scrub first hurries", arguments: [Job.snapshot, .scrub])
+    func longRead(job: Job) {
+        let scheduler = MaintenanceScheduler()
+        let rest = { scheduler.restNanoseconds(isOwed: true, afterWorkOf: 1_000) }
+        scheduler.began(job, now: tick(1))
+        scheduler.note(job, doneByteCount: 0, pinsStore: true)
+        scheduler.finishCheckpoint(StoreWork(byteCount: 9 << 20))
+        #expect(rest() == 0 && scheduler.isScrubHurried == (job == .scrub))
+        scheduler.stepDone(.merge, StoreWork(byteCount: 9 << 20), now: tick(1))
+        #expect(rest() == 4_000)
+        scheduler.note(job, doneByteCount: 100 << 20, pinsStore: true)
+        #expect(rest() == 0 && !scheduler.isScrubHurried)
+        scheduler.note(job, doneByteCount: 0, pinsStore: false)
+        #expect(rest() == 0)
+    }
+
+    @Test("on a tight disk, the jobs that free space start early and one at a time, and the log leaves them room")
+    func tightDisk() {
+        let scheduler = MaintenanceScheduler(used: 1_400 << 20, packed: 1_000 << 20)
+        var space = DiskSpace(
+            freeByteCount: 3_000 << 20, segmentByteCount: 32 << 20, copyByteCount: 1_125 << 20,
+            releasableByteCount: 64 << 20, snapshotByteCounts: [900 << 20])
+        let due = { [Job.compaction, .snapshot].filter { scheduler.isDue($0, now: tick(9_000)) } }
+        scheduler.note(space, applied: scheduler.checkpointSlot, now: tick(1))
+        #expect(due() == [] && !space.dropsOldSnapshots && space.logBudget(isCopying: true).mayGrow)
+        space.freeByteCount = 1_150 << 20
+        scheduler.note(space, applied: scheduler.checkpointSlot, now: tick(1))
+        #expect(due() == [.compaction, .snapshot] && space.isLow && space.dropsOldSnapshots)
+        scheduler.began(.snapshot, now: tick(1))
+        #expect(due() == [] && space.logBudget(isCopying: true) == LogBudget(optionalSegmentCount: 0, mayGrow: false))
+    }
+
+    @Test("the scrub's record has the golden bytes, and an invalid one is ignored")
+    func scrubRecord() throws {
+        let (disk, now) = (MemoryFileSystem(), WallClockTime(rawValue: 1_767_225_600_000))
+        try disk.createDirectories("/store")
+        let record = ScrubRecord(in: "/store", disk)
+        let garbage = Array("a longer line of other text\n".utf8)
+        try disk.replaceFile("/store/next-scrub", with: garbage.span.bytes)
+        #expect(record.delay(at: now) == nil)
+        record.write(delay: 86_400_000, at: now)
+        #expect(try disk.readFile("/store/next-scrub", byteCountMax: 99) == Array("1767312000000\n".utf8))
+        #expect(record.delay(at: now) == 86_400_000 && record.delay(at: WallClockTime(rawValue: .max)) == 0)
+    }
+}
