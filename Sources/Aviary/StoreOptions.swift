@@ -12,7 +12,7 @@ public struct StoreOptions: Sendable {
     /// The maximum size of a znode's data, in bytes. Larger writes are rejected. The upper limit is 16 MiB minus 4 KiB.
     public var dataByteCountMax = 1_048_576
     /// The maximum size of the store file, in bytes. This reserves address space but uses no memory. The value is
-    /// halved until the reservation succeeds.
+    /// reduced until the reservation succeeds.
     public var storeByteCountMax = 1 << 40
     /// The size of the in-memory changes, in bytes, that triggers a background checkpoint. The members of a cluster
     /// lower it by up to 24%, so that their checkpoints rarely coincide.
@@ -38,6 +38,9 @@ public struct StoreOptions: Sendable {
     /// Whether to reject writes that exceed a hard quota. In a cluster, the leader's setting applies. Quotas are stored
     /// under `/zookeeper/quota`, as in ZooKeeper.
     public var enforcesQuotas = false
+    /// Whether creates and sets throw `diskFull` while the free space is below about the store's size, so that deletes and
+    /// the return of their space always work.
+    public var reservesDiskSpace = true
     /// Whether to acknowledge writes before syncing them. Use this only for benchmarks: a machine crash loses
     /// acknowledged writes and can corrupt the store. Every status reports that this option is on.
     public var unsafeNoSync = false
@@ -133,6 +136,7 @@ extension StoreOptions {
             made.journal?.byteCountMax = max(feedRetentionByteCount, 1_048_576)
         }
         made.enforcesQuotas = enforcesQuotas
+        made.reservesDiskSpace = reservesDiskSpace
         if unsafeNoSync { made.log.syncMode = .unsafeNoSync }
         return made
     }

@@ -88,6 +88,19 @@ def test_deletes_return_the_space_of_a_volume_that_znodes_have_filled(server, di
     assert len(fill_with_znodes(server, generator)) > len(first) / 2
 
 
+def test_old_snapshots_make_room_if_the_reserve_is_missing(server, disk):
+    with session(server) as wire:
+        for number in range(30):
+            assert wire.create(f"/{number}", random.Random(number).randbytes(1_000_000)).error == 0
+        for _ in range(3):
+            wait_until(lambda: wire.set("/", b"").error == 0, 30, "a write")
+            aviaryctl("snapshot", disk.view / "data")
+        wire.set("/", b"")
+        disk.fill(leaving=10 << 20)
+        wait_until(lambda: server.figure("snap_count") > 3, 30, "a snapshot")
+    assert len(list(disk.view.glob("data/snapshots/*"))) == 1
+
+
 def test_a_small_volume_recycles_its_log(server):
     data = random.Random(1).randbytes(200_000)
     with session(server) as wire:

@@ -259,6 +259,8 @@ int aviary_lock_exclusively(int descriptor) {
 int64_t aviary_free_byte_count(const char *path) {
     struct statvfs status;
     if (RETRY(statvfs(path, &status)) != 0) return -errno;
+    // Some FUSE and memory file systems report no size.
+    if (status.f_blocks == 0) return INT64_MAX;
     return (int64_t)status.f_bavail * (int64_t)status.f_frsize;
 }
 

@@ -47,10 +47,11 @@ package struct SnapshotDirectory: Sendable {
 
     /// Removes all but the newest `count` snapshots, and keeps at least one. The caller must have verified the newest.
     ///
+    /// - Parameter newest: later snapshots are neither counted nor removed.
     /// - Returns: the slots whose files were removed.
     @discardableResult
-    package func keepNewest(_ count: Int) throws(SnapshotError) -> [Slot] {
-        let removed = Array(try slots().dropFirst(max(count, 1)))
+    package func keepNewest(_ count: Int, through newest: Slot = Slot(rawValue: .max)) throws(SnapshotError) -> [Slot] {
+        let removed = Array(try slots().filter { $0 <= newest }.dropFirst(max(count, 1)))
         for slot in removed {
             do throws(FileError) { try fileSystem.removeGradually(path(of: slot)) } catch { throw SnapshotError(error) }
         }

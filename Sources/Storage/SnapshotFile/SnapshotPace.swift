@@ -10,6 +10,9 @@ package struct SnapshotPace: Sendable {
     /// Called with the bytes written after each block. May block to limit the rate. Returning false cancels the
     /// snapshot.
     package var afterBlock: (@Sendable (_ byteCount: Int) -> Bool)?
+    /// If set, the file is read back before it gets its name, so that it never replaces an intact one. Returning false
+    /// cancels the snapshot.
+    package var afterVerifiedBlock: (@Sendable () -> Bool)?
 
     package init() {}
 }

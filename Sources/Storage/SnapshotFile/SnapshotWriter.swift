@@ -112,8 +112,15 @@ package final class SnapshotWriter {
         small.removeAll()
         footer.append(to: small, headerChecksum: headerChecksum)
         try write(small.bytes)
+        do throws(FileError) { try file.syncAll() } catch { throw SnapshotError(error) }
+        if let afterBlock = pace.afterVerifiedBlock {
+            var yields = YieldSchedule()
+            try SnapshotReader(temporaryPath, fileSystem: fileSystem).verify { _ in
+                yields.yieldIfDue()
+                return afterBlock()
+            }
+        }
         do throws(FileError) {
-            try file.syncAll()
             try fileSystem.rename(temporaryPath, to: path)
             isFinished = true
             let directory = path.removingLastComponent()

@@ -38,7 +38,7 @@ package struct OfflineRebuild {
         let directory = try StoppedDirectory(path, logDirectory: logDirectory)
         let store: ZnodeStore
         do throws(EngineError) { store = try Self.applyLog(in: directory) } catch {
-            guard error.kind == .diskFull, (try? undo(in: directory.directory.storePath)) == true else {
+            guard error.kind == .diskFull, try undo(in: directory.directory.storePath) else {
                 return .failure(error)
             }
             throw EngineError(.diskFull, "the rebuild was undone, because a second store does not fit: \(error)")
@@ -47,6 +47,7 @@ package struct OfflineRebuild {
         do throws(StoreError) {
             while true { if let report = try store.perform(.compact).compaction { return .success(report.byteCount) } }
         } catch {
+            if error.provesCorruption { throw EngineError(store: error) }
             return .failure(EngineError(store: error))
         }
     }
@@ -68,16 +69,24 @@ package struct OfflineRebuild {
     /// The old file returns only after the records about it. A crash before that leaves no store, which a start rebuilds.
     ///
     /// - Returns: false if there was no old file.
-    private func undo(in folder: FilePath) throws(FileError) -> Bool {
+    private func undo(in folder: FilePath) throws(EngineError) -> Bool {
         let (fileSystem, data) = (RealFileSystem(), folder.appending(Self.dataName))
-        let added = try fileSystem.list(folder).filter { name in !files.contains { $0.name == name } }
+        let added = ((try? fileSystem.list(folder)) ?? []).filter { name in !files.contains { $0.name == name } }
         guard let aside = added.first(where: { $0.hasPrefix(Self.dataName + ".damaged") }) else { return false }
-        try fileSystem.remove(data)
-        for case (let name, let bytes?) in files {
-            try unsafe fileSystem.replaceFile(folder.appending(name), with: bytes.span.bytes)
+        do throws(FileError) {
+            try fileSystem.remove(data)
+            for case (let name, let bytes?) in files
+            where (try? fileSystem.readFile(folder.appending(name), byteCountMax: bytes.count)) != bytes {
+                try unsafe fileSystem.replaceFile(folder.appending(name), with: bytes.span.bytes)
+            }
+            try fileSystem.rename(folder.appending(aside), to: data)
+            try fileSystem.syncDirectory(folder)
+        } catch {
+            throw EngineError(
+                .diskFull,
+                "a second store does not fit, and the rebuild could not be undone: \(error); free some space and repeat the "
+                    + "command; the old store is \(folder.appending(aside))")
         }
-        try fileSystem.rename(folder.appending(aside), to: data)
-        try fileSystem.syncDirectory(folder)
         return true
     }
 }

@@ -127,7 +127,10 @@ final class BackgroundJobs {
         }
         let isWaiting = { [scheduler] (slot: Slot) in !scheduler.isCheckpointed(slot) }
         for (slot, done) in snapshotter.waiters.take(where: isWaiting) { done(.failure(failure(.snapshot, slot))) }
-        for (slot, done) in maintainer.waiters.take(where: isWaiting) { done(.failure(failure(.compaction, slot))) }
+        for (slot, done) in maintainer.waiters.take(where: isWaiting) {
+            scheduler.withdraw(.compaction, after: slot)
+            done(.failure(failure(.compaction, slot)))
+        }
     }
 
     /// - Returns: false if the job is not running.
@@ -201,6 +204,7 @@ final class BackgroundJobs {
         scheduler.isCheckpointDeferred = deferred.isPending
         guard !receiver.isInstalling else {
             maintainer.writeFrozen(mayHold: false)
+            maintainer.windDown()
             // An installation can wait forever, for example on a removed server. Callers must not wait with it.
             return failRequests("the store is being replaced with a peer's snapshot; try again when it is installed")
         }
@@ -234,9 +238,9 @@ final class BackgroundJobs {
         func freeByteCount(_ path: FilePath) -> Int {
             min(Int(clamping: (try? directory.fileSystem.freeByteCount(path)) ?? .max), DiskSpace.unlimited)
         }
-        let shape = scheduler.shape
+        let (shape, free) = (scheduler.shape, freeByteCount(directory.path))
         var space = DiskSpace(
-            freeByteCount: freeByteCount(directory.path) + shape.retiredByteCount + (shape.copy?.byteCount ?? 0),
+            freeByteCount: free + shape.retiredByteCount + (shape.copy?.byteCount ?? 0),
             segmentByteCount: log.segmentByteCount, copyByteCount: shape.copyByteCountMax,
             deltaByteCount: scheduler.load.deltaByteCount,
             releasableByteCount: log.byteCount(releasedBy: slots.applied, after: scheduler.snapshotSlot),
@@ -244,7 +248,11 @@ final class BackgroundJobs {
         if scheduler[.snapshot].isRunning {
             space.freeByteCount += snapshotter.current.control.fileByteCount.load(ordering: .relaxed)
         }
-        if options.logDirectory != nil { space.logFreeByteCount = freeByteCount(directory.logPath) }
+        if options.logDirectory != nil {
+            // Volumes with about the same free space may be one, or share a pool.
+            let logFree = freeByteCount(directory.logPath)
+            if abs(logFree - free) > space.segmentByteCount * 3 / 2 { space.logFreeByteCount = logFree }
+        }
         scheduler.note(space, applied: slots.applied, now: time.now)
         if log.limit(to: space.logBudget(isCopying: scheduler.isCopying)), !receiver.isInstalling { releaseLog() }
     }

@@ -4,7 +4,8 @@ internal import DurableLog
 struct DiskSpace {
     /// Includes the temporary files of the running jobs.
     var freeByteCount = DiskSpace.unlimited
-    var logFreeByteCount = DiskSpace.unlimited
+    /// Nil if the log is on the same volume.
+    var logFreeByteCount: Int?
     var segmentByteCount = 1
     /// See `StoreShape.copyByteCountMax`.
     var copyByteCount = 0
@@ -22,28 +23,26 @@ struct DiskSpace {
 
     /// The free space beyond the reserve, on the data directory's volume.
     var dataHeadroom: Int { freeByteCount - reserveByteCount }
-    /// The same on the fuller volume, if the log has its own.
-    var headroom: Int { min(dataHeadroom, logFreeByteCount - 2 * segmentByteCount) }
+    var logHeadroom: Int { logFreeByteCount.map { $0 - 2 * segmentByteCount } ?? dataHeadroom }
+    var headroom: Int { min(dataHeadroom, logHeadroom) }
 
     var isLow: Bool { headroom < 0 }
-
-    /// Whether a snapshot and a compaction fit together.
-    var fitsTwoCopies: Bool { dataHeadroom >= copyByteCount }
 
     /// Whether the next snapshot must replace all older ones, because it would otherwise use up the reserve.
     var dropsOldSnapshots: Bool {
         snapshotByteCounts.reduce(0, +) >= segmentByteCount && dataHeadroom < snapshotByteCounts.first ?? 0
     }
 
-    /// The space that a snapshot would free.
-    var snapshotGain: Int {
-        releasableByteCount + (dataHeadroom < 0 ? max(snapshotByteCounts.reduce(0, +) - copyByteCount, 0) : 0)
+    /// Whether a snapshot would free more than the headroom, in the log or by replacing larger snapshots.
+    var needsSnapshot: Bool {
+        releasableByteCount > max(logHeadroom, 0)
+            || dataHeadroom < 0 && snapshotByteCounts.reduce(0, +) - copyByteCount >= segmentByteCount
     }
 
     /// - Parameter isCopying: whether a snapshot or a compaction is running. The log must leave it its space.
     func logBudget(isCopying: Bool) -> LogBudget {
         LogBudget(
-            optionalSegmentCount: min(max(headroom, 0) / segmentByteCount, LogBudget.unlimited.optionalSegmentCount),
-            mayGrow: !isCopying || freeByteCount - copyByteCount >= segmentByteCount)
+            optionalSegmentCount: min(max(logHeadroom, 0) / segmentByteCount, LogBudget.unlimited.optionalSegmentCount),
+            mayGrow: !isCopying || logFreeByteCount != nil || freeByteCount - copyByteCount >= segmentByteCount)
     }
 }

@@ -105,6 +105,8 @@ final class MaintenanceScheduler {
         if job != .scrub, !isCheckpointed(slot) { isCheckpointRequested = true }
     }
 
+    func withdraw(_ job: Job, after slot: Slot) { self[job].requests.removeAll { $0 == slot } }
+
     func dropRequests(of job: Job, through slot: Slot) { self[job].requests.removeAll { $0 <= slot } }
 
     func isCheckpointed(_ slot: Slot) -> Bool { hasCheckpoint && slot <= checkpointSlot }
@@ -270,7 +272,7 @@ final class MaintenanceScheduler {
     func isDue(_ job: Job, now: Tick, isSendingSnapshot: Bool = false) -> Bool {
         let state = self[job]
         guard !state.isRunning else { return false }
-        if job == .compaction || job == .snapshot, !space.fitsTwoCopies, isCopying || isReleasing(now: now) {
+        if job == .compaction || job == .snapshot, awaitsTemporaryFiles {
             return false
         }
         if state.requests.contains(where: { job == .scrub || isCheckpointed($0) }) { return true }
@@ -287,7 +289,13 @@ final class MaintenanceScheduler {
 
     var isCopying: Bool { others.compaction.isRunning || others.snapshot.isRunning }
 
-    private func isReleasing(now: Tick) -> Bool { shape.retiredByteCount > 0 && now >= releaseTick }
+    /// Whether another copy of the tree fits only once the temporary files of other jobs are gone.
+    private var awaitsTemporaryFiles: Bool {
+        let taken = shape.retiredByteCount + (isCopying ? space.copyByteCount : 0)
+        return (isCopying || taken > 0) && space.dataHeadroom < taken
+    }
+
+    func isReleasing(now: Tick) -> Bool { shape.retiredByteCount > 0 && now >= releaseTick }
 
     /// Merging more than is owed costs a page for each row. That is wasted if writes are about to fill another run, or if a
     /// compaction is copying the runs.
@@ -324,7 +332,7 @@ final class MaintenanceScheduler {
     /// Takes a measurement of the disk, and requests a snapshot if that frees more than the headroom.
     func note(_ space: DiskSpace, applied: Slot, now: Tick) {
         self.space = space
-        guard space.snapshotGain >= max(space.headroom, space.segmentByteCount / 2), applied > snapshotSlot,
+        guard space.needsSnapshot, applied > snapshotSlot,
             !others.snapshot.isRunning, others.snapshot.requests.isEmpty, mayTakeSnapshot(now: now)
         else { return }
         request(.snapshot, after: applied)

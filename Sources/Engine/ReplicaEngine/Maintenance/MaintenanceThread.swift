@@ -150,7 +150,7 @@ final class MaintenanceThread: Sendable {
 enum MaintenanceOutcome: Sendable {
     case checkpoint(Slot, Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64)
     case step(StoreStep, Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64)
-    /// After a success, the list has the snapshots that remain.
+    /// The list has the snapshots that remain.
     case snapshot(Result<SnapshotReport, MaintenanceFailure>, [StoredSnapshot])
     /// The corruption found by a scrub; nil if it was cancelled.
     case scrub(ScrubFindings?)

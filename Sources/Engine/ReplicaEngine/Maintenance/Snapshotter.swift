@@ -47,17 +47,23 @@ final class Snapshotter {
         if count < countKept {
             diagnostics.log("keeping only the next snapshot, because disk space is low", ["removed": files.count])
         }
-        maintenance.snapshots.perform { [store, snapshots] in
+        // If the reserve is missing, the older snapshots must make room first.
+        let makesRoom =
+            count < files.count && count == 1 && scheduler.space.freeByteCount < scheduler.space.copyByteCount
+        maintenance.snapshots.perform { [store, snapshots, newest = scheduler.snapshotSlot] in
+            if makesRoom, (try? snapshots.verify(newest) { _ in !control.isCancelled }) != nil {
+                _ = try? snapshots.keepNewest(1, through: newest)
+            }
             do throws(MaintenanceFailure) {
                 let report = try store.writeSnapshot(in: snapshots, identity: identity, time: now, control)
                 // A file that cannot be removed now is removed after the next snapshot.
                 for slot in corrupt where slot != report.slot {
                     try? snapshots.fileSystem.remove(snapshots.path(of: slot))
                 }
-                _ = try? snapshots.keepNewest(count)
+                _ = try? snapshots.keepNewest(count, through: report.slot)
                 return .snapshot(.success(report), StoredSnapshot.all(in: snapshots))
             } catch {
-                return .snapshot(.failure(error), [])
+                return .snapshot(.failure(error), StoredSnapshot.all(in: snapshots))
             }
         } cancel: {
             .snapshot(.failure(.cancelled), [])
@@ -65,12 +71,13 @@ final class Snapshotter {
     }
 
     func ended(_ result: Result<SnapshotReport, MaintenanceFailure>, files: [StoredSnapshot]) {
+        self.files = files
         var slot = current.slot
         switch result {
         case .success(let report):
             diagnostics.counters.snapshots += 1
             scheduler.snapshotWritten(slot: report.slot, now: time.now)
-            (slot, self.files) = (report.slot, files)
+            slot = report.slot
         case .failure(let failure):
             if !failure.isCancellation { diagnostics.counters.failedSnapshots += 1 }
             scheduler.ended(.snapshot, failure: failure, now: time.now)

@@ -119,6 +119,16 @@ final class StoreMaintainer {
         if isStepping { isMergeCancelled = true } else { scheduler.ended(.merge, failure: .cancelled, now: time.now) }
     }
 
+    /// Frees the files of compactions, because the store is about to be replaced.
+    func windDown() {
+        guard !isStepping else { return }
+        if scheduler[.compaction].isRunning {
+            start(.abandonCompaction, isOwed: true)
+        } else if scheduler.isReleasing(now: time.now) {
+            start(.release, isOwed: true)
+        }
+    }
+
     func startStep() {
         guard !isStepping else { return }
         let isCompacting = scheduler[.compaction].isRunning

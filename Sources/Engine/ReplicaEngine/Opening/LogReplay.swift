@@ -84,6 +84,11 @@ struct LogReplay {
             }
         }
         report.activeCommandCount = 0
+        while case let backlog = store.shape.backlog,
+            backlog.runs.reduce(0, { $0 + $1.byteCount }) > backlog.mainByteCount / 5 * 2
+        {
+            guard (try? store.perform(.merge)) != nil, (try? tree.renewReader()) != nil else { break }
+        }
         return true
     }
 

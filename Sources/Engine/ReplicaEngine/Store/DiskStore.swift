@@ -111,49 +111,25 @@ package final class DiskStore: EngineStore {
                 control.fileByteCount.add(byteCount, ordering: .relaxed)
                 return !control.isCancelled
             }
-            let target = snapshots.path(of: try store.meta()?.slot ?? .none)
+            pace.afterVerifiedBlock = {
+                control.pinsStore.store(false, ordering: .relaxed)
+                return !control.isCancelled
+            }
             control.pinsStore.store(true, ordering: .relaxed)
-            let written = try store.writeSnapshot(to: target, origin: origin, fileSystem: fileSystem, pace: pace) {
+            let written = try store.writeSnapshot(
+                named: snapshots.path(of:), origin: origin, fileSystem: fileSystem, pace: pace
+            ) {
                 control.done.add($0, ordering: .relaxed)
             }
-            control.pinsStore.store(false, ordering: .relaxed)
-            let final = snapshots.path(of: written.slot)
-            // The file was named after the store's slot before the snapshot began. If a checkpoint completed in
-            // between, the snapshot holds a later slot, and must be renamed.
-            if final != target { try rename(target, to: final, in: snapshots) }
-            // Verify the snapshot before anything relies on it.
-            try verify(final)
             return SnapshotReport(
-                path: final.string, slot: written.slot, zxid: written.zxid, byteCount: written.byteCount,
+                path: snapshots.path(of: written.slot).string, slot: written.slot, zxid: written.zxid,
+                byteCount: written.byteCount,
                 milliseconds: written.nanoseconds / 1_000_000)
         } catch {
             var failure = MaintenanceFailure(error)
             // A snapshot verifies every row that it reads. `notAStore` only means that there is no checkpoint yet.
             failure.isPermanent = error.kind == .damaged
             throw failure
-        }
-    }
-
-    private func rename(
-        _ source: FilePath, to target: FilePath, in snapshots: SnapshotDirectory
-    ) throws(StoreError) {
-        do throws(FileError) {
-            try fileSystem.rename(source, to: target)
-            try fileSystem.syncDirectory(snapshots.path)
-        } catch {
-            throw StoreError(.failed, target.string, "cannot rename the snapshot: \(error)")
-        }
-    }
-
-    private func verify(_ path: FilePath) throws(StoreError) {
-        do throws(SnapshotError) {
-            var yields = YieldSchedule()
-            try SnapshotReader(path, fileSystem: fileSystem).verify { _ in
-                yields.yieldIfDue()
-                return true
-            }
-        } catch {
-            throw StoreError(.failed, path.string, "the new snapshot failed verification: \(error)")
         }
     }
 

@@ -19,8 +19,7 @@ final class SnapshotExport {
         self.path = path
     }
 
-    /// Copies everything and finishes the file.
-    func run(_ view: borrowing StoreView) throws(StoreError) -> SnapshotFooter {
+    func run(_ view: borrowing StoreView) throws(StoreError) {
         var totals = RowTotals()
         try copy(view, nil, "nodes", StoreSection.nodes) { key, value throws(StorageFault) in
             _ = try totals.addNode(key, value, view)
@@ -32,7 +31,6 @@ final class SnapshotExport {
             return StoreMarker.isReplicated(key)
         }
         try totals.check(against: meta, "snapshot", path: path)
-        return try StoreError.ofSnapshots { () throws(SnapshotError) in try writer.finish(digest: meta.snapshotDigest) }
     }
 
     /// Copies the rows of a database for which `check` returns true.

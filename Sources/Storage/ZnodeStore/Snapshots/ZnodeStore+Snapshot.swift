@@ -10,13 +10,34 @@ extension ZnodeStore {
     ///
     /// Verifies every row and all large data. Runs concurrently with checkpoints and readers, from one read transaction
     /// that cannot be renewed, because a snapshot is a single state. LMDB reuses no page meanwhile.
-    ///
-    /// - Parameter afterRows: called periodically with the bytes read since the last call.
     package func writeSnapshot(
-        to path: FilePath, origin: SnapshotOrigin, fileSystem: any FileSystem, pace: SnapshotPace = .init(),
-        afterRows: @escaping (_ byteCount: Int) -> Void = { _ in }
+        to path: FilePath, origin: SnapshotOrigin, fileSystem: any FileSystem, pace: SnapshotPace = .init()
+    ) throws(StoreError) -> WrittenSnapshot {
+        try writeSnapshot(named: { _ in path }, origin: origin, fileSystem: fileSystem, pace: pace) { _ in }
+    }
+
+    /// - Parameters:
+    ///   - path: returns the file for the slot that the snapshot holds.
+    ///   - afterRows: called periodically with the bytes read since the last call.
+    package func writeSnapshot(
+        named path: (Slot) -> FilePath, origin: SnapshotOrigin, fileSystem: any FileSystem, pace: SnapshotPace,
+        afterRows: @escaping (_ byteCount: Int) -> Void
     ) throws(StoreError) -> WrittenSnapshot {
         let start = MonotonicClock.nanoseconds
+        let (writer, meta) = try exportRows(path, origin, fileSystem, pace, afterRows)
+        let footer = try StoreError.ofSnapshots { () throws(SnapshotError) in
+            try writer.finish(digest: meta.snapshotDigest)
+        }
+        return WrittenSnapshot(
+            slot: meta.appliedSlot, zxid: meta.lastZxid, rowCount: footer.rowCount, byteCount: writer.byteCount,
+            rowByteCount: footer.rowByteCount, nanoseconds: MonotonicClock.nanoseconds - start)
+    }
+
+    /// Holds the read transaction only until it returns.
+    private func exportRows(
+        _ path: (Slot) -> FilePath, _ origin: SnapshotOrigin, _ fileSystem: any FileSystem, _ pace: SnapshotPace,
+        _ afterRows: @escaping (Int) -> Void
+    ) throws(StoreError) -> (SnapshotWriter, MetaRow) {
         let number = readers.enter()
         defer { readers.leave(number) }
         let view = try StoreView(file)
@@ -27,12 +48,10 @@ extension ZnodeStore {
             cluster: origin.cluster, incarnation: origin.incarnation, slot: meta.appliedSlot, zxid: meta.lastZxid,
             time: origin.time, stateMachineVersion: origin.stateMachineVersion)
         let writer = try StoreError.ofSnapshots { () throws(SnapshotError) in
-            try SnapshotWriter(path, header: header, fileSystem: fileSystem, pace: releasing(pace))
+            try SnapshotWriter(path(meta.appliedSlot), header: header, fileSystem: fileSystem, pace: releasing(pace))
         }
-        let footer = try SnapshotExport(writer, meta: meta, path: self.path, progress: afterRows).run(view)
-        return WrittenSnapshot(
-            slot: meta.appliedSlot, zxid: meta.lastZxid, rowCount: footer.rowCount, byteCount: writer.byteCount,
-            rowByteCount: footer.rowByteCount, nanoseconds: MonotonicClock.nanoseconds - start)
+        try SnapshotExport(writer, meta: meta, path: self.path, progress: afterRows).run(view)
+        return (writer, meta)
     }
 
     /// Copies the store to a directory that has none. The caller must prevent concurrent writes. The copy is not
