@@ -3,12 +3,13 @@
 import collections
 import contextlib
 import random
+import re
 import shutil
 
 import pytest
 
 from support.control import aviaryctl
-from support.server import ServerFailure, wait_until
+from support.server import ServerFailure, four_letter_word, wait_until
 from support.wire import Closed, Wire, multi_create, multi_delete, multi_set
 
 COUNT, PAGE, NEW = 30_000, 4096, b"the newer value"
@@ -68,7 +69,7 @@ def test_a_flipped_bit_is_neither_served_nor_made_permanent(server, tmp_path, re
                 assert not read(server.start(), changes)["wrong"], context
                 if trial % 2:
                     aviaryctl("compact", server.data, status=(0, 1, 69))
-                wait_until(lambda: not server.figure("store_runs"), 30, "the merge")
+                wait_until(lambda: not re.search(rb"store_runs\t[1-9]", four_letter_word(server.port, b"mntr")), 30, "the merge")
                 results = read(server, changes)
                 assert not results["wrong"], context
                 if not results["error"]:

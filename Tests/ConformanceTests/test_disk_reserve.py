@@ -80,7 +80,7 @@ def start_on(cluster, disks):
 def test_deletes_return_the_space_of_a_volume_that_znodes_have_filled(server, disk):
     generator = random.Random(1)
     first = fill_with_znodes(server, generator)
-    assert "low_disk_space" in server.output()
+    server.wait_for_output("low_disk_space")
     server.kill()
     delete(server.start(wrapper=disk.wrapper), first)
     wait_until_writable(server)
@@ -97,7 +97,7 @@ def test_old_snapshots_make_room_if_the_reserve_is_missing(server, disk):
             aviaryctl("snapshot", disk.view / "data")
         wire.set("/", b"")
         disk.fill(leaving=10 << 20)
-        wait_until(lambda: server.figure("snap_count") > 3, 30, "a snapshot")
+        wait_until(lambda: server.figure("snap_count") > 3, 90, "a snapshot")
     assert len(list(disk.view.glob("data/snapshots/*"))) == 1
 
 
@@ -136,7 +136,8 @@ def test_a_full_server_leaves_its_clients_and_the_leadership_to_the_others(tmp_p
         wait_until(lambda: cluster.leader() is full, 30, "the preferred leader")
         filler = disk.fill()
         with pytest.raises((Closed, ConnectionError)), session(full) as wire:
-            wait_until(lambda: wire.set("/", bytes(200_000)) is None, 60, "the end of the connection", pause=0.002)
+            data = random.Random(1).randbytes(200_000)
+            wait_until(lambda: wire.set("/", data) is None, 60, "the end of the connection", pause=0.002)
         wait_until(lambda: cluster.leader() is not full and full.figure("ready") == 0, 30, "another leader")
         wait_until_writable(cluster[2])
         filler.unlink()
@@ -156,7 +157,7 @@ def write_until(server, contents, generator, is_over):
     paths = list(contents.data)
     with session(server) as wire:
         while not is_over():
-            changes = {path: generator.randbytes(500) for path in generator.sample(paths, 400)}
+            changes = {path: generator.randbytes(50) for path in generator.sample(paths, 400)}
             if wire.multi(*itertools.starmap(multi_set, changes.items())).error == 0:
                 contents.data |= changes
                 for path in changes:

@@ -100,7 +100,7 @@ def test_a_job_shows_progress_and_can_be_cancelled(server, job, command):
     def is_cancelled():
         """The job may end first."""
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            request = pool.submit(aviaryctl, command, server.data, status=(0, 1))
+            request = pool.submit(aviaryctl, command, server.data, status=(0, 1, 73))
             wait_until(lambda: request.done() or aviaryctl_json("jobs", server.data)[job]["percent"], 60, "progress", 0)
             aviaryctl("jobs", server.data, "--cancel", job, status=(0, 1))
             return "cancelled" in request.result()

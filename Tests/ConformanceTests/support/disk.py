@@ -40,11 +40,14 @@ class SmallDisk:
         """Takes all room but `leaving` bytes with a file, and gives the file."""
         filler = self.view / f"filler-{time.monotonic_ns()}"
         with open(filler, "wb") as file:
-            count = max(self.free() - leaving, 0)
-            try:
-                os.posix_fallocate(file.fileno(), 0, count) if count else None
-            except OSError:
-                pass
+            # A server may take space meanwhile.
+            for _ in range(10):
+                count = max(self.free() - leaving, 0)
+                try:
+                    os.posix_fallocate(file.fileno(), 0, count) if count else None
+                    break
+                except OSError:
+                    pass
         return filler
 
     def remount(self, options: str):

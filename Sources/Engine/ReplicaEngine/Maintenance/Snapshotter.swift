@@ -81,6 +81,10 @@ final class Snapshotter {
         case .failure(let failure):
             if !failure.isCancellation { diagnostics.counters.failedSnapshots += 1 }
             scheduler.ended(.snapshot, failure: failure, now: time.now)
+            // The disk may have filled after this attempt began. The next one removes the older snapshots first.
+            if failure.isOutOfSpace, files.count > 1, scheduler.space.dropsOldSnapshots {
+                scheduler.retry(.snapshot, by: time.now.adding(milliseconds: 10_000))
+            }
         }
         for waiter in waiters.take(where: { $0 <= slot }) { waiter.done(result) }
         if case .failure(let failure) = result, failure.isPermanent {

@@ -59,7 +59,9 @@ struct LogReplay {
             // The previous run may have ended with a checkpoint in progress and an almost full active delta, so the
             // replay can hold two deltas' worth of commands. Split it into two deltas, because a single checkpoint of
             // all of it would need twice the memory.
-            if tree.frozenDelta == nil, report.activeCommandCount >= commandCountMax {
+            if tree.frozenDelta == nil,
+                report.activeCommandCount >= commandCountMax || tree.deltaByteCount >= byteCountMax / 2
+            {
                 _ = tree.freeze()
                 report.activeCommandCount = 0
             }
