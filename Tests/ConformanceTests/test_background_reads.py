@@ -91,7 +91,7 @@ def test_the_event_loop_does_not_wait_for_a_cold_store(server):
 
 
 @pytest.mark.parametrize("is_cold", [False, True])
-def test_connections_with_short_inputs_keep_their_order(server, is_cold):
+def test_connections_that_share_a_lookahead_keep_their_order(server, is_cold):
     fill(server.start())
     if is_cold:
         restart_cold(server)
@@ -162,10 +162,16 @@ def test_replay_loads_the_pages_of_a_slot_together(server):
     assert read_bytes < (server.data / "store/znodes.mdb").stat().st_size // 4
 
 
-def test_writes_get_a_lookahead(server):
+def test_writes_to_a_store_that_seemed_warm_still_get_a_lookahead(server):
     fill(server.start())
+    with connect(server) as wire:
+        wire.create("/hot")
     restart_cold(server)
     with connect(server) as wire:
+        end = time.monotonic() + 11
+        while time.monotonic() < end:
+            wire.submit_together(*[multi_set("/hot", b"")] * 200)
+            assert all(wire.receive().error == 0 for _ in range(200))
         before = server.figure("store_cold_lookups")
         wire.submit_together(*(multi_set(path(number), b"new") for number in range(1, COLD_COUNT, 900)))
         assert [wire.receive().error for _ in range(100)] == [0] * 100

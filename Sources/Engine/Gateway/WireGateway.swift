@@ -92,7 +92,9 @@ package final class WireGateway {
     /// A cluster member takes requests only after the peer messages of the same turn, to avoid a stale read. A client may
     /// have learned of a write from a client of another server, and the message that marks this write as chosen may arrive
     /// together with the request that reads it.
-    var defersInput: Bool { engine.isClustered }
+    func defersInput(ofByteCount byteCount: Int) -> Bool {
+        engine.isClustered || ColdRequests.isWorthSharing(byteCount: byteCount, on: self)
+    }
 
     /// Called after a standalone server has taken input. Once enough commands have accumulated, this passes them to the
     /// transaction log, so that the disk works while the other sockets are read. Otherwise the writes of nearly all
@@ -111,6 +113,7 @@ package final class WireGateway {
         turnNumber += 1
         if !scheduler.due.isEmpty {
             engine.catchUpForReads()
+            ColdRequests.examineTogether(scheduler.due, for: self)
             scheduler.wakeDue { if !engine.isClustered { inputTaken() } }
         }
         scheduler.isTurnEndScheduled = false
@@ -266,6 +269,7 @@ package final class WireGateway {
         connection.writes.hasAwaitedPriority = false
         switch result {
         case .accepted:
+            if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined(engine) }
             outstandingCount += 1
             takenByteCount += command.byteCount
             connection.writes.add(byteCount: command.byteCount + queueShare(ofRemovals: operation, command))

@@ -45,7 +45,8 @@ extension ReplicaEngine {
     /// Decides whether requests pass through a `Lookahead`.
     func noteStoreSize() {
         let isLarge = options.runsMaintenanceThreads && store.byteCount > Limits.auditedAtOpenByteCountMax
-        reads.looksAhead = isLarge || options.alwaysLooksAhead
+        reads.update(
+            looksAhead: isLarge || options.alwaysLooksAhead, now: time.now, commandCount: diagnostics.counters.commands)
         shared.setLooksAhead(reads.looksAhead)
     }
 

@@ -89,7 +89,7 @@ package final class Connection {
             intake.lastTurn = gateway.turnNumber
             return gateway.scheduler.scheduleTurnEnd()
         }
-        if phase == .served, gateway.defersInput {
+        if phase == .served, gateway.defersInput(ofByteCount: bytes.byteCount) {
             input.append(bytes)
             return gateway.scheduler.suspend(self, on: .newInput)
         }

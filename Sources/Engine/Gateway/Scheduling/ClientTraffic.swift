@@ -48,6 +48,9 @@ struct ClientTraffic {
     private var atOnceCount = Self.atOnceCountMax
     private var smallTurnCount = Self.smallTurnCountMax
 
+    /// Whether the replies of recent event-loop iterations were written together.
+    var isCrowded: Bool { smallTurnCount < Self.smallTurnCountMax }
+
     /// Whether the server may answer a connection's reads immediately instead of at the end of the event-loop
     /// iteration. Each `true` counts towards the limit of `atOnceCountMax` immediate replies in a row.
     mutating func takeAnswerAtOnce() -> Bool {
@@ -59,6 +62,6 @@ struct ClientTraffic {
     /// - Parameter count: the number of connections whose answers waited for the end of the iteration.
     mutating func turnEnded(answeringCount count: Int) {
         smallTurnCount = count >= Self.crowdCountMin ? 0 : min(smallTurnCount + 1, Self.smallTurnCountMax)
-        atOnceCount = smallTurnCount < Self.smallTurnCountMax ? 0 : Self.atOnceCountMax
+        atOnceCount = isCrowded ? 0 : Self.atOnceCountMax
     }
 }

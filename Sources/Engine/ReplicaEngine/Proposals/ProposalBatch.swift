@@ -23,6 +23,8 @@ final class ProposalBatch {
     var isTaken = false
     /// The batch has a slot, so its bytes no longer change.
     private(set) var isSealed = false
+    /// Whether a server has submitted one of the commands without a lookahead.
+    @safe @exclusivity(unchecked) var needsLookahead = false
 
     var isEmpty: Bool { commandCount == 0 }
 
@@ -134,6 +136,7 @@ final class ProposalBatch {
         trailerByteCount = 0
         number = 0
         isSealed = false
+        needsLookahead = false
         isTaken = false
         doneCount = 0
         if !outstanding.isEmpty { outstanding.removeAll(keepingCapacity: true) }

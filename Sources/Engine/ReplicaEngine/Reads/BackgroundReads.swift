@@ -9,8 +9,10 @@ package final class BackgroundReads {
     /// Has one thread, so scans finish in order and use at most one CPU.
     private let scanner: ReadPool
     /// Whether requests should pass through a `Lookahead`. A small store is assumed to be in the page cache.
-    @safe @exclusivity(unchecked) package internal(set) var looksAhead = false
-    /// Set by a server. It looks ahead at its own writes, and calls `loadPending` after it has sent its replies.
+    @safe @exclusivity(unchecked) package private(set) var looksAhead = false
+    @safe @exclusivity(unchecked) private var warmth = StoreWarmth()
+    /// Set by a server. It looks ahead at its own writes or reports them to `noteUnexamined`, and calls `loadPending`
+    /// after it has sent its replies.
     @safe @exclusivity(unchecked) package var isDrivenByServer = false
     /// The newest batch that other lookups may join.
     private var openBatch: LoadBatch?
@@ -34,11 +36,26 @@ package final class BackgroundReads {
 
     /// Whether no thread uses the store.
     package var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
+    package var isWarm: Bool { warmth.isWarm }
+    /// Whether a lookahead for several clients would probably find all of its pages.
+    package func expectsCachedPages(_ engine: ReplicaEngine) -> Bool {
+        looksAhead && !warmth.hasRecentMiss(now: engine.time.now)
+    }
     package var isScanning: Bool { scanner.count > 0 }
     package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
 
+    /// Called at each tick.
+    func update(looksAhead: Bool, now: Tick, commandCount: UInt64) {
+        self.looksAhead = looksAhead
+        warmth.tick(now: now, commandCount: commandCount)
+    }
+
+    /// Leaves the lookahead of the write that was just submitted to `loadPending`.
+    package func noteUnexamined(_ engine: ReplicaEngine) { engine.intake.proposals.current.needsLookahead = true }
+
     /// Reads the pages of `lookups` on another thread, and then calls `completion` on the driver.
     package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {
+        warmth.noteMiss(now: engine.time.now)
         engine.diagnostics.counters.coldLookups += UInt64(lookups.lookups.count)
         let isShareable = LoadBatch.isShareable(lookups)
         if isShareable, openBatch?.add(lookups, completion: completion) == true { return }
@@ -81,7 +98,7 @@ package final class BackgroundReads {
     ) {
         while !lookahead.isLarge, requestedSlot < last, let value = pending[requestedSlot.next] {
             requestedSlot = requestedSlot.next
-            guard let batch = value.batch, batch.number == 0 || !isDrivenByServer else {
+            guard let batch = value.batch, batch.number == 0 || batch.needsLookahead || !isDrivenByServer else {
                 continue
             }
             let bytes = batch.bytes
