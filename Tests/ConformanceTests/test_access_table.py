@@ -30,8 +30,8 @@ LOGINS = {"anonymous": None, "other": b"other:x", "owner": b"owner:x", "superuse
 SECRET = b"classified"
 OPERATIONS = {
     name: int(number)
-    for file in (CHECKOUT / "Sources").rglob("*.swift")
-    for name, number in re.findall(r"static \w+ (\w+)[^\n]*\bOpCode\(rawValue: (-?[\d_]+)\)", file.read_text())
+    for file in (CHECKOUT / "Sources").rglob("OpCode.swift")
+    for name, number in re.findall(r"case (\w+) = (-?[\d_]+)", file.read_text())
 }
 
 

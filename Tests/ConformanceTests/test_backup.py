@@ -174,6 +174,7 @@ def test_a_restore_that_is_killed_is_made_good_by_another(server, tmp_path, plac
 
 def test_snapshots_on_request(server, tmp_path):
     """Of a server that nobody has written to, of one under load, and for several who ask at once."""
+    server.settings["autopurge.snapRetainCount"] = 4
     server.start()
     assert "/snapshots/snapshot-" in aviaryctl("snapshot", server.data)
     done = threading.Event()

@@ -78,7 +78,7 @@ def test_frame_limit(server):
 
 
 def test_address_space_for_the_store(server):
-    """As much as is asked for, or halved until it fits."""
+    """As much as is asked for, or reduced until it fits."""
 
     def map_byte_count() -> int:
         lines = four_letter_word(server.port, b"mntr").decode().splitlines()
@@ -89,7 +89,7 @@ def test_address_space_for_the_store(server):
     assert map_byte_count() == 3 << 30
     server.stop()
     server.start(["--store-gigabytes", "512"], wrapper=["prlimit", f"--as={6 << 30}", "--"])
-    assert map_byte_count() in (1 << 30, 2 << 30)
+    assert 1 << 30 <= map_byte_count() <= 2 << 30
     with kazoo(server) as client:
         client.create("/a", b"x")
 

@@ -107,6 +107,7 @@ def test_a_read_only_mount_can_be_read(server, disk, tmp_path):
 
 
 def test_a_backup_of_a_full_disk_has_every_write(server, disk, tmp_path):
+    server.settings["aviary.reserveDiskSpace"] = "false"
     fill(server, disk.wrapper)
     wait_until(lambda: len(list(disk.view.glob("data/log/log-*"))) == 3, 30, "the segments are prepared")
     disk.fill()

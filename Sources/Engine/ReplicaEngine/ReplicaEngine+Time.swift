@@ -38,6 +38,7 @@ extension ReplicaEngine {
         if isClustered { clusterTick() }
         stepDeferredWork()
         jobs.tick()
+        capacity.tick(now: time.now)
         if let notice = journal?.takeNotice() { diagnostics.log(notice) }
         if stopReason == nil { noteStoreSize() }
     }
@@ -70,7 +71,6 @@ extension ReplicaEngine {
         cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
         handover.tick()
         reports.tick()
-        capacity.clusterTick(now: time.now)
         digests.tick()
         peerMemory.tick()
         admission.tick()

@@ -28,7 +28,7 @@ final class BackgroundJobs {
     /// The total number of bytes written to the transaction log, as of the last tick.
     private var logByteCount: UInt64 = 0
     /// When the disk is next measured, and the totals of log and of applied proposals at the last measurement.
-    @safe @exclusivity(unchecked) private var measured = (
+    private var measured = (
         next: Tick(rawValue: 0), logByteCount: UInt64(0), appliedByteCount: 0
     )
     /// Whether a job other than a checkpoint may have become due.
@@ -61,10 +61,8 @@ final class BackgroundJobs {
         !maintainer.isStepping && ![.checkpoint, .snapshot, .scrub].contains { scheduler[$0].isRunning }
     }
 
-    /// The size of the proposals that `MaintenanceScheduler.space` does not include yet.
-    var unmeasuredByteCount: Int {
-        slots.pending.appliedByteCount - measured.appliedByteCount + slots.pending.byteCount
-    }
+    /// The total size of the applied proposals that `MaintenanceScheduler.space` includes.
+    var measuredByteCount: Int { measured.appliedByteCount }
 
     var fullerDirectory: FilePath {
         scheduler.space.headroom < scheduler.space.dataHeadroom ? directory.logPath : directory.path

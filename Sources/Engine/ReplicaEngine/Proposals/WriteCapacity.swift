@@ -13,6 +13,8 @@ final class WriteCapacity {
     private let jobs: BackgroundJobs
     let peers: PeerSpace
 
+    /// The total size of the proposals up to which this disk has room for growth.
+    @safe @exclusivity(unchecked) private var growthLimit = Int.max
     /// See `PeerSpace.needsShortPeer`; as of the last tick.
     @safe @exclusivity(unchecked) private(set) var needsShortPeer = false
     /// Since when this replica has had no room for a large write.
@@ -30,7 +32,11 @@ final class WriteCapacity {
         (self.records, self.scheduler, self.jobs, self.peers) = (records, scheduler, jobs, peers)
     }
 
-    func clusterTick(now: Tick) {
+    func tick(now: Tick) {
+        // The log, the store and its copy must each hold a write.
+        let space = scheduler.space
+        growthLimit = space.isLow ? -1 : jobs.measuredByteCount + (space.headroom + space.segmentByteCount / 2) / 3
+        guard cluster.isClustered else { return }
         let isFull = refusesWrites(behind: log.sessionsRoomByteCount / 4)
         fullSince = isFull ? fullSince ?? now : nil
         peers.tick(isShort: isFull || scheduler.space.isLow)
@@ -39,10 +45,10 @@ final class WriteCapacity {
             fullSince.map { now >= $0.adding(milliseconds: Self.sidelineMilliseconds) && peers.othersSuffice } ?? false
     }
 
-    /// Whether the tree may grow by `byteCount` bytes, which the log, the store and its copy must each hold.
+    /// Whether the tree may grow by `byteCount` bytes that have no slot yet.
+    @inline(__always)
     func admitsGrowth(byteCount: Int) -> Bool {
-        let (headroom, slack) = (scheduler.space.headroom, scheduler.space.segmentByteCount / 2)
-        let fits = headroom >= 0 && 3 * (jobs.unmeasuredByteCount + byteCount) <= headroom + slack
+        let fits = slots.pending.appliedByteCount + slots.pending.byteCount + byteCount <= growthLimit
         return fits ? !needsShortPeer : peers.othersSuffice
     }
 
