@@ -34,6 +34,11 @@ def write_run(server) -> dict[str, bytes | None]:
     return changes
 
 
+def has_runs(server) -> bool:
+    """False if the server is stopping."""
+    return bool(re.search(rb"store_runs\t[1-9]", four_letter_word(server.port, b"mntr")))
+
+
 def read(server, changes) -> collections.Counter:
     results = collections.Counter()
     with Wire(server.port) as wire:
@@ -69,7 +74,7 @@ def test_a_flipped_bit_is_neither_served_nor_made_permanent(server, tmp_path, re
                 assert not read(server.start(), changes)["wrong"], context
                 if trial % 2:
                     aviaryctl("compact", server.data, status=(0, 1, 69))
-                wait_until(lambda: not re.search(rb"store_runs\t[1-9]", four_letter_word(server.port, b"mntr")), 30, "the merge")
+                wait_until(lambda: not has_runs(server), 30, "the merge")
                 results = read(server, changes)
                 assert not results["wrong"], context
                 if not results["error"]:

@@ -145,7 +145,10 @@ final class MaintenanceScheduler {
         if work.addsRun { (lastRunTick, lull.since) = (now, now) }
         for job in [Job.compaction, .snapshot, .scrub] {
             self[job].byteCounts.written += work.byteCount
-            if self[job].requests.contains(where: { $0 > slot }) { isCheckpointRequested = true }
+            // A request can be for a slot that this replica has yet to receive.
+            if load.commandsSinceCheckpoint > 0, self[job].requests.contains(where: { $0 > slot }) {
+                isCheckpointRequested = true
+            }
         }
     }
 
