@@ -2,7 +2,7 @@ import CoreTypes
 import DurableLog
 import PosixIO
 import SystemPackage
-import TestDoubles
+import TestSupport
 import Testing
 import ZnodeTree
 
@@ -253,14 +253,12 @@ struct MaintenanceSchedulerTests {
 
     @Test("the scrub's record has the golden bytes, and an invalid one is ignored")
     func scrubRecord() throws {
-        let (disk, now) = (MemoryFileSystem(), WallClockTime(rawValue: 1_767_225_600_000))
-        try disk.createDirectories("/store")
-        let record = ScrubRecord(in: "/store", disk)
-        let garbage = Array("a longer line of other text\n".utf8)
-        try disk.replaceFile("/store/next-scrub", with: garbage.span.bytes)
+        let (scratch, now) = (try ScratchDirectory("scrub-record"), WallClockTime(rawValue: 1_767_225_600_000))
+        let record = ScrubRecord(in: scratch.path, RealFileSystem())
+        try scratch.write(Array("a longer line of other text\n".utf8), to: "next-scrub")
         #expect(record.delay(at: now) == nil)
         record.write(delay: 86_400_000, at: now)
-        #expect(try disk.readFile("/store/next-scrub", byteCountMax: 99) == Array("1767312000000\n".utf8))
+        #expect(try scratch.read("next-scrub") == Array("1767312000000\n".utf8))
         #expect(record.delay(at: now) == 86_400_000 && record.delay(at: WallClockTime(rawValue: .max)) == 0)
     }
 }

@@ -134,11 +134,12 @@ extension ZnodeStore {
 }
 
 extension ZnodeStore {
-    /// Does a merge step, and a step of a compaction that is running or that `compacts` begins.
+    /// Does a merge step, and a step of a compaction that is running or that `compacts` begins. A compaction lets some
+    /// runs accumulate.
     func maintain(compacts: Bool = false) throws(StoreError) -> CompactionReport? {
         try perform(.release)
-        if shape.copy != nil { try perform(.mergeCopy) }
-        if !compacts { try perform(.merge) }
+        if shape.copy?.backlog.runs.count ?? 0 > 1 { try perform(.mergeCopy) }
+        if !compacts, shape.copy == nil || shape.backlog.runs.count > 3 { try perform(.merge) }
         return compacts || shape.copy != nil ? try perform(.compact).compaction : nil
     }
 
