@@ -34,9 +34,11 @@ def write_run(server) -> dict[str, bytes | None]:
     return changes
 
 
-def has_runs(server) -> bool:
-    """False if the server is stopping."""
-    return bool(re.search(rb"store_runs\t[1-9]", four_letter_word(server.port, b"mntr")))
+def state(server) -> str:
+    metrics = four_letter_word(server.port, b"mntr")
+    if b"store_runs" not in metrics or re.search(rb"health_conditions\t.*store_corrupt", metrics):
+        return "needs a restart"
+    return "merged" if b"store_runs\t0" in metrics else "merging"
 
 
 def read(server, changes) -> collections.Counter:
@@ -74,10 +76,10 @@ def test_a_flipped_bit_is_neither_served_nor_made_permanent(server, tmp_path, re
                 assert not read(server.start(), changes)["wrong"], context
                 if trial % 2:
                     aviaryctl("compact", server.data, status=(0, 1, 69))
-                wait_until(lambda: not has_runs(server), 30, "the merge")
+                wait_until(lambda: state(server) != "merging", 60, f"the merge, {context}")
                 results = read(server, changes)
                 assert not results["wrong"], context
-                if not results["error"]:
+                if not results["error"] and state(server) != "needs a restart":
                     outcomes["rebuilt" if attempt else "harmless"] += 1
                     break
             server.kill()

@@ -16,6 +16,7 @@ from support.server import Aviary, wait_until
 from support.wire import Closed, Wire, multi_create, multi_delete, multi_set
 
 DISK_BYTES = 360 << 20
+BALLAST = [f"/ballast{number}" for number in range(50_000)]
 pytestmark = pytest.mark.slow
 
 
@@ -158,7 +159,8 @@ def write_until(server, contents, generator, is_over):
     with session(server) as wire:
         while not is_over():
             changes = {path: generator.randbytes(50) for path in generator.sample(paths, 400)}
-            if wire.multi(*itertools.starmap(multi_set, changes.items())).error == 0:
+            ballast = [multi_set(path, bytes(100)) for path in generator.sample(BALLAST, 1000)]
+            if wire.multi(*itertools.starmap(multi_set, changes.items()), *ballast).error == 0:
                 contents.data |= changes
                 for path in changes:
                     contents.versions[path] += 1
@@ -172,6 +174,9 @@ def test_the_disk_fills_at_random_points_of_a_job(server, disk, job, request, re
     report(f"full disk during a {job}: seed {seed}")
     generator, contents, data = random.Random(seed), Contents(), disk.view / "data"
     contents.write(server.port, "kept", 8000)
+    with session(server) as wire:
+        for start in range(0, len(BALLAST), 1000):
+            wire.multi(*(multi_create(path, bytes(100)) for path in BALLAST[start : start + 1000]))
     server.settings["snapCount"] = 2
     server.stop()
     server.start(wrapper=disk.wrapper)

@@ -170,6 +170,17 @@ struct MaintenanceSchedulerTests {
         #expect(scheduler[job].lastFailure == nil && !scheduler.isDue(job, now: tick(retry)))
     }
 
+    @Test("a write that fails for no known reason causes one scrub", arguments: [Job.checkpoint, .merge])
+    func unexplainedFailure(job: Job) {
+        let scheduler = MaintenanceScheduler()
+        let causesScrub = [MaintenanceFailure("full", isOutOfSpace: true), .cancelled, failure, failure].map {
+            scheduler.scrubTick = tick(1_000)
+            scheduler.ended(job, failure: $0, now: tick(1))
+            return scheduler.isDue(.scrub, now: tick(1))
+        }
+        #expect(causesScrub == [false, false, true, false])
+    }
+
     @Test("a compaction waits during a mass deletion, but not during churn", arguments: [false, true])
     func massDeletion(isMassDeletion: Bool) {
         let scheduler = MaintenanceScheduler(used: 400 << 20, packed: 100 << 20)

@@ -127,8 +127,11 @@ final class MaintenanceScheduler {
     }
 
     func ended(_ job: Job, failure: MaintenanceFailure? = nil, now: Tick) {
+        let wasFailing = self[job].lastFailure?.isUnexplained == true
         (self[job].isRunning, self[job].lastFailure) = (false, failure)
         guard let failure else { return }
+        // A corrupt page can make LMDB fail with any error, and retries would never end.
+        if job == .checkpoint || job == .merge, failure.isUnexplained, !wasFailing, scrubTick != nil { scrubTick = now }
         // A compaction that has only checked the free space is cheap to repeat.
         let isCheap = job == .compaction && failure.isOutOfSpace && self[job].byteCounts.done == 0
         self[job].notBefore = now.adding(milliseconds: (isCheap ? .merge : job).retryMilliseconds)

@@ -196,6 +196,7 @@ package struct MaintenanceFailure: Error, Sendable {
     package static let cancelled = MaintenanceFailure("cancelled")
 
     var isCancellation: Bool { message == Self.cancelled.message }
+    var isUnexplained: Bool { !isOutOfSpace && !isPermanent && !isCancellation }
 
     package init(_ message: String, isOutOfSpace: Bool = false) {
         self.message = message
