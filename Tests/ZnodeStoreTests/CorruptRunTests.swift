@@ -50,8 +50,8 @@ struct CorruptRunTests {
         #expect(error?.kind == .damaged)
     }
 
-    @Test("are not read past or dropped if a page header hides rows", arguments: [false, true])
-    func hiddenRows(compacts: Bool) throws {
+    @Test("are not read past or dropped if a page header hides rows", arguments: [false, true], [false, true])
+    func hiddenRows(compacts: Bool, repeatsRow: Bool) throws {
         let directory = try ScratchDirectory("runs-hidden")
         let marker = Data("the newest value".utf8)
         let (url, pageByteCount) = try {
@@ -64,13 +64,23 @@ struct CorruptRunTests {
         // A checkpoint writes a few rows to the main database instead of the run.
         let pages = Dictionary(grouping: bytes.ranges(of: marker)) { $0.lowerBound / pageByteCount }
         let page = try #require(pages.max { $0.value.count < $1.value.count }).key * pageByteCount
-        // This field is the end of the page's array of row offsets.
-        bytes[page + (try FileFormat.linked(for: url.path)).pageHeaderByteCount - 4] -= 2
+        let offsets = page + (try FileFormat.linked(for: url.path)).pageHeaderByteCount
+        if repeatsRow {
+            (bytes[offsets + 6], bytes[offsets + 7]) = (bytes[offsets + 4], bytes[offsets + 5])
+        } else {
+            // This field is the end of the page's array of row offsets.
+            bytes[offsets - 4] -= 2
+        }
         try bytes.write(to: url)
         var options = ZnodeStoreOptions.miniature
         options.pagesCheckedByteCountMax = 0
         let driver = try StoreDriver(directory.path, options: options)
-        #expect(throws: TreeFailure.self) { try driver.data("/dir/z650") }
+        #expect(throws: TreeFailure.self) {
+            for number in stride(from: 100, to: 700, by: 50) {
+                let data = try driver.data("/dir/z\(number)")
+                #expect(data == Array(marker))
+            }
+        }
         let error = #expect(throws: StoreError.self) {
             for _ in 0..<100 { _ = try driver.store.maintain(compacts: compacts) }
         }

@@ -101,12 +101,15 @@ static inline size_t aviary_entry_count(const aviary_pages *pages, const uint8_t
     return count > (pages->page_size - pages->header_size) / 2 ? 0 : count;
 }
 
-/// Whether the last entry of the page around `key` borders on its free space, as it does after appends only.
+/// Whether the entries of the page around `key` descend to its free space, as they do after appends only.
 static inline bool aviary_lmdb_is_complete(aviary_pages pages, const void *key) {
     size_t number = ((uintptr_t)key - (uintptr_t)pages.map) / pages.page_size;
     if (number >= pages.page_count) return false;
     const uint8_t *page = pages.map + number * pages.page_size, *header_end = page + pages.header_size;
     size_t count = aviary_entry_count(&pages, page);
+    for (size_t index = 1; index < count; index++) {
+        if (aviary_u16(header_end + 2 * index) >= aviary_u16(header_end + 2 * (index - 1))) return false;
+    }
     return count > 0 && aviary_u16(header_end + 2 * (count - 1)) == aviary_u16(header_end - 2);
 }
 

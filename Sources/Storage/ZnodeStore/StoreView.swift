@@ -86,6 +86,7 @@ struct StoreView: ~Copyable {
         var cursor = try transaction.cursor(run)
         let hasNext = try cursor.move(toOrAfter: key)
         if hasNext, !key.precedes(cursor.key) || !ZnodeRow.verify(key: cursor.key, value: cursor.value) { return false }
+        if hasNext, !transaction.isCompleteAppendedPage(holding: cursor.key) { return false }
         guard try hasNext ? cursor.moveToPrevious() : cursor.moveToLast() else { return hasNext }
         return cursor.key.precedes(key) && ZnodeRow.verify(key: cursor.key, value: cursor.value)
             && transaction.isCompleteAppendedPage(holding: cursor.key)

@@ -118,7 +118,13 @@ final class Compaction {
         let (section, start, path) = (position.section, position.key, view.path)
         var next = CopyPosition(section: section == .nodes ? .chunks : section == .chunks ? .system : .end)
         var skippedByteCount = 0
+        let previous = ByteBuilder()
         let take: (RawSpan, RawSpan) throws(StorageFault) -> Bool = { [target] key, value throws(StorageFault) in
+            guard previous.bytes.precedes(key) else {
+                throw StorageFault("the row is out of order", path, "\(section)", key: key)
+            }
+            previous.removeAll()
+            previous.append(key)
             // A checkpoint writes all chunks of a znode or none, so a step must not end between them.
             if rows.byteCount + skippedByteCount >= target.tuning.bytesPerCompactionStep,
                 section != .chunks || ChunkKey.parse(key)?.index == 0

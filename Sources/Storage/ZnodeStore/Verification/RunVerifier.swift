@@ -38,7 +38,12 @@ enum RunVerifier {
         do throws(StorageFault) {
             for (run, database) in zip(runs.table.runs, runs.databases).dropFirst(first) {
                 var (count, yields) = (0, YieldSchedule())
-                try view.forEachRow(database, "run \(run.slot)", from: RawSpan()) { _, _ in
+                let previous = ByteBuilder()
+                try view.forEachRow(database, "run \(run.slot)", from: RawSpan()) { key, _ in
+                    // A corrupt offset can repeat one row in place of another.
+                    guard previous.bytes.precedes(key) else { return false }
+                    previous.removeAll()
+                    previous.append(key)
                     yields.noteRow()
                     count += 1
                     return count <= run.rowCount
