@@ -20,6 +20,8 @@ from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, m
 COLD_COUNT = 90_000
 WIDE_COUNT = 20_000
 LIST = multi_get("/wide", op=Op.GET_CHILDREN_2)
+# Only the persistent children, which the names alone do not show.
+UNCACHED_LIST = Op.FILTERED_LIST, Writer().string("/wide").boolean(False).raw(b"\1").bytes
 
 
 def connect(server):
@@ -211,7 +213,7 @@ def test_a_large_read_keeps_its_place_among_writes_and_events(server):
         assert isinstance(event, Event) and event.zxid == second.zxid
         assert counted.body == len(again.body[0]) == WIDE_COUNT + 2
         assert closed.error == 0 and wire.is_closed()
-    assert server.figure("large_reads") == 3
+    assert (server.figure("large_reads"), server.figure("cached_lists")) == (2, 1)
 
 
 def test_a_large_multi_read_does_not_see_later_writes(server):
@@ -292,7 +294,7 @@ def test_a_large_multi_read_has_synthetic_and_invalid_parts(server):
         parts = multi_get("/keeper/feature_flags"), multi_get("/wide", op=Op.GET_CHILDREN), multi_get("/wide/0")
         synthetic, listed, value, _ = wire.multi(*parts, op=Op.MULTI_READ).body
         assert (synthetic[2][0], len(listed[2]), value[2][0]) == (flags, WIDE_COUNT, b"")
-        assert wire.multi(*parts, multi_create("/write"), op=Op.MULTI_READ).error == -5
+        assert wire.multi(*parts, UNCACHED_LIST, multi_create("/write"), op=Op.MULTI_READ).error == -5
     assert server.figure("large_reads") == 2
 
 
@@ -330,9 +332,9 @@ def test_fresh_large_reads_of_many_clients_all_leave_the_event_loop(tmp_path, fr
         for wire in wires if not sync else []:
             wire.auth("reads", b"linearizable")
         for wire in wires:
-            wire.submit_together(*sync, LIST)
+            wire.submit_together(*sync, UNCACHED_LIST)
         for wire in wires:
-            assert len([wire.receive() for _ in [*sync, LIST]][-1].body[0]) == WIDE_COUNT
+            assert len([wire.receive() for _ in [*sync, UNCACHED_LIST]][-1].body[0]) == WIDE_COUNT
         assert server.figure("large_reads") == len(wires)
 
 
@@ -356,12 +358,12 @@ def test_clients_queue_for_large_reads_and_may_leave(server):
     wires = [connect(server.start())] + [connect(server) for _ in range(19)]
     make_wide(wires[0])
     for wire in wires:
-        wire.submit_together(LIST, LIST)
+        wire.submit_together(LIST, UNCACHED_LIST)
     for wire in wires[::2]:
         wire.close()
     for wire in wires[1::2]:
         assert [len(wire.receive().body[0]) for _ in range(2)] == [WIDE_COUNT] * 2
-        wire.submit_together(LIST, LIST)
+        wire.submit_together(LIST, UNCACHED_LIST)
     assert server.stop() == 0
     for wire in wires:
         wire.close()

@@ -186,6 +186,8 @@ package struct SetWatchesRequest: ~Escapable {
     /// The highest zxid that the client has seen. If a watched znode has changed after this zxid, the watch fires
     /// immediately.
     package let relativeZxid: Int64
+    /// The number of paths in all lists.
+    package let count: Int
 
     private var reader: JuteReader
     private let listCount: Int
@@ -200,13 +202,16 @@ package struct SetWatchesRequest: ~Escapable {
         relativeZxid = try reader.int64()
         let listCount = hasPersistent ? 5 : 3
         let start = reader.offset
+        var total = 0
         for _ in 0..<listCount {
             let listStart = reader.offset
             guard let count = try reader.vectorCount(elementByteCountMin: 4) else {
                 throw JuteError(.unreasonableCount(-1), offset: listStart)
             }
             for _ in 0..<count { _ = try reader.requiredString() }
+            total += count
         }
+        count = total
         self.listCount = listCount
         self.reader = JuteReader(body.extracting(start..<reader.offset))
         self.list = -1

@@ -63,7 +63,7 @@ package protocol ClientSocket: AnyObject {
     ///
     /// - Returns: whether no earlier output was buffered.
     func write(_ bytes: RawSpan) -> Bool
-    func write(_ block: any OutputBlock)
+    func write(_ blocks: [any OutputBlock]) -> Bool
 
     /// The buffered output.
     var unwrittenByteCount: Int { get }

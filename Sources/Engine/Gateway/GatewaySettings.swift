@@ -35,6 +35,11 @@ package struct GatewaySettings: Sendable {
     package var keptRequestCountMax = 64
     /// A read that costs more is encoded on another thread.
     package var smallReadCostMax = ScanCost.smallMax
+    /// Connections share one copy of a list of this size.
+    package var sharedByteCountMin = 32 << 10
+    /// The connections that get watch events, and the watches that are restored, between two polls.
+    package var notifiedCountMax = 256
+    package var restoredWatchCountMax = 2_048
 
     package init() {}
 

@@ -21,6 +21,7 @@ package final class WireGateway {
     package let load: LoadControl
     package let sessions: SessionAdmission
     package let usage: UsageMeter
+    let outputs: OutputQueue
     let rateLimits: RateLimits?
     let largeFrames = LargeFrames()
     let log: ClientLog
@@ -33,8 +34,6 @@ package final class WireGateway {
     @safe @exclusivity(unchecked) package private(set) var connections = ConnectionList()
     /// Caches the last lookup by attachment, because consecutive results usually belong to one connection.
     @safe @exclusivity(unchecked) private var recent: Connection?
-    /// The connections to flush at the end of this turn.
-    @safe @exclusivity(unchecked) private var marked: [Connection] = []
     /// The connections whose next reads run once all results of the current slot have been delivered.
     private(set) var awaitingSlotEnd: [Connection] = []
     /// The connections whose output waits until the leader confirms their client's activity.
@@ -63,7 +62,8 @@ package final class WireGateway {
         (self.engine, self.settings, self.host, self.logger) = (engine, settings, host, logger)
         now = host.nanoseconds
         scheduler = Scheduler(host)
-        load = LoadControl(engine, scheduler, host, settings)
+        outputs = OutputQueue(scheduler, host, settings)
+        load = LoadControl(engine, scheduler, outputs, host, settings)
         sessions = SessionAdmission(engine, settings, host)
         usage = UsageMeter(slowMilliseconds: settings.slowRequestMilliseconds, now: host.nanoseconds)
         let isThrottled = !settings.rateLimits.limits.isEmpty || settings.isAudited
@@ -117,16 +117,16 @@ package final class WireGateway {
             scheduler.wakeDue { if !engine.isClustered { inputTaken() } }
         }
         scheduler.isTurnEndScheduled = false
-        traffic.turnEnded(answeringCount: marked.count)
+        traffic.turnEnded(answeringCount: outputs.marked.count)
         let writesLog = mayWriteLog
-        if writesLog { writeOutput() }
+        if writesLog { outputs.write() }
         takenByteCount = 0
         if engine.endOfInput(writesLog: writesLog) {
             // The sync may have stalled for longer than a session's lease.
             noteTime()
             engine.processCompletions(resumes: false)
         }
-        writeOutput()
+        outputs.write()
         engine.reads.loadPending(engine)
     }
 
@@ -147,7 +147,7 @@ package final class WireGateway {
         let wasScheduled = exchange(&scheduler.isTurnEndScheduled, with: true)
         body()
         handToLog()
-        writeOutput()
+        outputs.write()
         engine.reads.loadPending(engine)
         scheduler.isTurnEndScheduled = wasScheduled
         if !scheduler.due.isEmpty { scheduler.scheduleTurnEnd() }
@@ -178,6 +178,7 @@ package final class WireGateway {
             guard now >= connectionCheckAt else { return }
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             usage.passTime(now)
+            outputs.releaseBuffers()
             check()
             scheduler.wake(.zxid)
             sessions.endLateConnections(self)
@@ -189,31 +190,12 @@ package final class WireGateway {
 
     /// Schedules a connection to be flushed at the end of the turn.
     @inline(__always)
-    func mark(_ connection: Connection) {
-        guard !exchange(&connection.outbox.isMarked, with: true) else { return }
-        marked.append(connection)
-        scheduler.scheduleTurnEnd()
-    }
+    func mark(_ connection: Connection) { outputs.mark(connection) }
 
     /// Whether a connection's replies are written now instead of at the end of the turn. They are not if other work already
     /// waits for that, because commands should reach the transaction log first.
     func takeAnswerAtOnce() -> Bool {
         settings.answersAtOnce && !scheduler.isTurnEndScheduled && traffic.takeAnswerAtOnce()
-    }
-
-    private func writeOutput() {
-        guard !marked.isEmpty else { return }
-        host.willWrite(toSocketCount: marked.count)
-        // Flushing can close connections, which can mark others.
-        var index = 0
-        while index < marked.count {
-            let connection = marked[index]
-            connection.outbox.isMarked = false
-            connection.flush()
-            index += 1
-        }
-        marked.removeAll(keepingCapacity: true)
-        host.didWrite()
     }
 
     /// Keeps a connection's output until the next tick, because its lease does not allow sending now.
@@ -343,7 +325,8 @@ package final class WireGateway {
         endings.write(to: logger, at: now, isLast: true)
         scheduler.removeAll()
         for connection in exchange(&connections, with: ConnectionList()).all { load.connectionClosed(connection) }
-        (marked, awaitingSlotEnd, withheld, recent) = ([], [], [], nil)
+        outputs.removeAll()
+        (awaitingSlotEnd, withheld, recent) = ([], [], nil)
     }
 }
 
@@ -411,7 +394,7 @@ extension WireGateway: ClientGateway {
         scheduler.wake(.zxid)
         load.batchEnded(at: now)
         sessions.reviewReadOnlySessions(self)
-        writeOutput()
+        outputs.write()
     }
 
     package func engineStopped(_ reason: String) {

@@ -151,6 +151,8 @@ package final class RunningServer: Sendable {
         return try await ServerBootstrap(group: eventLoop, childGroup: loops?.group ?? eventLoop)
             .serverChannelOption(.backlog, value: Int32(clamping: max(configuration.listenBacklog, 1)))
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            // The connections accepted per iteration. Fewer would take seconds to admit a failed server's clients under load.
+            .serverChannelOption(.maxMessagesPerRead, value: 32)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let loops { try channel.pipeline.syncOperations.addHandler(loops.arrivals) }

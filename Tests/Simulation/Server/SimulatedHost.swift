@@ -44,6 +44,7 @@ final class SimulatedHost: GatewayHost {
         guard world.options.hasSmallSteps else { return settings }
         (settings.shareCost, settings.contendedShareCost, settings.keptRequestCountMax) = (3, 2, 2)
         (settings.outputByteCountPause, settings.smallReadCostMax, settings.isAudited) = (200, 2, true)
+        (settings.sharedByteCountMin, settings.notifiedCountMax, settings.restoredWatchCountMax) = (16, 1, 2)
         if world.options.hasRateLimits {
             settings.rateLimits.limits[.session] = RateLimitSettings.Limit(requestCount: 60, byteCount: 0)
         }
@@ -62,6 +63,11 @@ final class SimulatedHost: GatewayHost {
 
     func tick() {
         tickMicroseconds = replica.face.microseconds
+        // Installing a snapshot replaces the tree.
+        engine.read { tree in
+            tree.lists.servesStaleLists = world.options.mutant == .staleList
+            if world.options.hasSmallSteps { tree.lists.byteCountMax = 3_000 }
+        }
         gateway.tick()
         world.counters.withheldMessages += gateway.withheld.count
         for socket in sockets { socket.tick(gateway) }

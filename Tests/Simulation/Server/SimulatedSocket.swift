@@ -187,9 +187,9 @@ final class SimulatedSocket: ClientSocket {
         return wasEmpty
     }
 
-    func write(_ block: any OutputBlock) {
-        let bytes = (block as? Block)?.bytes ?? []
-        _ = unsafe write(bytes.span.bytes)
+    func write(_ blocks: [any OutputBlock]) -> Bool {
+        let bytes = blocks.flatMap { ($0 as? Block)?.bytes ?? [] }
+        return unsafe write(bytes.span.bytes)
     }
 
     func resumeReading() {

@@ -80,6 +80,8 @@ package enum Mutant: String, CaseIterable, Sendable {
 
     /// Injected bug: a client's `sync` returns without waiting for the replica to catch up.
     case staleSync
+    /// Injected bug: a cached child list is used after the children have changed.
+    case staleList
     /// Injected bug: a local read does not wait for the earlier writes of its session.
     case readBeforeWrites
     /// Injected bug: some watch events arrive late.
@@ -108,7 +110,7 @@ package enum Mutant: String, CaseIterable, Sendable {
 
     // Injected bugs: the gateway loses the wake-ups of one kind of `Wait`.
     case lostNewInputWakeUp, lostTurnEndWakeUp, lostPollWakeUp, lostZxidWakeUp
-    case lostSessionWakeUp, lostLoginWakeUp, lostRepliesWakeUp, lostReaderWakeUp
+    case lostReconnectsWakeUp, lostSessionWakeUp, lostLoginWakeUp, lostRepliesWakeUp, lostReaderWakeUp
     case lostThrottleWakeUp, lostPagesWakeUp, lostLargeReadWakeUp, lostScannerWakeUp
     case lostDeliveryWakeUp, lostCleanupWakeUp, lostPriorityWakeUp, lostBackoffWakeUp
 
@@ -148,6 +150,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         case .lostTurnEndWakeUp: .turnEnd
         case .lostPollWakeUp: .poll
         case .lostZxidWakeUp: .zxid
+        case .lostReconnectsWakeUp: .reconnects
         case .lostSessionWakeUp: .session
         case .lostLoginWakeUp: .login
         case .lostRepliesWakeUp: .replies

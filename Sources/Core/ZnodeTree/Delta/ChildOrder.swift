@@ -140,9 +140,8 @@ struct ChildHeads {
     private var keyNames = ByParent<[UInt8]>()
 
     private static let countMax = 4_096
-    /// A parent's first live child is cached once a listing has skipped this many deleted children to reach it. Fewer
-    /// deleted children are simply skipped on each listing.
-    static let passedCountMin = 16
+    /// With fewer deleted children, each listing simply skips them.
+    static let deletedCountMin = 16
 
     func head(of parent: NodeID) -> [UInt8]? { keyNames[parent] }
 

@@ -134,6 +134,7 @@ struct SessionEndPlan {
         invariant(parentIDs.count == tree.sessions.ephemeralCount(of: session), "a session's plan is incomplete")
         for parent in parents {
             tree.willChange(parent.index)
+            tree.lists.remove(tree.active[parent.index].node.id)
             tree.active[parent.index].node.pzxid = zxid
             tree.active[parent.index].node.childCount &-= parent.childCount
             tree.active[parent.index].node.childNamesDigest &-= parent.childNamesDigest

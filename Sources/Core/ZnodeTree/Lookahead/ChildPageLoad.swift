@@ -8,6 +8,8 @@ package struct ChildPageLoad {
     /// The first child, if the tree has cached it because deleted children precede it.
     private let head: [UInt8]?
     private let byteCountMax: Int
+    /// The page's names, if they are cached. A scan could have to skip many tombstones.
+    private var names: [[UInt8]]?
 
     /// Returns nil if the store has no child of this znode.
     ///
@@ -20,11 +22,18 @@ package struct ChildPageLoad {
         head = range.after == nil && !range.isDescending ? tree.heads.head(of: node.id) : nil
         byteCountMax = isViewed ? ZnodeTree.pageByteCountMax : .max
         self.range.limit = min(range.limit, isViewed ? ZnodeTree.pageKeyCountMax : LookupList.childCountMax)
+        guard node.isMostlyDeleted else { return }
+        names = (try? CachedLists.forPage(of: node, mayLoad: false, &tree))?.names(in: self.range)
     }
 
     /// Waits for the disk. Faults are ignored, because the read that follows hits the same fault and reports it.
     package func load(with reader: any ZnodeBaseReader) {
-        guard let keyNames = try? loadRows(reader), range.detail == .data, !keyNames.isEmpty else { return }
+        if let names {
+            var rows = LookupList()
+            for name in names { unsafe rows.add(parent: parent, name: name.span.bytes, rest: RawSpan(), .row) }
+            rows.load(with: reader)
+        }
+        guard let keyNames = names ?? (try? loadRows(reader)), range.detail == .data, !keyNames.isEmpty else { return }
         var values = LookupList()
         for keyName in keyNames { unsafe values.add(parent: parent, name: keyName.span.bytes, rest: RawSpan(), .data) }
         reader.probe(&values)

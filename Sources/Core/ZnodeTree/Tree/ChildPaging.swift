@@ -13,6 +13,16 @@ extension ChildPage {
         let path = request.path
         let parent = try unsafe tree.readable(path.span.bytes, identities, wantsData: false).node
         let limit = min(Int(request.limit), ChildPageRequest.countMax)
+        let isCheapToLoad = request.after.isEmpty && ScanCost.ofNames(of: parent, tree) <= ScanCost.smallMax
+        if let list = try CachedLists.forPage(of: parent, mayLoad: isCheapToLoad, &tree) {
+            var byteCount = 0
+            let names = list.names(in: ChildRange(after: request.after, limit: limit + 1))
+            let page = names.prefix(limit).prefix {
+                exchange(&byteCount, with: byteCount + $0.count) < Self.byteCountMax
+            }
+            self = ChildPage(names: Array(page), isLast: page.count == names.count)
+            return
+        }
         guard Self.isCheap(below: parent, after: request.after, limit: limit, tree) else {
             throw .refused(.throttledOperation)
         }

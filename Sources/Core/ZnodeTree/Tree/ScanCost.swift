@@ -30,6 +30,16 @@ package enum ScanCost {
         return cost
     }
 
+    /// The cost of listing only the names of a znode's children, which may be cached.
+    package static func ofNames(_ path: RawSpan, _ tree: inout ZnodeTree) -> Int {
+        guard let node = try? tree.locate(path)?.node else { return 0 }
+        return ofNames(of: node, tree)
+    }
+
+    static func ofNames(of node: Znode, _ tree: borrowing ZnodeTree) -> Int {
+        if let cost = tree.lists.cost(of: node) { cost } else { ofChildren(of: node, tree) }
+    }
+
     package static func ofEphemerals(of session: SessionID, _ tree: borrowing ZnodeTree) -> Int {
         let count = tree.ephemeralCount(of: session)
         return count > smallMax ? count : tree.ephemerals(of: session).reduce(count) { $0 + $1.count / bytesPerUnit }

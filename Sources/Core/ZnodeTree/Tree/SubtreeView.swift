@@ -6,7 +6,7 @@ internal import ZooKeeperWire
 /// A view holds a reader of the store, the frozen delta, and a copy of the active delta's entries, whose bytes it
 /// shares. The store may have gained the frozen delta already, which changes nothing, because entries hold absolute
 /// values.
-// Safe to share: one thread creates a view, and one other thread then uses it.
+// Safe to share: one thread creates a view, one other thread then reads it, and only then does the first take its lists.
 package final class SubtreeView: @unchecked Sendable {
     private let base: any ZnodeBase
     private let reader: any ZnodeBaseReader
@@ -16,6 +16,8 @@ package final class SubtreeView: @unchecked Sendable {
     private let meta: MetaRow
     private let entries: [DeltaEntry]
     private let bytes: ByteArena.Blocks
+    /// The child lists that `read` has built.
+    private var lists: [ChildList] = []
 
     /// - Parameter directory: if not empty, the view is valid only for the znode at this path and its children.
     /// - Parameter request: the encoded request that the view will answer.
@@ -76,6 +78,12 @@ package final class SubtreeView: @unchecked Sendable {
             tree.active[index].acl = entry.acl
             tree.active[index].data = entry.data
         }
+        defer { lists = tree.lists.lists }
         return try body(&tree)
+    }
+
+    /// Gives the tree the lists that it expects (`CachedLists.expect`). Call it after `read` has returned.
+    package func passLists(to tree: inout ZnodeTree) {
+        for list in exchange(&lists, with: []) { tree.lists.insert(list) }
     }
 }

@@ -32,6 +32,7 @@ extension ZnodeTree {
         active.setACL(index, acl)
         active.setData(index, data, isInPlaceAllowed: false)
         willChange(parent)
+        lists.note(name.isHashed ? name.longName : name.keyName, isCreation: true, below: active[parent].node)
         active[parent].node.createCount &+= 1
         active[parent].node.pzxid = node.czxid
         active[parent].node.childCount &+= 1
@@ -77,6 +78,8 @@ extension ZnodeTree {
         willChange(parent)
         let entry = active[index]
         count(QuotaUsage(nodeCount: -1, byteCount: -Int64(max(entry.node.dataByteCount, 0))), at: path, for: quotas)
+        unsafe lists.note(RawSpan(entry.fullName), isCreation: false, below: active[parent].node)
+        if entry.node.createCount != 0 { lists.remove(entry.node.id) }
         active[parent].node.pzxid = zxid
         active[parent].node.childCount &-= 1
         active[parent].node.childNamesDigest &-= unsafe hash64(RawSpan(entry.fullName))

@@ -94,7 +94,7 @@ extension ZnodeTree {
             }
             var overlay = makeOverlay(of: parent.id, behind: start.bytes)
             try merge(&overlay, with: parent.id, behind: start.bytes, body)
-            guard after.isEmpty, !isHeadThere, overlay.passedCount >= ChildHeads.passedCountMin else { return }
+            guard after.isEmpty, !isHeadThere, parent.deletedChildCount >= ChildHeads.deletedCountMin else { return }
             if let first = overlay.first { heads.note(first, of: parent.id) }
         } catch {
             throw .fault(error)
@@ -107,9 +107,7 @@ extension ZnodeTree {
         var frozen: ChildOrder.Cursor?
         /// The next entry, or nil at the end.
         var current: DeltaEntry?
-        /// `passedCount` is the number of tombstones skipped before the first live child, and `first` is that child's
-        /// key. They decide whether to cache the child in `ChildHeads`.
-        var passedCount = 0
+        /// The key of the first live child, for `ChildHeads`.
         var first: [UInt8]?
     }
 
@@ -157,8 +155,6 @@ extension ZnodeTree {
                 if !isDeleted(entry) {
                     overlay.first = unsafe overlay.first ?? [UInt8](copying: RawSpan(entry.keyName))
                     isDone = !body(ZnodeTree.found(entry).view)
-                } else if overlay.first == nil {
-                    overlay.passedCount += 1
                 }
                 advance(&overlay)
             }

@@ -173,7 +173,16 @@ extension ZnodeTree {
     ) throws(TreeFailure) -> Int {
         let node = try stat(request.path, identities: identities)
         guard let top = try find(request.path)?.node else { throw .refused(.noNode) }
-        var names = try childNames(of: top, byteCountMax: nameByteCountMax)
+        let cached = try CachedLists.load(top, &self)
+        if let cached, !hasData, request.filter == .all {
+            bytes.append(cached.bytes)
+            node.encode(into: bytes)
+            return cached.count
+        }
+        var names =
+            if let cached { cached.names(in: ChildRange()) } else {
+                try childNames(of: top, byteCountMax: nameByteCountMax)
+            }
         let (stats, data) = (ByteBuilder(), ByteBuilder())
         if request.filter != .all || request.wantsStats || request.wantsData {
             let prefix = [UInt8](copying: request.path) + (request.path.isRootPath ? [] : [UInt8(ascii: "/")])

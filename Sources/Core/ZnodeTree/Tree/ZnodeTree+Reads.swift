@@ -116,8 +116,12 @@ extension ZnodeTree {
         _ path: RawSpan, identities: RawSpan, withStat: Bool, nameByteCountMax: Int = .max, into bytes: ByteBuilder
     ) throws(TreeFailure) {
         let node = try readable(path, identities, wantsData: false).node
-        bytes.append(juteVectorCount: Int(node.childCount))
-        try forEveryChild(of: node, nameByteCountMax: nameByteCountMax) { bytes.append(juteString: $0.name) }
+        if let list = try CachedLists.load(node, &self) {
+            bytes.append(list.bytes)
+        } else {
+            bytes.append(juteVectorCount: Int(node.childCount))
+            try forEveryChild(of: node, nameByteCountMax: nameByteCountMax) { bytes.append(juteString: $0.name) }
+        }
         if withStat { node.stat.encode(into: bytes) }
     }
 
@@ -128,7 +132,7 @@ extension ZnodeTree {
         // A child may hold the usage of a quota.
         if path.isQuotaPath, large.count?.isReached(through: path) == true { try completeQuotaCount() }
         let node = try readable(path, identities, wantsData: false).node
-        try forEachChild(of: node, after: after, body)
+        try CachedLists.forEachChild(of: node, after: after, &self, body)
         return node.stat
     }
 

@@ -26,6 +26,7 @@ package struct ZnodeTree: ~Copyable {
     /// those children.
     var frozenOrders = ByParent<ChildOrder>()
     var heads = ChildHeads()
+    package var lists = ChildListCache()
     package var views = ViewHistory()
     var reader: any ZnodeBaseReader
     /// Znodes with this ID or a higher one were created after the last checkpoint. They have no children in the store,
@@ -161,6 +162,7 @@ package struct ZnodeTree: ~Copyable {
     /// Releases the reader of the store. Afterwards, only znodes in the deltas can be read.
     package mutating func close() {
         views.expireAll()
+        lists = ChildListCache()
         reader = ClosedReader()
     }
 

@@ -132,6 +132,9 @@ extension ZnodeTree {
         of parent: Znode, _ range: ChildRange, in view: TreeView
     ) throws(TreeFailure) -> [[UInt8]] {
         let isCurrent = views.isCurrent(view)
+        if let list = try CachedLists.forPage(of: parent, mayLoad: isCurrent && !range.isDescending, &self) {
+            return list.names(in: range)
+        }
         var keys: [[UInt8]] = []
         if range.isDescending {
             keys = try lastKeys(of: parent.id, range)

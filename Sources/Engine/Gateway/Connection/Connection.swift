@@ -106,7 +106,7 @@ package final class Connection {
         gateway.inputTaken()
         guard !wasMarked else { return }
         outbox.isMarked = false
-        guard output.count > 0 || outbox.hasLargeReads || isFinished else { return }
+        guard outbox.count > 0 || outbox.hasLargeReads || isFinished else { return }
         // The socket and the bytes are still in the CPU cache, and the client can continue while others are read.
         if gateway.takeAnswerAtOnce() { flush() } else { gateway.mark(self) }
     }
@@ -121,7 +121,7 @@ package final class Connection {
     package func writabilityChanged(_ isWritable: Bool) {
         outbox.isClientBehind = !isWritable
         guard isWritable else { return }
-        outbox.replyByteCount = output.count
+        outbox.replyByteCount = outbox.count
         gateway.scheduler.wake(self, from: .reader)
         // A client that reads its replies is alive, even if its pings are waiting unread.
         heardFromClient()
@@ -132,6 +132,9 @@ package final class Connection {
     package func inputEnded() {
         if phase == .served, wait != nil, wait != .throttle {
             intake.isEnded = true
+        } else if phase == .served, wait == nil, !gateway.load.reconnects.admit() {
+            intake.isEnded = true
+            gateway.scheduler.suspend(self, on: .reconnects)
         } else if phase != .closing {
             socket?.close()
         }
@@ -292,7 +295,7 @@ package final class Connection {
     private func executeKept(_ request: Outstanding) -> Bool {
         let body = kept.popFirst(of: request.operation)
         // Flushing a finished connection would close it before this reply is appended.
-        if output.count >= gateway.settings.outputByteCountPause, !isFinished {
+        if outbox.count >= gateway.settings.outputByteCountPause, !isFinished {
             flush()
             let unreadByteCount = outbox.byteCount + (socket?.unwrittenByteCount ?? 0)
             if unreadByteCount > Self.unreadReplyByteCountCeiling {
@@ -349,18 +352,18 @@ package final class Connection {
         statistics.sent += 1
         gateway.statistics.sent += 1
         gateway.statistics.events += 1
-        gateway.mark(self)
+        gateway.outputs.markForEvent(self)
     }
 
     /// Writes the pending output if the lease allows that, and ends the connection if it is finished.
     func flush() {
         guard let socket, !intake.isClosed, !outbox.isHeld else { return }
         let hadLargeReads = outbox.hasLargeReads
-        if output.count > 0 || hadLargeReads {
+        if outbox.count > 0 || hadLargeReads {
             guard lease?.verdict(at: gateway.nowTick) ?? .send == .send else { return gateway.withhold(self) }
-            // A connection that has yielded needs its buffer again at once.
-            let keptByteCount = wait == .poll ? gateway.settings.outputByteCountPause : Outbox.keptByteCountMax
-            let byteCount = outbox.write(to: socket, keepingAtMost: keptByteCount)
+            let isBufferLarge = output.count > Outbox.keptByteCountMax
+            let byteCount = outbox.write(to: socket, gateway)
+            if isBufferLarge { gateway.outputs.keepBuffer(of: outbox) }
             gateway.statistics.sentByteCount += UInt64(byteCount)
             guard !outbox.hasLargeReads else { return }
             if hadLargeReads { gateway.scheduler.wake(self, from: .largeRead) }
@@ -371,7 +374,7 @@ package final class Connection {
 
     /// Only watch events count against the limit. Replies are bounded, because a slow reader's requests wait.
     func checkUnreadEvents() {
-        let unreadByteCount = (socket?.unwrittenByteCount ?? 0) + output.count
+        let unreadByteCount = (socket?.unwrittenByteCount ?? 0) + outbox.count
         if unreadByteCount - outbox.replyByteCount > gateway.settings.unreadReplyByteCountMax {
             cutOff("the client is reading too slowly: \(unreadByteCount) bytes are unread")
         }

@@ -8,15 +8,20 @@ final class Outbox {
         /// Whether this is a feed consumer's poll, whose latency does not matter.
         let isPoll: Bool
         /// The output that precedes the reply.
-        fileprivate var earlier: [UInt8]
+        fileprivate var earlier: [any OutputBlock]
         /// Nil until it is encoded.
         var reply: (any OutputBlock)?
 
-        fileprivate init(after earlier: [UInt8], isPoll: Bool) { (self.earlier, self.isPoll) = (earlier, isPoll) }
+        fileprivate init(after earlier: [any OutputBlock], isPoll: Bool) {
+            (self.earlier, self.isPoll) = (earlier, isPoll)
+        }
     }
 
-    /// The output after the last reservation.
+    /// The end of the output.
     let bytes = ByteBuilder(capacity: 0)
+    /// The output between the last reservation and `bytes`, if it has a block that other connections share.
+    private var blocks: [any OutputBlock] = []
+    @safe @exclusivity(unchecked) private(set) var blockByteCount = 0
     @safe @exclusivity(unchecked) private var reservations: [Reservation] = []
     /// The approximate size of the replies since the client last caught up with reading.
     @safe @exclusivity(unchecked) var replyByteCount = 0
@@ -29,47 +34,77 @@ final class Outbox {
     @safe @exclusivity(unchecked) var isHeld = false
     /// Whether the output waits until the leader confirms the client's activity.
     var isWithheld = false
+    /// Whether the connection is in the backlog of `OutputQueue`.
+    var isPostponed = false
 
     static let keptByteCountMax = 1 << 16
 
     var hasLargeReads: Bool { !reservations.isEmpty }
     var endsWithPoll: Bool { reservations.last?.isPoll == true }
 
+    /// The output after the last reservation.
+    var count: Int { blockByteCount + bytes.count }
     /// The output that the socket has not received.
-    var byteCount: Int { reservations.reduce(bytes.count) { $0 + $1.earlier.count + ($1.reply?.byteCount ?? 0) } }
+    var byteCount: Int { reservations.reduce(count) { $0 + $1.earlier.byteCount + ($1.reply?.byteCount ?? 0) } }
 
-    func reserve(isPoll: Bool) -> Reservation {
-        let bytes = bytes
-        let reservation = Reservation(after: [UInt8](copying: bytes.bytes), isPoll: isPoll)
+    func append(_ block: any OutputBlock, _ host: any GatewayHost) {
+        seal(host)
+        blocks.append(block)
+        blockByteCount += block.byteCount
+    }
+
+    func reserve(isPoll: Bool, _ host: any GatewayHost) -> Reservation {
+        let reservation = Reservation(after: takeBlocks(host), isPoll: isPoll)
         reservations.append(reservation)
-        bytes.removeAll()
         return reservation
     }
 
-    /// Writes the output up to the first reply that is not encoded yet, and returns its size.
-    func write(to socket: any ClientSocket, keepingAtMost keptByteCount: Int) -> Int {
-        var byteCount = 0
-        while let first = reservations.first {
-            let earlier = exchange(&first.earlier, with: [])
-            byteCount += earlier.count
-            if first.reply != nil { reservations.removeFirst() }
-            if !earlier.isEmpty { _ = unsafe socket.write(earlier.span.bytes) }
-            guard let reply = first.reply else { return byteCount }
-            byteCount += reply.byteCount
-            socket.write(reply)
-        }
+    /// Moves `bytes` into a block.
+    private func seal(_ host: any GatewayHost) {
         let bytes = bytes
-        guard bytes.count > 0 else { return byteCount }
-        byteCount += bytes.count
+        guard bytes.count > 0 else { return }
+        blocks.append(host.makeBlock(bytes.bytes))
+        blockByteCount += bytes.count
+        bytes.removeAll(keepingAtMost: Self.keptByteCountMax)
+    }
+
+    private func takeBlocks(_ host: any GatewayHost) -> [any OutputBlock] {
+        seal(host)
+        blockByteCount = 0
+        return exchange(&blocks, with: [])
+    }
+
+    /// Writes the output up to the first reply that is not encoded yet, and returns its size. `bytes` keeps its memory.
+    func write(to socket: any ClientSocket, _ gateway: WireGateway) -> Int {
+        guard reservations.isEmpty, blockByteCount == 0 else { return writeBlocks(to: socket, gateway.host) }
+        let bytes = bytes
+        let byteCount = bytes.count
         // If the socket has taken all earlier replies, only these still count as unread.
-        if socket.write(bytes.bytes) { replyByteCount = min(replyByteCount, bytes.count) }
-        bytes.removeAll(keepingAtMost: keptByteCount)
+        if socket.write(bytes.bytes) { replyByteCount = min(replyByteCount, byteCount) }
+        bytes.removeAll()
         return byteCount
+    }
+
+    private func writeBlocks(to socket: any ClientSocket, _ host: any GatewayHost) -> Int {
+        var ready: [any OutputBlock] = []
+        while let first = reservations.first {
+            ready += exchange(&first.earlier, with: [])
+            guard let reply = first.reply else { break }
+            ready.append(reply)
+            reservations.removeFirst()
+        }
+        if reservations.isEmpty { ready += takeBlocks(host) }
+        if !ready.isEmpty, socket.write(ready) { replyByteCount = min(replyByteCount, ready.byteCount + byteCount) }
+        return ready.byteCount
     }
 
     /// Keeps the memory of `bytes`, because the socket can close during a write that uses it.
     func removeAll() {
-        reservations = []
+        (reservations, blocks, blockByteCount) = ([], [], 0)
         bytes.removeAll()
     }
+}
+
+extension [any OutputBlock] {
+    fileprivate var byteCount: Int { reduce(0) { $0 + $1.byteCount } }
 }

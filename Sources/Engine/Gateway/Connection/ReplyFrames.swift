@@ -6,7 +6,6 @@ extension ByteBuilder {
     /// The length and the header of a reply.
     @inline(__always)
     func append(replyTo xid: Int32, zxid: Int64, error: ErrorCode, bodyByteCount: Int) {
-        reserve(20 + bodyByteCount)
         unsafe append(byteCount: 20) { place in
             unsafe place.storeBytes(of: Int32(truncatingIfNeeded: 16 + bodyByteCount).bigEndian, as: Int32.self)
             unsafe place.storeBytes(of: xid.bigEndian, toByteOffset: 4, as: Int32.self)

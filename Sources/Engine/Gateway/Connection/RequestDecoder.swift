@@ -24,7 +24,7 @@ struct RequestDecoder {
 
     private func takeFrames(_ bytes: RawSpan) -> Int {
         var (offset, takenCount) = (0, 0)
-        let (outputStart, hadWrites) = (connection.output.count, connection.writes.count > 0)
+        let (outputStart, hadWrites) = (connection.outbox.count, connection.writes.count > 0)
         connection.reads.visitedCount = 0
         // Requests that have waited for the throttle counted as contact when they arrived.
         let waitedByteCount = connection.throttle?.scannedByteCount ?? 0
@@ -51,7 +51,7 @@ struct RequestDecoder {
                 if !gateway.largeFrames.expect(count, on: connection) { return bytes.byteCount }
                 break
             }
-            let byteCount = offset + connection.output.count - outputStart
+            let byteCount = offset + connection.outbox.count - outputStart
             let wait = waitAfter(takenCount, byteCount: byteCount) ?? wait(for: frame, in: bytes, mayBeSlow: mayBeSlow)
             takenCount += 1
             if let wait { suspend(on: wait) } else { offset = take(frame, in: bytes) }
@@ -82,7 +82,7 @@ struct RequestDecoder {
     @inline(__always)
     private var backpressure: Wait? {
         guard connection.phase == .served, !connection.intake.isClosed else { return nil }
-        if connection.outbox.isClientBehind || connection.output.count >= gateway.settings.outputByteCountPause {
+        if connection.outbox.isClientBehind || connection.outbox.count >= gateway.settings.outputByteCountPause {
             return .reader
         }
         let hasManyKept = connection.kept.isFull(countMax: gateway.settings.keptRequestCountMax)
@@ -114,7 +114,9 @@ struct RequestDecoder {
         let body = bytes.extracting(bodyStart..<frame.upperBound)
         // An earlier write may start a quota count. Once accepted, this request would make all writes wait for it.
         let mayFollowQuota = connection.writes.count > 0 && body.extracting(droppingFirst: 4).isQuotaPath
-        guard mayBeSlow || mayBeLarge || mayFollowQuota, connection.phase == .served, !connection.isLoginRequired,
+        let restoresWatches = operation == .setWatches || operation == .setWatches2
+        guard mayBeSlow || mayBeLarge || mayFollowQuota || restoresWatches, connection.phase == .served,
+            !connection.isLoginRequired,
             !connection.intake.isClosed
         else { return nil }
         if mayFollowQuota { return .replies }
@@ -123,6 +125,10 @@ struct RequestDecoder {
                 ?? waitForPages(from: frame.lowerBound, in: bytes)
         {
             return wait
+        }
+        if restoresWatches {
+            return gateway.load.reconnects.wait(
+                toRestore: body, hasPersistent: operation == .setWatches2, of: connection)
         }
         return mayBeLarge ? gateway.load.wait(forLarge: operation, body, of: connection) : nil
     }

@@ -9,6 +9,8 @@ final class ConnectionWatches {
     private let countMax: Int
     var attachment = AttachmentID.none
     var provisional = ProvisionalWatches()
+    /// The hash of the `setWatches` request that is partly restored, and the number of its watches that are.
+    private var progress: (request: UInt64, count: Int)?
 
     init(_ engine: ReplicaEngine, countMax: Int) { (self.engine, self.countMax) = (engine, countMax) }
 
@@ -41,10 +43,23 @@ final class ConnectionWatches {
     ///
     /// As in ZooKeeper, these events precede the reply and carry zxid -1, and missed events of persistent watches are
     /// not sent. No event is sent for a znode that the client may not read.
-    func restore(_ body: RawSpan, hasPersistent: Bool, of connection: Connection) throws -> LocalAnswer {
+    ///
+    /// - Parameter countMax: if more watches remain, the next call with the same request continues.
+    func restore(_ body: RawSpan, hasPersistent: Bool, countMax: Int = .max, of connection: Connection) throws
+        -> LocalAnswer
+    {
         var request = try SetWatchesRequest(body, hasPersistent: hasPersistent)
         let (seen, identities) = (request.relativeZxid, connection.reads.identities)
+        let start = restoredCount(in: body)
+        for _ in 0..<start { _ = try request.next() }
+        progress = nil
+        var count = 0
         while let element = try request.next() {
+            guard count < countMax else {
+                progress = (hash64(body), start + count)
+                break
+            }
+            count += 1
             let path = element.path
             let kind: WatchKind
             let rearming: WatchRearming
@@ -69,6 +84,17 @@ final class ConnectionWatches {
             }
         }
         return .body
+    }
+
+    /// Returns 0 for a malformed request.
+    func unrestoredCount(in body: RawSpan, hasPersistent: Bool) -> Int {
+        guard let request = try? SetWatchesRequest(body, hasPersistent: hasPersistent) else { return 0 }
+        return request.count - restoredCount(in: body)
+    }
+
+    private func restoredCount(in body: RawSpan) -> Int {
+        guard let progress, progress.request == hash64(body) else { return 0 }
+        return progress.count
     }
 
     func add(request body: RawSpan, into bytes: ByteBuilder) throws -> LocalAnswer {

@@ -41,6 +41,10 @@ final class LargeReadJob: Sendable {
                 if answer == .tooManyWatches { hasCapacity = false }
                 return answered[offset] = (answer, [UInt8](copying: bytes.bytes))
             }
+            if read.isNameList {
+                let path = read.path
+                reads.tree.withLock { CachedLists.expect(path, &$0) }
+            }
             guard setsWatches, read.wantsWatch, Self.isWatchable(read, identities.bytes, reads.tree) else {
                 return
             }
@@ -78,9 +82,10 @@ final class LargeReadJob: Sendable {
         }
     }
 
-    /// Removes the watches of the lists that have failed after all, for example because of a child's ACL.
-    func removeUnusedWatches(from watches: ConnectionWatches) {
-        watches.finishList(listID, succeeded: watchedPaths.withLock { $0 })
+    /// Caches the lists, and removes the watches of those that have failed after all, for example because of a child's ACL.
+    func finish(_ reads: LocalReads) {
+        if case .view(let view) = source { reads.tree.withLock { view.passLists(to: &$0) } }
+        reads.watches.finishList(listID, succeeded: watchedPaths.withLock { $0 })
     }
 
     // MARK: On the other thread

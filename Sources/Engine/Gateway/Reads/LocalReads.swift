@@ -31,7 +31,7 @@ final class LocalReads {
             LocalRequest(operation: operation, xid: xid, receivedAt: receivedAt, connection: connection)
         }
         if operation == .getData { return getData(request, body: body) }
-        if operation.mayBeLargeRead, request.startIfLarge(body) { return }
+        if operation.mayBeLargeRead, request.startIfLarge(body) || CachedListReply.send(request, body: body) { return }
         let (scratch, byteCountMax) = (gateway.scratch, gateway.settings.unreadReplyByteCountMax)
         scratch.removeAll()
         // A read of many values or long names leaves this thread once its reply grows, which shows only as it runs.
@@ -335,8 +335,10 @@ final class LocalReads {
         ZnodeRead.forEach(in: operation, body) { read, _ in
             cost += 1
             guard read.isList, !read.isSpecial, cost <= ScanCost.smallMax else { return }
-            let (path, isRecursive) = (read.path, read.isRecursive)
-            cost += tree.withLock { ScanCost.ofListing(path, isRecursive: isRecursive, &$0) }
+            let (path, isRecursive, isNameList) = (read.path, read.isRecursive, read.isNameList)
+            cost += tree.withLock {
+                isNameList ? ScanCost.ofNames(path, &$0) : ScanCost.ofListing(path, isRecursive: isRecursive, &$0)
+            }
         }
         return cost
     }

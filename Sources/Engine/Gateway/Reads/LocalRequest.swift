@@ -39,7 +39,7 @@ struct LocalRequest {
         run(isPoll: false) { [xid] zxid, bytes in
             job.encode(xid: xid, zxid: zxid, into: bytes)
         } completion: {
-            job.removeUnusedWatches(from: connection.reads.watches)
+            job.finish(connection.reads)
         }
         return true
     }
@@ -79,7 +79,7 @@ struct LocalRequest {
         completion: @escaping () -> Void = {}
     ) {
         let (engine, gateway) = (connection.engine, connection.gateway)
-        let (reservation, zxid) = (connection.outbox.reserve(isPoll: isPoll), engine.appliedWireZxid)
+        let (reservation, zxid) = (connection.outbox.reserve(isPoll: isPoll, gateway.host), engine.appliedWireZxid)
         if connection.wait == nil { gateway.scheduler.suspend(connection, on: .largeRead) }
         gateway.mark(connection)
         engine.reads.scan(engine) { [makeBlock = gateway.host.makeBlock] () -> (any OutputBlock, TreeFailure?) in

@@ -7,6 +7,8 @@ struct ZnodeRead: ~Escapable {
     let operation: OpCode
     let path: RawSpan
     let wantsWatch: Bool
+    /// Whether the read needs only the names of a znode's children.
+    private(set) var isNameList = false
 
     /// Consumes the request.
     @_lifetime(copy reader)
@@ -18,10 +20,12 @@ struct ZnodeRead: ~Escapable {
             let request = try PathRequest(from: &reader, hasWatch: operation != .getAllChildrenNumber)
             path = request.path
             wantsWatch = request.wantsWatch
+            isNameList = operation == .getChildren || operation == .getChildren2
         case .filteredList, .filteredListWithData:
             let request = try ListRequest(from: &reader, hasData: operation == .filteredListWithData)
             path = request.path
             wantsWatch = request.wantsWatch
+            isNameList = operation == .filteredList && request.filter == .all
         case .listRecursive:
             path = try PathNumberRequest(from: &reader).path
             wantsWatch = false

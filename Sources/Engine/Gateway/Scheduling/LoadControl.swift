@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import DequeModule
 internal import ReplicaEngine
 internal import ZnodeTree
 internal import ZooKeeperWire
@@ -6,10 +7,13 @@ internal import ZooKeeperWire
 /// Keeps heavy clients and long work from delaying the other clients. It decides whether a request must wait, and ends the
 /// shared waits.
 ///
-/// Long work continues one step per poll. A step is a share of one connection's requests, and one step of the engine.
+/// Long work continues one step per poll. A step is a share of one connection's requests, and one step each of the engine,
+/// `ReconnectPacer` and `OutputQueue`.
 package final class LoadControl {
     private let engine: ReplicaEngine
     private let scheduler: Scheduler
+    private let outputs: OutputQueue
+    let reconnects: ReconnectPacer
     private let host: any GatewayHost
     private let usesBackoff: Bool
     @safe @exclusivity(unchecked) var share: FairShare
@@ -25,8 +29,12 @@ package final class LoadControl {
     /// Whether a timer will end the pause of `backoff`.
     private(set) var isPauseEndScheduled = false
 
-    init(_ engine: ReplicaEngine, _ scheduler: Scheduler, _ host: any GatewayHost, _ settings: GatewaySettings) {
+    init(
+        _ engine: ReplicaEngine, _ scheduler: Scheduler, _ outputs: OutputQueue, _ host: any GatewayHost,
+        _ settings: GatewaySettings
+    ) {
         (self.engine, self.scheduler, self.host, usesBackoff) = (engine, scheduler, host, settings.usesBackoff)
+        (self.outputs, reconnects) = (outputs, ReconnectPacer(scheduler, costMax: settings.restoredWatchCountMax))
         share = FairShare(cost: settings.shareCost, contendedCost: settings.contendedShareCost)
         priority = TransactionPriority(engine)
     }
@@ -139,9 +147,10 @@ package final class LoadControl {
 
     /// Requests a poll if a step is due. Call it when the scanner may have become idle.
     package func scheduleStep() {
-        if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue { scheduler.schedulePoll() }
+        if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue || isHerdDue { scheduler.schedulePoll() }
     }
 
+    private var isHerdDue: Bool { !outputs.backlog.isEmpty || scheduler.hasWaiting(.reconnects) }
     private var isScanDue: Bool { scheduler.hasWaiting(.scanner) && !isScannerBusy }
 
     func step(_ gateway: WireGateway) {
@@ -159,6 +168,14 @@ package final class LoadControl {
             }
         }
         admitted = nil
+        if isHerdDue {
+            gateway.statistics.herdStepCount += 1
+            gateway.asOneTurn {
+                engine.catchUpForReads()
+                reconnects.step()
+                outputs.writeBacklog()
+            }
+        }
         scheduler.pollEnded()
         scheduleStep()
     }

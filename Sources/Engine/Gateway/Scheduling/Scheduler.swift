@@ -35,7 +35,9 @@ package final class Scheduler {
         case .poll:
             ready.append(connection)
             schedulePoll()
-        default: if wait.isShared { waiting[wait, default: []].append(connection) }
+        default:
+            if wait.isShared { waiting[wait, default: []].append(connection) }
+            if wait == .reconnects { schedulePoll() }
         }
     }
 

@@ -10,6 +10,9 @@ extension WireGateway {
     package func lostWakeUp(isLoggingIn: (Connection) -> Bool) -> String? {
         guard stopReason == nil else { return nil }
         for connection in connections.all where connection.phase != .closed && connection.phase != .closing {
+            if connection.outbox.isPostponed, !scheduler.isPollScheduled {
+                return "the output of \(connection.endpoint) waits in vain for a poll"
+            }
             if let wait = connection.wait {
                 let isComing = wait == .login ? isLoggingIn(connection) : isEndComing(of: wait, connection)
                 guard isComing, !wait.isShared || scheduler.isQueued(connection) else {
@@ -27,12 +30,12 @@ extension WireGateway {
     private func isEndComing(of wait: Wait, _ connection: Connection) -> Bool {
         switch wait {
         case .newInput, .turnEnd: scheduler.isQueued(connection) && scheduler.isTurnEndScheduled
-        case .poll: scheduler.isQueued(connection) && scheduler.isPollScheduled
+        case .poll, .reconnects: scheduler.isQueued(connection) && scheduler.isPollScheduled
         case .zxid: connection.phase == .ahead
         case .session: connection.phase == .connecting || awaitingSlotEnd.contains { $0 === connection }
         case .login: false
         case .replies: connection.outstandingCount > 0
-        case .reader: connection.outbox.isClientBehind || connection.output.count > 0 || connection.outbox.hasLargeReads
+        case .reader: connection.outbox.isClientBehind || connection.outbox.count > 0 || connection.outbox.hasLargeReads
         case .throttle: connection.throttle?.isAlarmSet == true
         case .pages: !engine.reads.isIdle
         case .largeRead: connection.outbox.hasLargeReads

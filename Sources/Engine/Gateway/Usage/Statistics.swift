@@ -11,6 +11,8 @@ package struct ServerStatistics {
     /// Socket reads that bypassed the channel pipeline (`DirectReads`).
     package var directReadCount: UInt64 = 0
     package var yieldCount: UInt64 = 0
+    package var cachedListCount: UInt64 = 0
+    package var herdStepCount: UInt64 = 0
     /// How many of those yields were followed by a pause of `Backoff`.
     package var backoffPauseCount: UInt64 = 0
     package var sentByteCount: UInt64 = 0

@@ -12,7 +12,7 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var hasPlainPort = true
     package var security = SecuritySettings()
     /// Connections that may wait to be accepted.
-    package var listenBacklog = 1_024
+    package var listenBacklog = 4_096
     /// The unit of the default session timeout bounds.
     package var tickTimeMilliseconds = 3_000
     /// The minimum session timeout; nil means twice `tickTime`.

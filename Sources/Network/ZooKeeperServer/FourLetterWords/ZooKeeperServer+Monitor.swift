@@ -100,6 +100,10 @@ extension ZooKeeperServer {
             .counter(
                 "connection_yields", statistics.yieldCount,
                 "Times that a connection used up its share of an event-loop iteration."),
+            .counter("cached_lists", statistics.cachedListCount, "List requests that were answered from the cache."),
+            .counter(
+                "herd_steps", statistics.herdStepCount,
+                "Event-loop iterations that continued a large watch fan-out or a wave of reconnects."),
             .counter(
                 "connection_backoff_pauses", statistics.backoffPauseCount,
                 "Times that a busy connection was paused to protect other clients' writes."),

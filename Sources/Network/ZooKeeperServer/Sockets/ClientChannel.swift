@@ -203,10 +203,16 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
         return wasEmpty
     }
 
-    func write(_ block: any OutputBlock) {
-        guard let block = block as? ChannelBlock else { invariantBroken("a block of another host", #fileID, #line) }
+    func write(_ blocks: [any OutputBlock]) -> Bool {
         endWideWrite()
-        writeToChannel(block.bytes)
+        let wasEmpty = isChannelEmpty()
+        mayChannelHoldOutput = true
+        for block in blocks {
+            guard let block = block as? ChannelBlock else { invariantBroken("a block of another host", #fileID, #line) }
+            context?.write(wrapOutboundOut(block.bytes), promise: nil)
+        }
+        context?.flush()
+        return wasEmpty
     }
 
     private func writeToChannel(_ bytes: ByteBuffer) {

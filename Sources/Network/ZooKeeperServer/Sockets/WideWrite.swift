@@ -14,7 +14,7 @@ import SystemPackage
 final class WideWrite<Connection> {
     /// The minimum number of connections for which socket writes are shared with a helper thread. With fewer, the
     /// thread would cost more than it saves.
-    static var connectionCountMin: Int { 512 }
+    static var connectionCountMin: Int { 256 }
     /// The maximum output of one connection that is written directly to its socket. Longer output goes through the
     /// connection's channel.
     static var outputByteCountMax: Int { 4_096 }
@@ -78,8 +78,8 @@ private final class WideRound: Sendable {
         var bytes: Range<Int>
     }
 
-    static let jobCount = 256
-    private static let share = 32
+    static let jobCount = 128
+    private static let share = 16
 
     private let jobs: [WideRound.Job]
     private let bytes: ByteBuffer

@@ -57,7 +57,7 @@ enum IgnoredSettings {
             "container and TTL znodes are checked continuously"),
         .ignored(
             "maxResponseCacheSize maxGetChildrenResponseCacheSize",
-            "responses are encoded directly from the store, without a cache"),
+            "only child lists are cached, within a fixed 32 MiB"),
         .ignored(
             "watchManagerName watcherCleanThreadsNum watcherCleanThreshold watcherCleanIntervalInSeconds "
                 + "maxInProcessingDeadWatchers bitHashCacheSize",

@@ -1,0 +1,44 @@
+/// Bounds the work per poll that clients cause when they disconnect and restore their watches. After a network outage,
+/// thousands do so at once. The unit of cost is one watch.
+final class ReconnectPacer {
+    private let scheduler: Scheduler
+    private let costMax: Int
+    /// It stays exhausted while any connection waits, so none overtakes the queue.
+    private var allowance: Int
+
+    /// The cost of closing a socket, or of writing a reply to it.
+    private static let connectionCost = 16
+
+    init(_ scheduler: Scheduler, costMax: Int) {
+        (self.scheduler, self.costMax, allowance) = (scheduler, costMax, costMax)
+    }
+
+    /// Returns false if the connection must wait with `Wait.reconnects`.
+    func admit() -> Bool {
+        guard allowance > 0 else { return false }
+        allowance -= Self.connectionCost
+        return true
+    }
+
+    /// The wait of a `setWatches` request. A long one stays in the input until one step can restore the remaining watches.
+    func wait(toRestore body: RawSpan, hasPersistent: Bool, of connection: Connection) -> Wait? {
+        guard admit() else { return .reconnects }
+        let watches = connection.reads.watches
+        let count = watches.unrestoredCount(in: body, hasPersistent: hasPersistent)
+        allowance -= min(count, costMax)
+        guard count > costMax else { return nil }
+        guard connection.outstandingCount == 0 else { return .replies }
+        // After a failure, the request fails in the same way when it executes.
+        let answer = try? watches.restore(body, hasPersistent: hasPersistent, countMax: costMax, of: connection)
+        return answer == .body ? .reconnects : nil
+    }
+
+    /// Called once per poll while connections wait.
+    func step() {
+        allowance = costMax
+        while allowance > 0, let connection = scheduler.popFirst(.reconnects) {
+            scheduler.wake(connection, from: .reconnects)
+            if connection.intake.isEnded { allowance -= Self.connectionCost }
+        }
+    }
+}
