@@ -5,6 +5,7 @@
 /// full. The caller computes the hash, so a table with byte-string keys can be queried with a span, without a copy.
 ///
 /// - Complexity: every access is O(1) on average, for hashes that are well mixed.
+@usableFromInline
 package struct HashTable<Key, Value> {
     @usableFromInline
     struct Slot {

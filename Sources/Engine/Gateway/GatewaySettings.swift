@@ -37,9 +37,9 @@ package struct GatewaySettings: Sendable {
     package var smallReadCostMax = ScanCost.smallMax
     /// Connections share one copy of a list of this size.
     package var sharedByteCountMin = 32 << 10
-    /// The connections that get watch events, and the watches that are restored, between two polls.
+    /// The connections that get watch events, and the watches that are set, between two polls.
     package var notifiedCountMax = 256
-    package var restoredWatchCountMax = 2_048
+    package var newWatchCountMax = 2_048
 
     package init() {}
 

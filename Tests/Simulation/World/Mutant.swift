@@ -110,7 +110,7 @@ package enum Mutant: String, CaseIterable, Sendable {
 
     // Injected bugs: the gateway loses the wake-ups of one kind of `Wait`.
     case lostNewInputWakeUp, lostTurnEndWakeUp, lostPollWakeUp, lostZxidWakeUp
-    case lostReconnectsWakeUp, lostSessionWakeUp, lostLoginWakeUp, lostRepliesWakeUp, lostReaderWakeUp
+    case lostHerdWakeUp, lostSessionWakeUp, lostLoginWakeUp, lostRepliesWakeUp, lostReaderWakeUp
     case lostThrottleWakeUp, lostPagesWakeUp, lostLargeReadWakeUp, lostScannerWakeUp
     case lostDeliveryWakeUp, lostCleanupWakeUp, lostPriorityWakeUp, lostBackoffWakeUp
 
@@ -150,7 +150,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         case .lostTurnEndWakeUp: .turnEnd
         case .lostPollWakeUp: .poll
         case .lostZxidWakeUp: .zxid
-        case .lostReconnectsWakeUp: .reconnects
+        case .lostHerdWakeUp: .herd
         case .lostSessionWakeUp: .session
         case .lostLoginWakeUp: .login
         case .lostRepliesWakeUp: .replies

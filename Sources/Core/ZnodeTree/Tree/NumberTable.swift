@@ -1,8 +1,6 @@
 internal import CoreTypes
 
 /// A hash table from nonzero integers to integers, with open addressing, linear probing and backward-shift removal.
-///
-/// It is not generic, because a generic table from another module would run unspecialised and many times slower.
 struct NumberTable {
     private struct Slot {
         /// 0 in an unused slot.

@@ -170,11 +170,9 @@ package struct WatchTable: Sendable {
 
     private func setIndex(of path: RawSpan) -> Int? {
         let (sets, hash) = (sets, hash64(path))
-        return unsafe path.withUnsafeBytes { bytes in
-            paths[Int(hash >> 56)].key(hash: hash) { set in
-                let known = sets[Int(set)].path
-                return unsafe known.count == bytes.count && known.withUnsafeBytes { unsafe $0.elementsEqual(bytes) }
-            }
+        return paths[Int(hash >> 56)].key(hash: hash) { set in
+            let known = sets[Int(set)].path
+            return unsafe known.span.bytes.equals(path)
         }.map { Int($0) }
     }
 

@@ -132,9 +132,9 @@ package final class Connection {
     package func inputEnded() {
         if phase == .served, wait != nil, wait != .throttle {
             intake.isEnded = true
-        } else if phase == .served, wait == nil, !gateway.load.reconnects.admit() {
+        } else if phase == .served, wait == nil, !gateway.load.herd.admit() {
             intake.isEnded = true
-            gateway.scheduler.suspend(self, on: .reconnects)
+            gateway.scheduler.suspend(self, on: .herd)
         } else if phase != .closing {
             socket?.close()
         }

@@ -3,18 +3,20 @@ package import CoreTypes
 /// A gateway's connections, by index and by attachment.
 package struct ConnectionList {
     package private(set) var all: [Connection] = []
-    private var byAttachment: [AttachmentID: Connection] = [:]
+    private var byAttachment: [UInt64: Connection] = [:]
 
     package var count: Int { all.count }
 
-    package subscript(attachment: AttachmentID) -> Connection? { byAttachment[attachment] }
+    package subscript(attachment: AttachmentID) -> Connection? { byAttachment[attachment.rawValue] }
 
     mutating func add(_ connection: Connection) {
         connection.listIndex = all.count
         all.append(connection)
     }
 
-    mutating func noteAttachment(of connection: Connection) { byAttachment[connection.attachment] = connection }
+    mutating func noteAttachment(of connection: Connection) {
+        byAttachment[connection.attachment.rawValue] = connection
+    }
 
     mutating func remove(_ connection: Connection) {
         let index = connection.listIndex
@@ -22,6 +24,6 @@ package struct ConnectionList {
         all.swapAt(index, all.count - 1)
         all[index].listIndex = index
         all.removeLast()
-        byAttachment[connection.attachment] = nil
+        byAttachment[connection.attachment.rawValue] = nil
     }
 }

@@ -127,9 +127,12 @@ struct RequestDecoder {
             return wait
         }
         if restoresWatches {
-            return gateway.load.reconnects.wait(
+            return gateway.load.herd.wait(
                 toRestore: body, hasPersistent: operation == .setWatches2, of: connection)
         }
+        // A single request, such as a lock waiter's, overtakes the herd.
+        let startsBatch = frame.lowerBound == 0 && frame.upperBound < bytes.byteCount
+        if startsBatch, gateway.load.herd.isExhausted, ZnodeRead.maySetWatch(operation, body) { return .herd }
         return mayBeLarge ? gateway.load.wait(forLarge: operation, body, of: connection) : nil
     }
 

@@ -6,13 +6,16 @@ internal import ZooKeeperWire
 /// The watches of one connection, and the requests about them.
 final class ConnectionWatches {
     private let engine: ReplicaEngine
+    private let herd: HerdPacer
     private let countMax: Int
     var attachment = AttachmentID.none
     var provisional = ProvisionalWatches()
     /// The hash of the `setWatches` request that is partly restored, and the number of its watches that are.
     private var progress: (request: UInt64, count: Int)?
 
-    init(_ engine: ReplicaEngine, countMax: Int) { (self.engine, self.countMax) = (engine, countMax) }
+    init(_ gateway: WireGateway) {
+        (engine, herd, countMax) = (gateway.engine, gateway.load.herd, gateway.settings.watchesPerConnectionMax)
+    }
 
     /// The reason for dropping the connection after `LocalAnswer.tooManyWatches`.
     var excess: String { "the connection exceeded the limit of \(countMax) watches" }
@@ -27,6 +30,7 @@ final class ConnectionWatches {
         } else if kind == .child {
             provisional.confirm(path)
         }
+        herd.noteWatch()
         engine.watches.add(attachment, kind, path: path)
         return .body
     }
@@ -80,6 +84,7 @@ final class ConnectionWatches {
             case .arm:
                 if add(path, kind) == .tooManyWatches { return .tooManyWatches }
             case .fire(let type):
+                herd.noteWatch()
                 connection.sendEvent(type, path: path, zxid: -1)
             }
         }

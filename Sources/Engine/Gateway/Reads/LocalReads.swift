@@ -20,7 +20,7 @@ final class LocalReads {
 
     init(_ gateway: WireGateway, identities: ByteBuilder) {
         (self.gateway, engine, tree, self.identities) = (gateway, gateway.engine, gateway.engine.shared, identities)
-        watches = ConnectionWatches(engine, countMax: gateway.settings.watchesPerConnectionMax)
+        watches = ConnectionWatches(gateway)
     }
 
     /// Executes a request that no longer has to wait, and appends its reply to the connection's output.

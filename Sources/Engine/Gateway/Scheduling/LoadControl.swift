@@ -8,12 +8,12 @@ internal import ZooKeeperWire
 /// shared waits.
 ///
 /// Long work continues one step per poll. A step is a share of one connection's requests, and one step each of the engine,
-/// `ReconnectPacer` and `OutputQueue`.
+/// `HerdPacer` and `OutputQueue`.
 package final class LoadControl {
     private let engine: ReplicaEngine
     private let scheduler: Scheduler
     private let outputs: OutputQueue
-    let reconnects: ReconnectPacer
+    let herd: HerdPacer
     private let host: any GatewayHost
     private let usesBackoff: Bool
     @safe @exclusivity(unchecked) var share: FairShare
@@ -34,7 +34,7 @@ package final class LoadControl {
         _ settings: GatewaySettings
     ) {
         (self.engine, self.scheduler, self.host, usesBackoff) = (engine, scheduler, host, settings.usesBackoff)
-        (self.outputs, reconnects) = (outputs, ReconnectPacer(scheduler, costMax: settings.restoredWatchCountMax))
+        (self.outputs, herd) = (outputs, HerdPacer(scheduler, costMax: settings.newWatchCountMax))
         share = FairShare(cost: settings.shareCost, contendedCost: settings.contendedShareCost)
         priority = TransactionPriority(engine)
     }
@@ -64,7 +64,7 @@ package final class LoadControl {
     }
 
     /// Whether any request may have to wait for `wait(forSlow:)` or for its pages.
-    var mayBeSlow: Bool { engine.reads.looksAhead || engine.hasDeferredWork || priority.isHeld }
+    var mayBeSlow: Bool { engine.reads.looksAhead || engine.hasDeferredWork || priority.isHeld || herd.isExhausted }
 
     /// The wait of a request that a large write or a transaction with priority holds back.
     func wait(forSlow operation: OpCode, _ body: RawSpan, of connection: Connection) -> Wait? {
@@ -121,6 +121,7 @@ package final class LoadControl {
 
     func tick(at now: Int64) {
         scheduler.wake(.cleanup)
+        herd.tick()
         if sample?.isValid == false { sample = nil }
         if priority.changesHands(at: now) { scheduler.wake(.priority) }
         scheduleStep()
@@ -150,7 +151,7 @@ package final class LoadControl {
         if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue || isHerdDue { scheduler.schedulePoll() }
     }
 
-    private var isHerdDue: Bool { !outputs.backlog.isEmpty || scheduler.hasWaiting(.reconnects) }
+    private var isHerdDue: Bool { !outputs.backlog.isEmpty || scheduler.hasWaiting(.herd) }
     private var isScanDue: Bool { scheduler.hasWaiting(.scanner) && !isScannerBusy }
 
     func step(_ gateway: WireGateway) {
@@ -172,7 +173,7 @@ package final class LoadControl {
             gateway.statistics.herdStepCount += 1
             gateway.asOneTurn {
                 engine.catchUpForReads()
-                reconnects.step()
+                herd.step()
                 outputs.writeBacklog()
             }
         }

@@ -37,7 +37,7 @@ package final class Scheduler {
             schedulePoll()
         default:
             if wait.isShared { waiting[wait, default: []].append(connection) }
-            if wait == .reconnects { schedulePoll() }
+            if wait == .herd { schedulePoll() }
         }
     }
 

@@ -16,8 +16,8 @@ package enum Wait: String, CaseIterable, Sendable {
     case session
     /// Another thread is verifying the client's credentials.
     case login
-    /// The connection restores watches or has ended, and `ReconnectPacer` has no allowance left in this poll.
-    case reconnects
+    /// The connection sets many watches or has ended, and `HerdPacer` has no allowance left in this poll.
+    case herd
     /// The connection's earlier requests are unanswered.
     case replies
     /// The client has not read its replies.
@@ -46,7 +46,7 @@ package enum Wait: String, CaseIterable, Sendable {
     var resumption: Resumption {
         switch self {
         // The next delivery may pause again, so those that waited for this one must not wait any longer.
-        case .newInput, .turnEnd, .poll, .zxid, .session, .scanner, .reconnects, .delivery: .atOnce
+        case .newInput, .turnEnd, .poll, .zxid, .session, .scanner, .herd, .delivery: .atOnce
         case .login, .replies, .throttle, .pages: .atTurnEnd
         case .reader, .largeRead, .cleanup, .priority, .backoff: .afterPoll
         }
@@ -55,7 +55,7 @@ package enum Wait: String, CaseIterable, Sendable {
     /// Whether the connections wait for one event together. Otherwise each is woken individually.
     var isShared: Bool {
         switch self {
-        case .zxid, .scanner, .reconnects, .delivery, .cleanup, .priority, .backoff: true
+        case .zxid, .scanner, .herd, .delivery, .cleanup, .priority, .backoff: true
         case .newInput, .turnEnd, .poll, .session, .login, .replies, .reader, .throttle, .pages, .largeRead: false
         }
     }
@@ -66,7 +66,7 @@ package enum Wait: String, CaseIterable, Sendable {
     /// Whether the connection waits for the server's own work. Its pings wait too, so the server keeps its session alive.
     var isDelayByServer: Bool {
         switch self {
-        case .poll, .pages, .largeRead, .scanner, .reconnects, .delivery, .cleanup, .priority, .backoff: true
+        case .poll, .pages, .largeRead, .scanner, .herd, .delivery, .cleanup, .priority, .backoff: true
         case .newInput, .turnEnd, .zxid, .session, .login, .replies, .reader, .throttle: false
         }
     }

@@ -30,7 +30,7 @@ extension WireGateway {
     private func isEndComing(of wait: Wait, _ connection: Connection) -> Bool {
         switch wait {
         case .newInput, .turnEnd: scheduler.isQueued(connection) && scheduler.isTurnEndScheduled
-        case .poll, .reconnects: scheduler.isQueued(connection) && scheduler.isPollScheduled
+        case .poll, .herd: scheduler.isQueued(connection) && scheduler.isPollScheduled
         case .zxid: connection.phase == .ahead
         case .session: connection.phase == .connecting || awaitingSlotEnd.contains { $0 === connection }
         case .login: false

@@ -103,7 +103,7 @@ extension ZooKeeperServer {
             .counter("cached_lists", statistics.cachedListCount, "List requests that were answered from the cache."),
             .counter(
                 "herd_steps", statistics.herdStepCount,
-                "Event-loop iterations that continued a large watch fan-out or a wave of reconnects."),
+                "Event-loop iterations that continued a large watch fan-out or a wave of disconnects or new watches."),
             .counter(
                 "connection_backoff_pauses", statistics.backoffPauseCount,
                 "Times that a busy connection was paused to protect other clients' writes."),

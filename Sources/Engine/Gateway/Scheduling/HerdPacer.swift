@@ -1,6 +1,6 @@
-/// Bounds the work per poll that clients cause when they disconnect and restore their watches. After a network outage,
+/// Bounds the work per poll that clients cause when they disconnect or set many watches. After an outage or a deployment,
 /// thousands do so at once. The unit of cost is one watch.
-final class ReconnectPacer {
+final class HerdPacer {
     private let scheduler: Scheduler
     private let costMax: Int
     /// It stays exhausted while any connection waits, so none overtakes the queue.
@@ -13,7 +13,13 @@ final class ReconnectPacer {
         (self.scheduler, self.costMax, allowance) = (scheduler, costMax, costMax)
     }
 
-    /// Returns false if the connection must wait with `Wait.reconnects`.
+    var isExhausted: Bool { allowance <= 0 }
+
+    func noteWatch() { allowance -= 1 }
+
+    func tick() { if !scheduler.hasWaiting(.herd) { allowance = costMax } }
+
+    /// Returns false if the connection must wait with `Wait.herd`.
     func admit() -> Bool {
         guard allowance > 0 else { return false }
         allowance -= Self.connectionCost
@@ -22,22 +28,21 @@ final class ReconnectPacer {
 
     /// The wait of a `setWatches` request. A long one stays in the input until one step can restore the remaining watches.
     func wait(toRestore body: RawSpan, hasPersistent: Bool, of connection: Connection) -> Wait? {
-        guard admit() else { return .reconnects }
+        guard admit() else { return .herd }
         let watches = connection.reads.watches
         let count = watches.unrestoredCount(in: body, hasPersistent: hasPersistent)
-        allowance -= min(count, costMax)
         guard count > costMax else { return nil }
         guard connection.outstandingCount == 0 else { return .replies }
         // After a failure, the request fails in the same way when it executes.
         let answer = try? watches.restore(body, hasPersistent: hasPersistent, countMax: costMax, of: connection)
-        return answer == .body ? .reconnects : nil
+        return answer == .body ? .herd : nil
     }
 
     /// Called once per poll while connections wait.
     func step() {
         allowance = costMax
-        while allowance > 0, let connection = scheduler.popFirst(.reconnects) {
-            scheduler.wake(connection, from: .reconnects)
+        while allowance > 0, let connection = scheduler.popFirst(.herd) {
+            scheduler.wake(connection, from: .herd)
             if connection.intake.isEnded { allowance -= Self.connectionCost }
         }
     }
