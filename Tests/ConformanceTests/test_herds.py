@@ -6,7 +6,7 @@ from pathlib import Path
 
 from support.jute import Writer
 from support.server import wait_until
-from support.wire import SET_WATCHES_XID, Event, Op, multi_create, multi_delete, multi_get
+from support.wire import SET_WATCHES_XID, Event, Op, multi_body, multi_create, multi_delete, multi_get
 from test_background_reads import LIST, WIDE_COUNT, connect, create_all, make_wide
 
 
@@ -70,3 +70,24 @@ def test_many_watches_are_restored_in_steps_and_once_each(server):
             assert wire.receive().error == 0
         assert server.figure("watch_count") == 19_800
         assert server.figure("herd_steps") >= 18
+
+
+def test_much_output_survives_the_wait_for_a_large_read(server):
+    with connect(server.start()) as wire:
+        wire.create("/wide", bytes(100_000))
+        children = multi_body(*(multi_create(f"/wide/{number}") for number in range(5_000)))
+        create_all(wire, [multi_create(f"/wide/old{number}") for number in range(4_000)])
+        wire.submit_together((Op.MULTI, children), LIST, multi_get("/wide"))
+        assert wire.receive().error == 0
+        assert [len(wire.receive().body[0]) for _ in range(2)] == [9_000, 100_000]
+
+
+def test_missed_events_precede_those_of_changes_during_the_restore(server):
+    paths = ["/first", "/live", *(f"/{number}" for number in range(60_000)), "/last"]
+    with connect(server.start()) as wire, connect(server) as writer:
+        writer.multi(multi_create("/first"), multi_create("/last"))
+        wire.submit(Op.SET_WATCHES, Writer().int64(0).strings([]).strings(paths).strings([]).bytes, SET_WATCHES_XID)
+        assert wire.receive().path == "/first"
+        writer.create("/live")
+        messages = [wire.receive() for _ in range(3)]
+        assert [message.path for message in messages if isinstance(message, Event)] == ["/last", "/live"]

@@ -119,6 +119,9 @@ def test_a_large_list_that_fails_leaves_only_the_watches_of_other_reads(server):
     with connect(server.start(), b"owner:x") as owner, connect(server) as reader:
         create_all(owner, [multi_create("/large"), *(multi_create(f"/large/{n}") for n in range(40_000))])
         owner.create("/large/protected", acl=OWN)
+        # These names make the list too long for the cache, so that every request is a large read.
+        for number in range(100):
+            owner.create(f"/large/{number:060000}")
         reader.call(Op.ADD_WATCH, numbered("/", 0))
         failing = (Op.FILTERED_LIST, listing("/large", PERSISTENT, watch=True))
         working = multi_get("/large", True, Op.GET_CHILDREN)

@@ -259,7 +259,7 @@ struct WorldTests {
     @Test(
         "the checkers detect each mutant",
         arguments: [
-            Mutant.feedResumesLate, .feedSplits,
+            Mutant.feedResumesLate, .feedSplits, .staleList,
             .splitBrain, .staleSync, .valueChanged, .eventLost, .versionIgnored, .readBeforeWrites,
             .votesBeforeReadmission, .tailForgotten, .checkpointAhead, .servedUnchecked, .holeAsNoOp,
         ])

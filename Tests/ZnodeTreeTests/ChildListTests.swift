@@ -76,6 +76,7 @@ struct ChildListTests {
         try checkpoint()
         for number in 100..<420 where number % 100 != 0 { try delete("\(number)") }
         #expect(ScanCost.ofNames(path.span.bytes, &driver.tree) == 316 / 16)
+        _ = try driver.tree.forEachChild(of: path.span.bytes, identities: RawSpan(), after: []) { _ in true }
         var page: [[UInt8]] = []
         _ = try driver.tree.forEachChild(of: path.span.bytes, identities: RawSpan(), after: Array("150".utf8)) {
             child in

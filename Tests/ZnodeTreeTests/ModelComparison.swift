@@ -320,6 +320,11 @@ final class ModelComparison {
             throw Difference(description: "\(path): ACL")
         }
         try compareChildren(path, node, root)
+        // Compare the scans too, which the cache would hide.
+        let cache = exchange(&tree.lists, with: ChildListCache())
+        defer { tree.lists = cache }
+        tree.lists.byteCountMax = 0
+        try compareChildren(path, node, root)
     }
 
     private func compareChildren(_ path: String, _ node: ModelTree.Node, _ identities: [UInt8]) throws {

@@ -31,6 +31,8 @@ package struct GatewaySettings: Sendable {
     /// With this much pending output, a connection answers no more requests until the client has read it, because a few
     /// bytes of requests can ask for a gigabyte of replies.
     package var outputByteCountPause = 2 << 20
+    /// The output buffer that every connection may keep.
+    package var keptOutputByteCountMax = 1 << 16
     /// The requests of a connection that may wait for its earlier writes.
     package var keptRequestCountMax = 64
     /// A read that costs more is encoded on another thread.

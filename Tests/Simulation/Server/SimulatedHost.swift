@@ -45,6 +45,7 @@ final class SimulatedHost: GatewayHost {
         (settings.shareCost, settings.contendedShareCost, settings.keptRequestCountMax) = (3, 2, 2)
         (settings.outputByteCountPause, settings.smallReadCostMax, settings.isAudited) = (200, 2, true)
         (settings.sharedByteCountMin, settings.notifiedCountMax, settings.newWatchCountMax) = (16, 1, 2)
+        settings.keptOutputByteCountMax = 64
         if world.options.hasRateLimits {
             settings.rateLimits.limits[.session] = RateLimitSettings.Limit(requestCount: 60, byteCount: 0)
         }

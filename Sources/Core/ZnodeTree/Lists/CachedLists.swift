@@ -19,15 +19,31 @@ package enum CachedLists {
         guard !tree.isApplying else { return nil }
         if let list = tree.lists.list(of: parent) { return list }
         guard isCacheable(parent, tree) else { return nil }
-        do throws(TreeFailure) {
-            let list = try ChildList(of: parent, in: tree, byteCountMax: tree.lists.limits.nameByteCount)
-            tree.lists.expect(parent)
-            tree.lists.insert(list)
-            return list
-        } catch {
-            guard error == .refused(.badArguments) else { throw error }
-            return nil
+        // Stop early if the first names predict that the list is too long.
+        let (byteCountMax, count) = (tree.lists.limits.nameByteCount, Int(parent.childCount))
+        var (names, byteCount, fits) = (ChildList.Names(), 0, true)
+        if count > 0 || tree.large.cleanup.isEmpty {
+            try tree.scanChildren(of: parent.id, count: parent.childCount) { child in
+                names.append(child.name)
+                byteCount += child.name.byteCount
+                fits = byteCount <= byteCountMax / 8 + byteCountMax * 7 / 8 * names.count / max(count, 1)
+                return fits
+            }
         }
+        return fits ? try insert(names, of: parent, &tree) : nil
+    }
+
+    @discardableResult
+    private static func insert(_ names: ChildList.Names, of parent: Znode, _ tree: inout ZnodeTree) throws(TreeFailure)
+        -> ChildList
+    {
+        let list = ChildList(names, of: parent)
+        guard list.matches(parent) else {
+            throw .fault(ZnodeTree.missingChildren(of: parent, count: UInt32(names.count)))
+        }
+        tree.lists.expect(parent)
+        tree.lists.insert(list)
+        return list
     }
 
     private static func isCacheable(_ parent: Znode, _ tree: borrowing ZnodeTree) -> Bool {
@@ -39,21 +55,13 @@ package enum CachedLists {
         if let parent = try? tree.locate(path)?.node, isCacheable(parent, tree) { tree.lists.expect(parent) }
     }
 
-    /// The list from which to take a page of children in key order; nil if a scan is at least as cheap.
-    ///
-    /// - Parameter mayLoad: whether `parent` is current, and the caller can afford to skip its deleted children once.
-    static func forPage(of parent: Znode, mayLoad: Bool, _ tree: inout ZnodeTree) throws(TreeFailure) -> ChildList? {
-        let isShort = parent.childCount <= ScanCost.smallMax
-        let list: ChildList?
-        if mayLoad, isShort, parent.isMostlyDeleted, !tree.hasCleanupRows {
-            list = try load(parent, &tree)
-        } else {
-            guard !tree.isApplying, let cost = tree.lists.cost(of: parent), isShort || cost <= pageCostMax else {
-                return nil
-            }
-            list = tree.lists.list(of: parent)
-        }
-        return list?.isInKeyOrder == true ? list : nil
+    /// The cached list from which to take a page of children in key order; nil if a scan is at least as cheap.
+    static func forPage(of parent: Znode, _ tree: inout ZnodeTree) -> ChildList? {
+        guard !tree.isApplying, let cost = tree.lists.cost(of: parent),
+            parent.childCount <= ScanCost.smallMax || cost <= pageCostMax,
+            let list = tree.lists.list(of: parent), list.isInKeyOrder
+        else { return nil }
+        return list
     }
 
     /// Like `ZnodeTree.forEachChild` for a parent's current state. It looks up each child if a scan might mostly skip
@@ -61,9 +69,19 @@ package enum CachedLists {
     static func forEachChild(
         of parent: Znode, after: [UInt8], _ tree: inout ZnodeTree, _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) {
-        guard parent.childCount > 0, parent.isMostlyDeleted, let list = try forPage(of: parent, mayLoad: true, &tree)
-        else {
+        guard parent.childCount > 0, parent.isMostlyDeleted, !tree.isApplying else {
             return try tree.forEachChild(of: parent, after: after, body)
+        }
+        guard let list = forPage(of: parent, &tree) else {
+            // A page that has all children fills the cache at no further cost.
+            var names = after.isEmpty && parent.childCount <= ScanCost.smallMax ? ChildList.Names() : nil
+            try tree.forEachChild(of: parent, after: after) { child in
+                if child.name.byteCount > ZnodeKey.hashedPrefixByteCount { names = nil }
+                names?.append(child.name)
+                return body(child)
+            }
+            if let names, names.count == parent.childCount { try insert(names, of: parent, &tree) }
+            return
         }
         for position in list.positions(of: after).upperBound..<list.count {
             let found: FoundNode?

@@ -22,16 +22,24 @@ package final class ChildList {
     /// A copy of `bytes` in the form that a gateway's sockets share.
     package var sharedCopy: (any Sendable)?
 
-    /// Reads and verifies the children. Fails with `badArguments` if their names exceed `byteCountMax`.
-    init(of parent: Znode, in tree: borrowing ZnodeTree, byteCountMax: Int) throws(TreeFailure) {
-        let names = ByteBuilder()
-        var ranges: [Range<Int>] = []
-        ranges.reserveCapacity(Int(parent.childCount))
-        try tree.forEveryChild(of: parent, nameByteCountMax: byteCountMax) { child in
-            ranges.append(names.count..<names.count + child.name.byteCount)
-            names.append(child.name)
+    /// Collects the names that a scan finds, in any order.
+    struct Names {
+        fileprivate let bytes = ByteBuilder()
+        fileprivate var ranges: [Range<Int>] = []
+        fileprivate var digest: UInt64 = 0
+
+        var count: Int { ranges.count }
+
+        mutating func append(_ name: RawSpan) {
+            ranges.append(bytes.count..<bytes.count + name.byteCount)
+            bytes.append(name)
+            digest &+= hash64(name)
         }
-        ranges.sort { names.bytes.extracting($0).precedes(names.bytes.extracting($1)) }
+    }
+
+    init(_ found: Names, of parent: Znode) {
+        let names = found.bytes
+        let ranges = found.ranges.sorted { names.bytes.extracting($0).precedes(names.bytes.extracting($1)) }
         let encoded = ByteBuilder(capacity: 4 + 4 * ranges.count + names.count)
         encoded.append(juteVectorCount: ranges.count)
         var offsets = [UInt32(encoded.count)]
@@ -40,7 +48,7 @@ package final class ChildList {
             encoded.append(juteString: names.bytes.extracting(range))
             offsets.append(UInt32(encoded.count))
         }
-        (self.parent, self.encoded, self.offsets, digest) = (parent, encoded, offsets, parent.childNamesDigest)
+        (self.parent, self.encoded, self.offsets, digest) = (parent, encoded, offsets, found.digest)
         isInKeyOrder = ranges.allSatisfy { $0.count <= ZnodeKey.hashedPrefixByteCount }
     }
 

@@ -56,9 +56,14 @@ package struct ChildListCache {
         guard let count = entries[index].changeCount(to: parent), count < Self.changeCountMax else {
             return remove(parent.id)
         }
+        let discarded = Self.byteCount(of: entries[index].changes[count...])
         entries[index].changes.removeSubrange(count...)
         entries[index].changes.append(change)
-        resize(index, to: entries[index].byteCount + Self.byteCountPerChange + change.name.count)
+        resize(index, to: entries[index].byteCount + Self.byteCountPerChange + change.name.count - discarded)
+    }
+
+    private static func byteCount(of changes: ArraySlice<ChildList.Change>) -> Int {
+        changes.reduce(0) { $0 + byteCountPerChange + $1.name.count }
     }
 
     mutating func remove(_ parent: NodeID) {
@@ -115,8 +120,7 @@ package struct ChildListCache {
         let changes = Array(entries[index].changes[count...])
         (entries[index].version, entries[index].list) = (list.parent.stat.cversion, list)
         entries[index].changes = changes
-        let logged = changes.reduce(0) { $0 + Self.byteCountPerChange + $1.name.count }
-        resize(index, to: Self.byteCountPerEntry + list.memoryByteCount + logged)
+        resize(index, to: Self.byteCountPerEntry + list.memoryByteCount + Self.byteCount(of: changes[...]))
     }
 
     // MARK: Eviction

@@ -23,7 +23,7 @@ package struct ChildPageLoad {
         byteCountMax = isViewed ? ZnodeTree.pageByteCountMax : .max
         self.range.limit = min(range.limit, isViewed ? ZnodeTree.pageKeyCountMax : LookupList.childCountMax)
         guard node.isMostlyDeleted else { return }
-        names = (try? CachedLists.forPage(of: node, mayLoad: false, &tree))?.names(in: self.range)
+        names = CachedLists.forPage(of: node, &tree)?.names(in: self.range)
     }
 
     /// Waits for the disk. Faults are ignored, because the read that follows hits the same fault and reports it.

@@ -13,8 +13,7 @@ extension ChildPage {
         let path = request.path
         let parent = try unsafe tree.readable(path.span.bytes, identities, wantsData: false).node
         let limit = min(Int(request.limit), ChildPageRequest.countMax)
-        let isCheapToLoad = request.after.isEmpty && ScanCost.ofNames(of: parent, tree) <= ScanCost.smallMax
-        if let list = try CachedLists.forPage(of: parent, mayLoad: isCheapToLoad, &tree) {
+        if let list = CachedLists.forPage(of: parent, &tree) {
             var byteCount = 0
             let names = list.names(in: ChildRange(after: request.after, limit: limit + 1))
             let page = names.prefix(limit).prefix {
@@ -27,7 +26,7 @@ extension ChildPage {
             throw .refused(.throttledOperation)
         }
         var (page, byteCount) = (ChildPage(names: [], isLast: true), 0)
-        try tree.forEachChild(of: parent, after: request.after) { child in
+        try CachedLists.forEachChild(of: parent, after: request.after, &tree) { child in
             page.isLast = page.names.count < limit && byteCount < Self.byteCountMax
             guard page.isLast else { return false }
             page.names.append([UInt8](copying: child.name))

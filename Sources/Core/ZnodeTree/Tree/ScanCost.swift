@@ -33,11 +33,7 @@ package enum ScanCost {
     /// The cost of listing only the names of a znode's children, which may be cached.
     package static func ofNames(_ path: RawSpan, _ tree: inout ZnodeTree) -> Int {
         guard let node = try? tree.locate(path)?.node else { return 0 }
-        return ofNames(of: node, tree)
-    }
-
-    static func ofNames(of node: Znode, _ tree: borrowing ZnodeTree) -> Int {
-        if let cost = tree.lists.cost(of: node) { cost } else { ofChildren(of: node, tree) }
+        return if let cost = tree.lists.cost(of: node) { cost } else { ofChildren(of: node, tree) }
     }
 
     package static func ofEphemerals(of session: SessionID, _ tree: borrowing ZnodeTree) -> Int {

@@ -132,16 +132,16 @@ extension ZnodeTree {
         of parent: Znode, _ range: ChildRange, in view: TreeView
     ) throws(TreeFailure) -> [[UInt8]] {
         let isCurrent = views.isCurrent(view)
-        if let list = try CachedLists.forPage(of: parent, mayLoad: isCurrent && !range.isDescending, &self) {
+        if let list = CachedLists.forPage(of: parent, &self) {
             return list.names(in: range)
         }
         var keys: [[UInt8]] = []
         if range.isDescending {
             keys = try lastKeys(of: parent.id, range)
         } else {
-            // The cache of first children describes the current tree. A bound below every name bypasses it.
-            try forEachChild(of: parent, after: range.after.flatMap { $0.isEmpty ? nil : $0 } ?? (isCurrent ? [] : [0]))
-            { child in
+            // A scan from the start fills caches that describe the current tree. A bound below every name avoids that.
+            let start = range.after.flatMap { $0.isEmpty ? nil : $0 } ?? (isCurrent ? [] : [0])
+            try CachedLists.forEachChild(of: parent, after: start, &self) { child in
                 keys.append(KeyName.of([UInt8](copying: child.name)))
                 return keys.count < range.limit
             }

@@ -136,6 +136,7 @@ package final class Connection {
             intake.isEnded = true
             gateway.scheduler.suspend(self, on: .herd)
         } else if phase != .closing {
+            flush()
             socket?.close()
         }
     }
@@ -348,7 +349,7 @@ package final class Connection {
     /// Appends a watch event to the output, ahead of any later reply.
     func sendEvent(_ type: WatchEventType, path: RawSpan, zxid: Int64) {
         guard phase != .closed else { return }
-        output.append(event: type, path: path, zxid: zxid)
+        (outbox.laterEvents ?? output).append(event: type, path: path, zxid: zxid)
         statistics.sent += 1
         gateway.statistics.sent += 1
         gateway.statistics.events += 1
@@ -361,9 +362,9 @@ package final class Connection {
         let hadLargeReads = outbox.hasLargeReads
         if outbox.count > 0 || hadLargeReads {
             guard lease?.verdict(at: gateway.nowTick) ?? .send == .send else { return gateway.withhold(self) }
-            let isBufferLarge = output.count > Outbox.keptByteCountMax
+            let isBufferLarge = output.count > gateway.settings.keptOutputByteCountMax
             let byteCount = outbox.write(to: socket, gateway)
-            if isBufferLarge { gateway.outputs.keepBuffer(of: outbox) }
+            if isBufferLarge, output.count == 0 { gateway.outputs.keepBuffer(of: outbox) }
             gateway.statistics.sentByteCount += UInt64(byteCount)
             guard !outbox.hasLargeReads else { return }
             if hadLargeReads { gateway.scheduler.wake(self, from: .largeRead) }

@@ -36,8 +36,8 @@ final class Outbox {
     var isWithheld = false
     /// Whether the connection is in the backlog of `OutputQueue`.
     var isPostponed = false
-
-    static let keptByteCountMax = 1 << 16
+    /// The events of new changes during a long `setWatches`. They follow the events that the client has missed.
+    var laterEvents: ByteBuilder?
 
     var hasLargeReads: Bool { !reservations.isEmpty }
     var endsWithPoll: Bool { reservations.last?.isPoll == true }
@@ -65,7 +65,7 @@ final class Outbox {
         guard bytes.count > 0 else { return }
         blocks.append(host.makeBlock(bytes.bytes))
         blockByteCount += bytes.count
-        bytes.removeAll(keepingAtMost: Self.keptByteCountMax)
+        bytes.removeAll(keepingAtMost: 1_024)
     }
 
     private func takeBlocks(_ host: any GatewayHost) -> [any OutputBlock] {

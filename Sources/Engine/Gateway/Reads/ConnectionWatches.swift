@@ -48,22 +48,17 @@ final class ConnectionWatches {
     /// As in ZooKeeper, these events precede the reply and carry zxid -1, and missed events of persistent watches are
     /// not sent. No event is sent for a znode that the client may not read.
     ///
-    /// - Parameter countMax: if more watches remain, the next call with the same request continues.
-    func restore(_ body: RawSpan, hasPersistent: Bool, countMax: Int = .max, of connection: Connection) throws
+    /// - Parameter countMax: restores only a part, which the next call with the same request skips.
+    func restore(_ body: RawSpan, hasPersistent: Bool, countMax: Int? = nil, of connection: Connection) throws
         -> LocalAnswer
     {
         var request = try SetWatchesRequest(body, hasPersistent: hasPersistent)
         let (seen, identities) = (request.relativeZxid, connection.reads.identities)
         let start = restoredCount(in: body)
         for _ in 0..<start { _ = try request.next() }
-        progress = nil
         var count = 0
-        while let element = try request.next() {
-            guard count < countMax else {
-                progress = (hash64(body), start + count)
-                break
-            }
-            count += 1
+        defer { progress = countMax == nil ? nil : (hash64(body), start + count) }
+        while count != countMax, let element = try request.next() {
             let path = element.path
             let kind: WatchKind
             let rearming: WatchRearming
@@ -87,6 +82,7 @@ final class ConnectionWatches {
                 herd.noteWatch()
                 connection.sendEvent(type, path: path, zxid: -1)
             }
+            count += 1
         }
         return .body
     }

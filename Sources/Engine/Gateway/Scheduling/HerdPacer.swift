@@ -1,3 +1,5 @@
+internal import CoreTypes
+
 /// Bounds the work per poll that clients cause when they disconnect or set many watches. After an outage or a deployment,
 /// thousands do so at once. The unit of cost is one watch.
 final class HerdPacer {
@@ -26,23 +28,32 @@ final class HerdPacer {
         return true
     }
 
-    /// The wait of a `setWatches` request. A long one stays in the input until one step can restore the remaining watches.
+    /// The wait of a `setWatches` request. A long one stays in the input while its watches are restored in steps.
     func wait(toRestore body: RawSpan, hasPersistent: Bool, of connection: Connection) -> Wait? {
         guard admit() else { return .herd }
         let watches = connection.reads.watches
         let count = watches.unrestoredCount(in: body, hasPersistent: hasPersistent)
-        guard count > costMax else { return nil }
+        guard count > costMax || connection.outbox.laterEvents != nil else { return nil }
         guard connection.outstandingCount == 0 else { return .replies }
+        let laterEvents = connection.outbox.laterEvents.take() ?? ByteBuilder()
         // After a failure, the request fails in the same way when it executes.
         let answer = try? watches.restore(body, hasPersistent: hasPersistent, countMax: costMax, of: connection)
-        return answer == .body ? .herd : nil
+        if answer == .body, count > costMax, laterEvents.count <= connection.gateway.settings.outputByteCountPause {
+            connection.outbox.laterEvents = laterEvents
+            return .herd
+        }
+        // Too many events end the pacing, which bounds their memory.
+        _ = try? watches.restore(body, hasPersistent: hasPersistent, countMax: count, of: connection)
+        connection.output.append(laterEvents.bytes)
+        connection.gateway.mark(connection)
+        return nil
     }
 
     /// Called once per poll while connections wait.
     func step() {
         allowance = costMax
         while allowance > 0, let connection = scheduler.popFirst(.herd) {
-            scheduler.wake(connection, from: .herd)
+            scheduler.wakeInPoll(connection, from: .herd)
             if connection.intake.isEnded { allowance -= Self.connectionCost }
         }
     }

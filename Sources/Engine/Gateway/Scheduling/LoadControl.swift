@@ -159,13 +159,12 @@ package final class LoadControl {
         admitted = isScanDue ? scheduler.popFirst(.scanner) : nil
         if let connection = admitted ?? scheduler.popFirst(.poll) {
             gateway.asOneTurn {
-                if admitted == nil, connection.wait == .poll, connection.hasInputOfThisTurn {
-                    // That input waits for the peer messages of the same poll.
-                    connection.wait = nil
-                    return scheduler.suspend(connection, on: .turnEnd)
-                }
                 engine.catchUpForReads()
-                scheduler.wake(connection, from: admitted == nil ? .poll : .scanner)
+                if admitted == nil {
+                    scheduler.wakeInPoll(connection, from: .poll)
+                } else {
+                    scheduler.wake(connection, from: .scanner)
+                }
             }
         }
         admitted = nil

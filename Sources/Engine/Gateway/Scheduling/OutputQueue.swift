@@ -11,6 +11,7 @@ final class OutputQueue {
     private let host: any GatewayHost
     private let connectionCountMax: Int
     private let byteCountMax: Int
+    private let keptByteCountMax: Int
     /// The connections to flush at the end of this turn.
     @safe @exclusivity(unchecked) private(set) var marked: [Connection] = []
     private(set) var backlog: Deque<Connection> = []
@@ -20,7 +21,7 @@ final class OutputQueue {
     private static let largeBufferCountMax = 16
 
     init(_ scheduler: Scheduler, _ host: any GatewayHost, _ settings: GatewaySettings) {
-        (self.scheduler, self.host) = (scheduler, host)
+        (self.scheduler, self.host, keptByteCountMax) = (scheduler, host, settings.keptOutputByteCountMax)
         (connectionCountMax, byteCountMax) = (settings.notifiedCountMax, settings.outputByteCountPause)
     }
 
@@ -33,7 +34,7 @@ final class OutputQueue {
 
     func markForEvent(_ connection: Connection) {
         // Many events justify a write of their own, which also checks the limit of unread events.
-        if marked.count < connectionCountMax || connection.output.count > Outbox.keptByteCountMax {
+        if marked.count < connectionCountMax || connection.output.count > keptByteCountMax {
             mark(connection)
         } else if !connection.outbox.isMarked {
             postpone(connection)
@@ -81,15 +82,16 @@ final class OutputQueue {
 
     /// Called after a large buffer was written. It stays allocated until `releaseBuffers`, unless too many do.
     func keepBuffer(of outbox: Outbox) {
+        invariant(outbox.bytes.count == 0, "a buffer with unsent output is released")
         let isKept = largeBuffers.contains { $0 === outbox }
         let hasCapacity = isKept || largeBuffers.count < Self.largeBufferCountMax
-        outbox.bytes.removeAll(keepingAtMost: hasCapacity ? 2 * byteCountMax : Outbox.keptByteCountMax)
+        outbox.bytes.removeAll(keepingAtMost: hasCapacity ? 2 * byteCountMax : keptByteCountMax)
         if hasCapacity, !isKept { largeBuffers.append(outbox) }
     }
 
     func releaseBuffers() {
         largeBuffers.removeAll { outbox in
-            if outbox.bytes.count == 0 { outbox.bytes.removeAll(keepingAtMost: Outbox.keptByteCountMax) }
+            if outbox.bytes.count == 0 { outbox.bytes.removeAll(keepingAtMost: keptByteCountMax) }
             return outbox.bytes.count == 0
         }
     }

@@ -47,6 +47,13 @@ package final class Scheduler {
         if connection.wait == wait { resume(connection, wait) }
     }
 
+    /// Like `wake`, but input that arrived in this poll waits for the peer messages of the same poll.
+    func wakeInPoll(_ connection: Connection, from wait: Wait) {
+        guard connection.wait == wait, connection.hasInputOfThisTurn else { return wake(connection, from: wait) }
+        connection.wait = nil
+        suspend(connection, on: .turnEnd)
+    }
+
     /// Wakes all connections of a shared wait, in order.
     func wake(_ wait: Wait) {
         guard !waiting.isEmpty else { return }
