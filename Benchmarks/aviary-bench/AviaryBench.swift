@@ -25,7 +25,7 @@ struct AviaryBench: AsyncParsableCommand {
             ServerCommand.self, ClusterCommand.self, ReadsCommand.self, EmbeddedCommand.self, RecoveryCommand.self,
             SweepCommand.self, ScaleCommand.self, CrowdCommand.self, TimelineCommand.self, SlowDiskCommand.self,
             CoresCommand.self, CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self,
-            BystanderCommand.self, DiskCommand.self,
+            BystanderCommand.self, CoordinationCommand.self, DiskCommand.self,
             LMDBCommand.self, WorkloadCommand.self, ReplayCommand.self, SoakCommand.self, SpeedCommand.self,
             ResultsCommand.self,
         ],

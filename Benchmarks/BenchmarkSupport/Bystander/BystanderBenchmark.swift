@@ -87,14 +87,7 @@ package struct BystanderBenchmark {
     private func leaderTerms(of server: MeasuredServer) throws -> [Double] {
         guard server.addresses.count > 1 else { return [] }
         _ = try server.place(.leader)
-        return try server.addresses.indices.map { index in
-            let epoch = TextFile.read("\(server.dataDirectory(index))/version-2/currentEpoch").flatMap { Double($0) }
-            let counters = try server.counters(at: server.addresses[index])
-            guard let term = counters["zk_leader_changes"] ?? epoch else {
-                throw BenchmarkError("cannot count elections: the server has neither leader_changes nor an epoch")
-            }
-            return term
-        }
+        return try server.addresses.indices.map(server.leaderTerm)
     }
 
     /// Compares the first aviaryd's waits with those of an idle server, the second aviaryd and ZooKeeper. A goal is omitted

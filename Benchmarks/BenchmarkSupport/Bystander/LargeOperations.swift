@@ -16,7 +16,6 @@ final class LargeOperations {
     static let sessionTimeoutMilliseconds: Int32 = 600_000
     private static let quota = "/zookeeper/quota/wide"
     private static let value = [UInt8](repeating: 120, count: 1_000_000)
-    private static let countOperation: Int32 = 104
 
     /// Creates the znodes that the rows share.
     init(on server: MeasuredServer, rows: [BystanderRow], size: Int, nanoseconds: UInt64) throws {
@@ -39,16 +38,14 @@ final class LargeOperations {
         case .nothing: return { usleep(UInt32(self.nanoseconds / 1000)) }
         case .list: return { try self.checkSize(client.call(Self.request(.list, "/wide"))) }
         case .count:
-            var builder = FrameBuilder(operation: Self.countOperation, xid: 1)
-            builder.append(buffer: Array("/wide".utf8))
-            let frame = builder.finished()
+            let frame = Request(.getAllChildrenNumber, "/wide").frame
             return { try self.checkSize(client.call(frame)) }
         case .manyLists:
             let clients = try (0..<100).map { _ in try Self.connect(address) }
             return { try self.listConcurrently(clients) }
         case .quota: return try prepareQuota(client)
         case .multi:
-            let frame = Self.creates(0..<scaled(15_000), in: try makeParent(client), mode: .persistent)
+            let frame = Request.multi(.create, 0..<scaled(15_000), in: try makeParent(client)).frame
             return { try client.call(frame) }
         case .bigGets:
             let frame = Self.request(.get, "/large")
@@ -107,25 +104,11 @@ final class LargeOperations {
         var progress = ProgressReporter()
         try client.pipeline((size + 999) / 1000, window: 4) { batch in
             progress.note("creating on \(server.name)", UInt64(batch * 1000), of: UInt64(size), "znodes")
-            return Self.creates(batch * 1000..<min(size, batch * 1000 + 1000), in: parent, mode: mode)
+            return Request.multi(.create, batch * 1000..<min(size, batch * 1000 + 1000), in: parent, mode: mode).frame
         }
     }
 
     private static func request(_ operation: Operation, _ path: String, _ value: [UInt8] = []) -> [UInt8] {
         SessionFrames.request(operation, xid: 1, path: path, value: value)
-    }
-
-    /// Returns a multi that creates empty children with names of 11 bytes.
-    private static func creates(_ numbers: Range<Int>, in parent: String, mode: CreateMode) -> [UInt8] {
-        var path = Array("\(parent)/n0000000000".utf8)
-        var frame = FrameBuilder(operation: Operation.multi.rawValue, xid: 1)
-        for number in numbers {
-            let digits = DecimalDigits.eight(UInt32(number)).littleEndian
-            path.withUnsafeMutableBytes { $0.storeBytes(of: digits, toByteOffset: $0.count - 8, as: UInt64.self) }
-            frame.appendMultiHeader(.create)
-            frame.appendBody(.create, path: path[...], value: [], mode: mode)
-        }
-        frame.appendMultiHeader(nil)
-        return frame.finished()
     }
 }

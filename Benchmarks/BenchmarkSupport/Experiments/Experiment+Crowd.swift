@@ -33,22 +33,19 @@ extension Experiment {
     private func stormAndFanOut(_ server: MeasuredServer, count: Int) throws -> [(String, UInt64)] {
         let (address, path) = (try server.place(nil)[0], "/bench-watched")
         let startedAt = monotonicNanoseconds()
-        let crowd = try Crowd(count, at: address)
+        let crowd = try Crowd(count, at: [address])
         let storm = monotonicNanoseconds() - startedAt
         let writer = try SimpleClient(address)
         try writer.ensure(path)
         try crowd.watch([path], areThere: true)
-        let changedAt = monotonicNanoseconds()
-        try writer.perform(.set, path: path)
-        try crowd.awaitChange(of: path)
-        let fanOut = monotonicNanoseconds() - changedAt
+        let fanOut = try timed { try crowd.change(path) }
         try writer.close()
         try crowd.close()
         return [("storm", storm), ("fan-out", fanOut)]
     }
 
     private func restart(_ server: MeasuredServer, count: Int) throws -> [(String, UInt64)] {
-        let crowd = try Crowd(count, at: server.place(nil)[0])
+        let crowd = try Crowd(count, at: server.place(nil))
         server.kill()
         crowd.disconnect()
         let start = try timed(server.restart)

@@ -48,7 +48,7 @@ extension Experiment {
     /// Opens the idle sessions or sets the watches that a server holds during the load.
     private func bystanders(_ growth: Growth, _ size: Int, at server: MeasuredServer) throws -> Crowd? {
         guard growth == .sessions || growth == .watches else { return nil }
-        let crowd = try Crowd(growth == .sessions ? size : 1, at: server.place(nil)[0])
+        let crowd = try Crowd(growth == .sessions ? size : 1, at: [server.place(nil)[0]])
         for first in stride(from: 0, to: growth == .watches ? size : 0, by: 500) {
             try crowd.watch((first..<min(size, first + 500)).map { "/bench-awaited/\($0)" }, areThere: false)
         }

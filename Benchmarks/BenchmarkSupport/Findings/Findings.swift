@@ -10,6 +10,8 @@ package struct Findings: Codable, Sendable {
     package private(set) var warnings: [String]?
     /// The tree size and key distribution of each case.
     private(set) var trees: [String: String]?
+    /// Whether each case is a table of its own, with a column for each server.
+    var hasServerColumns: Bool?
 
     package init() {}
 
@@ -91,6 +93,7 @@ package struct Findings: Codable, Sendable {
 
     /// The tables of medians. Cases with the same columns share a table.
     var tables: [TextTable] {
+        if hasServerColumns == true { return figures.map(\.subject).distinct.map(tableByServer) }
         var tables: [TextTable] = []
         for subject in figures.map(\.subject).distinct {
             let own = figures.filter { $0.subject == subject }
@@ -108,6 +111,21 @@ package struct Findings: Codable, Sendable {
             }
         }
         return tables
+    }
+
+    /// The medians of one case, followed by the first server's ratio to each other server.
+    private func tableByServer(_ subject: String) -> TextTable {
+        let own = figures.filter { $0.subject == subject }
+        let servers = own.map(\.server).distinct
+        let title = trees?[subject].map { "\(subject) (\($0))" } ?? subject
+        var table = TextTable([title] + servers + servers.dropFirst().map { "ratio to \($0)" })
+        for name in own.map(\.name).distinct {
+            let row = servers.map { server in own.first { $0.server == server && $0.name == name } }
+            let cells: [String] = row.map { $0.map { $0.unit.text($0.spread.median) } ?? "-" }
+            let medians: [Double] = row.map { $0?.spread.median ?? .nan }
+            table.add([name] + cells + medians.dropFirst().map { Format.ratio(medians[0] / $0) })
+        }
+        return table
     }
 
     /// The tables, notes and goals as text for a terminal.

@@ -8,7 +8,7 @@ struct BaselineConnection {
     let descriptor: Int32
     var hasSession = false
     var isClosing = false
-    var out = RawBuffer(capacity: 16384)
+    var out = RawBuffer(capacity: 256)
     /// Bytes at the front of `out` that may be sent.
     var releasedCount = 0
     /// The group that the bytes up to `olderEnd` wait for, or 0 if none. Later bytes wait for `newerGroup`.
@@ -16,7 +16,7 @@ struct BaselineConnection {
     var olderEnd = 0
     var newerGroup: UInt64 = 0
     /// The received part of an incomplete frame.
-    var partial = RawBuffer(capacity: 16384)
+    var partial = RawBuffer(capacity: 256)
 
     /// Reserves `count` bytes for a reply after the last one.
     @inline(__always)
@@ -50,7 +50,7 @@ struct BaselineConnection {
         if olderGroup == 0 { releasedCount = out.count }
     }
 
-    /// Sends the released bytes. Returns false if the connection is broken.
+    /// Sends the released bytes, and blocks while the socket is full. Returns false if the connection is broken.
     mutating func flush() -> Bool {
         guard releasedCount > 0 else { return true }
         let sent = Glibc.send(descriptor, out.start, releasedCount, Int32(MSG_NOSIGNAL))

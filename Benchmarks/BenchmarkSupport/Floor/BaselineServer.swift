@@ -20,6 +20,7 @@ package struct BaselineServer: ~Copyable {
     private let ring: BaselineRing?
     private let inbound: UnsafeMutableRawPointer
     private let value: [UInt8]
+    private var sized = SizedZnodes()
     private var connections: [UnsafeMutablePointer<BaselineConnection>] = []
     /// Connections with replies that wait for a group.
     private var waiting: [UnsafeMutablePointer<BaselineConnection>] = []
@@ -40,6 +41,7 @@ package struct BaselineServer: ~Copyable {
         poll = benchmark_poll_create()
         inbound = .allocate(byteCount: Self.inboundCapacity, alignment: 64)
         value = LoadPlan.value(byteCount: valueByteCount)
+        _ = benchmark_raise_file_limit()
         Socket.setNonblocking(listener.descriptor)
         benchmark_poll_add(poll, listener.descriptor, Self.listenerToken)
         benchmark_poll_add(poll, log.done, Self.logToken)
@@ -89,7 +91,6 @@ package struct BaselineServer: ~Copyable {
         while true {
             let descriptor = accept(listener.descriptor, nil, nil)
             guard descriptor >= 0 else { return }
-            Socket.setNonblocking(descriptor)
             Socket.disableDelay(descriptor)
             let connection = UnsafeMutablePointer<BaselineConnection>.allocate(capacity: 1)
             connection.initialize(to: BaselineConnection(descriptor: descriptor))
@@ -128,7 +129,7 @@ package struct BaselineServer: ~Copyable {
 
     private mutating func receive(_ connection: UnsafeMutablePointer<BaselineConnection>) throws {
         let kept = connection.pointee.partial.copy(to: inbound)
-        let got = recv(connection.pointee.descriptor, inbound + kept, Self.inboundCapacity - kept, 0)
+        let got = recv(connection.pointee.descriptor, inbound + kept, Self.inboundCapacity - kept, Int32(MSG_DONTWAIT))
         guard got > 0 else {
             if got == 0 || (errno != EAGAIN && errno != EINTR) { drop(connection) }
             return
@@ -186,6 +187,8 @@ package struct BaselineServer: ~Copyable {
             return
         }
         let operation = Operation(rawValue: ReplyLayout.int32(frame, 8))
+        let request = UnsafeRawBufferPointer(start: frame, count: byteCount)
+        if SizedZnodes.matches(request), let operation, sized.answer(operation, request, connection) { return }
         if operation?.isWrite == true { try log(frame, byteCount, connection) }
         let pathByteCount = operation == .create ? Int(ReplyLayout.int32(frame, 12)) : 0
         let bodyByteCount =

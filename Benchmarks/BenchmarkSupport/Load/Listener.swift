@@ -12,7 +12,7 @@ final class Listener {
         var one: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, 4)
         var (address, length) = (try wanted.socketAddress(), socklen_t(MemoryLayout<sockaddr>.size))
-        guard bind(descriptor, &address, length) == 0, listen(descriptor, 1024) == 0,
+        guard bind(descriptor, &address, length) == 0, listen(descriptor, 4096) == 0,
             getsockname(descriptor, &address, &length) == 0
         else { throw BenchmarkError.system("listen on", "\(wanted)") }
         self.port = UInt16(bigEndian: unsafeBitCast(address, to: sockaddr_in.self).sin_port)

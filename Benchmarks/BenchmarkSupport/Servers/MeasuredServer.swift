@@ -241,6 +241,15 @@ package final class MeasuredServer {
 
     func leaderIndex() throws -> Int { addresses.firstIndex(of: try plainPlace(.leader)[0]) ?? 0 }
 
+    /// Returns a number that grows with each election that the replica at an index of `addresses` sees.
+    func leaderTerm(_ index: Int) throws -> Double {
+        let epoch = TextFile.read("\(dataDirectory(index))/version-2/currentEpoch").flatMap { Double($0) }
+        guard let term = try counters(at: addresses[index])["zk_leader_changes"] ?? epoch else {
+            throw BenchmarkError("cannot count elections: the server has neither leader_changes nor an epoch")
+        }
+        return term
+    }
+
     /// Kills the replica at an index of `addresses` with SIGKILL.
     func kill(_ index: Int) { children[index].kill() }
 

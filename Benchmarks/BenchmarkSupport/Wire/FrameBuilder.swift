@@ -65,9 +65,11 @@ struct FrameBuilder {
     }
 
     /// Appends the header that precedes each operation of a multi. Nil appends the terminating header.
-    mutating func appendMultiHeader(_ operation: Operation?) {
-        append(operation?.rawValue ?? -1)
-        append((operation == nil ? 1 : 0) as UInt8)
+    mutating func appendMultiHeader(_ operation: Operation?) { appendMultiHeader(code: operation?.rawValue ?? -1) }
+
+    mutating func appendMultiHeader(code: Int32) {
+        append(code)
+        append((code == -1 ? 1 : 0) as UInt8)
         append(-1 as Int32)
     }
 
@@ -99,7 +101,7 @@ package enum Operation: Int32, Sendable, CaseIterable {
 }
 
 /// The flags of a create request.
-enum CreateMode: Int32 { case persistent, ephemeral, sequential }
+enum CreateMode: Int32 { case persistent, ephemeral, sequential, ephemeralSequential, container, persistentWithTTL }
 
 /// The layout of a reply frame: length, xid, zxid, error and body.
 enum ReplyLayout {

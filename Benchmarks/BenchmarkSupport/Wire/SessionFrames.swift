@@ -8,10 +8,12 @@ enum SessionFrames {
     static var ping: [UInt8] { FrameBuilder(operation: 11, xid: pingXid).finished() }
 
     /// Returns a connect request that opens a new session or resumes `grant`.
-    static func connect(timeoutMilliseconds: Int32, resuming grant: SessionGrant? = nil) -> [UInt8] {
+    static func connect(timeoutMilliseconds: Int32, resuming grant: SessionGrant? = nil, after zxid: Int64 = 0)
+        -> [UInt8]
+    {
         var frame = FrameBuilder()
         frame.append(0 as Int32)
-        frame.append(0 as Int64)
+        frame.append(zxid)
         frame.append(timeoutMilliseconds)
         frame.append(grant?.session ?? 0)
         frame.append(buffer: grant?.password ?? [UInt8](repeating: 0, count: 16))
