@@ -73,7 +73,7 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
         try check(warmUpSeconds, in: 0...86_400, "--warm-up-seconds")
         try check(keys ?? 1, in: 1...KeySpace.keyCountMax, "--keys")
         try check(setsPerSecond, in: 0...1_000_000, "--sets-per-second")
-        try check(children, in: 11...1_000_000, "--children")
+        try check(children, in: 11...100_000, "--children")
         try check(drained, in: 10...5_000_000, "--drained")
         try check(clients, in: 3...25_000, "--clients")
         try check(waiters, in: 1...10_000, "--waiters")

@@ -23,7 +23,8 @@ def test_every_row_is_measured(tmp_path, server, replicas, rows):
     document = run_bench(tmp_path, f"coordination --servers {server} --replicas {replicas} {SMALL} {BRIEF}")
     found = document["findings"]["figures"]
     title = "one server" if replicas == 1 else "three servers"
-    assert collections.Counter(figure["subject"] for figure in found) == {f"{title}, {name}": rows[name] for name in rows}
+    counts = collections.Counter(figure["subject"] for figure in found)
+    assert counts == {f"{title}, {name}": rows[name] for name in rows}
     assert all(figure["rounds"][0] > 0 for figure in found)
 
 
@@ -39,7 +40,8 @@ def test_selected_rows_have_several_rounds(tmp_path):
 @pytest.mark.alone
 @pytest.mark.parametrize("clients, seconds", [(300, 4), pytest.param(10_000, 10, marks=pytest.mark.campaign)])
 def test_losing_a_server_causes_no_second_election_and_expires_no_session(tmp_path, clients, seconds):
-    document = run_bench(tmp_path, f"coordination failover --servers aviaryd --clients {clients} --session-seconds {seconds}")
+    line = f"coordination failover --servers aviaryd --clients {clients} --session-seconds {seconds}"
+    document = run_bench(tmp_path, line)
     leader, follower = ("leader killed", "aviaryd"), ("follower killed", "aviaryd")
     assert figures(document, "elections") == {leader: 1, follower: 0}
     assert figures(document, "expired sessions") == {leader: 0, follower: 0}

@@ -59,7 +59,7 @@ package struct CoordinationBenchmark {
             defer { comparison.stop() }
             findings.notes = (findings.notes + comparison.notes).distinct
             for server in comparison.servers where warmsUp(server, comparison) {
-                guard try !comparison.warmUp(server, Workload(.half, 16, 8)).isSteady else { continue }
+                if try comparison.warmUp(server, Workload(.half, 16, 8)).isSteady { continue }
                 findings.warn("\(server.name) was not steady after its warm-up; raise --warm-up-seconds")
             }
             for table in tables {
@@ -99,7 +99,7 @@ package struct CoordinationBenchmark {
                 let place = try server.place(comparison.options.placement)
                 let results = try server.labelingErrors {
                     try table == .clients
-                        ? clients(server, at: place)
+                        ? clients(isWarmUp ? options.clients / 2 : options.clients, of: server, at: place)
                         : recipes(server, at: place, comparison.options.roundNanoseconds, isWarmUp: isWarmUp)
                 }
                 for (name, value) in results where !isWarmUp {
@@ -132,7 +132,7 @@ package struct CoordinationBenchmark {
                 if round == roundCount - 1 { try sessions[index].crowd.close() }
             }
             server.purgeSnapshots()
-            if comparison.servers.count > 1, server.recipe.checksContent { _ = server.waitUntilIdle(seconds: 0.5) }
+            if comparison.servers.count > 1, server.recipe.checksContent { _ = server.waitUntilIdle(seconds: 0.2) }
         }
     }
 
@@ -158,7 +158,9 @@ package struct CoordinationBenchmark {
         return results
     }
 
-    private func clients(_ server: MeasuredServer, at place: [ServerAddress]) throws -> [(String, Double)] {
+    private func clients(_ count: Int, of server: MeasuredServer, at place: [ServerAddress]) throws -> [(
+        String, Double
+    )] {
         var results: [(String, Double)] = []
         func measure<Value>(_ name: String, _ step: () throws -> Value) throws -> Value {
             _ = server.waitUntilIdle(seconds: 0.5)
@@ -173,7 +175,7 @@ package struct CoordinationBenchmark {
         let client = try SimpleClient(place[0])
         try client.ensure(QuietClient.path)
         try client.close()
-        let crowd = try measure("\(options.clients) connect") { try Crowd(options.clients, at: place) }
+        let crowd = try measure("\(count) connect") { try Crowd(count, at: place) }
         let registry = try Registry(crowd)
         try measure("all register", registry.register)
         try measure("all set their watches", registry.watchPeers)

@@ -3,7 +3,7 @@ import CoreTypes
 /// The requests of Curator's `InterProcessMutex`. Each client releases the lock at once, and queues for it again.
 final class LockRecipe {
     private let path = "/lock"
-    private let list = Request(.list, "/lock")
+    private let list = Request.list("/lock")
     private var random = SplitMix64(seed: 1)
     private var end: UInt64 = 0
     private var lastHolder = -1
@@ -54,11 +54,11 @@ final class LockRecipe {
     }
 }
 
-/// The requests of ZooKeeper's `DistributedQueue`. To take an item, a consumer lists the queue, and then gets and deletes
-/// the items in order until a delete succeeds.
+/// The requests of Curator's `SimpleDistributedQueue`. To take an item, a consumer lists the queue, and then gets and
+/// deletes the items in order until a delete succeeds.
 final class QueueRecipe {
     private let path = "/queue"
-    private let list = Request(.list, "/queue")
+    private let list = Request.list("/queue")
     private let value = LoadPlan.value(byteCount: 100)
     private let itemCount: Int
     private var takenCount = 0
@@ -123,7 +123,9 @@ private struct ChildName {
     @discardableResult
     static func scan(_ reply: Reply, _ body: (ChildName) -> Void) throws -> Int {
         let (count, length) = (Int(reply.number(Int32.self, at: 0) ?? -1), Int(reply.number(Int32.self, at: 4) ?? 8))
-        guard let start = reply.body.baseAddress, length >= 8, reply.body.count == 4 + count * (4 + length) else {
+        guard let start = reply.body.baseAddress, count == 0 || length >= 8,
+            reply.body.count == 4 + count * (4 + length) + ReplyLayout.statByteCount
+        else {
             throw BenchmarkError("wrong reply: a list of \(count) children has \(reply.body.count) bytes")
         }
         for index in 0..<count {

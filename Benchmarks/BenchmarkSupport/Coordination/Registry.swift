@@ -33,7 +33,7 @@ struct Registry {
     /// Returns when every server has all registrations.
     func register() throws {
         try crowd.each { $0.send(Request(.create, paths[$0.number], value: value, mode: .ephemeral)) }
-        try crowd.each { if $0.number < 9 { $0.send(Request(frame: SessionFrames.sync)) } }
+        try crowd.each { if $0.number < crowd.addresses.count { $0.send(Request(frame: SessionFrames.sync)) } }
     }
 
     func watchPeers() throws {
@@ -45,13 +45,13 @@ struct Registry {
     }
 
     func watchList() throws {
-        let list = Request(.list, parent, watches: true)
+        let list = Request.list(parent, watches: true)
         try crowd.each { if $0.number < listerCount { $0.send(list) } }
     }
 
     /// Registers one more member. Each watcher of the list lists again as soon as it is notified.
     func join() throws {
-        let list = Request(.list, parent, watches: true, first: paths.count + 1)
+        let list = Request.list(parent, watches: true, first: paths.count + 1)
         let event = WatchEvent.childrenChanged.body(parent)
         for member in crowd.members.prefix(listerCount) { member.expect(event) { member.send(list) } }
         try crowd.perform([Request(.create, "\(parent)/\(Request.name(paths.count))", value: value, mode: .ephemeral)])
@@ -61,7 +61,7 @@ struct Registry {
     func missingCount(at address: ServerAddress) throws -> Int {
         let client = try SimpleClient(address)
         try client.sync()
-        let count = try client.call(Request(.list, parent).frame)
+        let count = try client.call(Request.list(parent).frame)
         try client.close()
         return paths.count - count
     }

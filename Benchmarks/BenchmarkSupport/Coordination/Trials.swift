@@ -4,12 +4,12 @@ enum Trials {
         let counts = [10, 100, 1000].filter { $0 < childCount } + [childCount]
         let unchanged = counts.map { count in
             Trial("list \(count)", size: count) {
-                (Request.multis(.create, count, in: $0), Trial.always(Request(.list, $0, first: count)))
+                (Request.multis(.create, count, in: $0), Trial.always(Request.list($0, first: count)))
             }
         }
         let changing = counts.map { count in
             Trial("change and list \(count)") { path in
-                let list = Request(.list, path, first: count)
+                let list = Request.list(path, first: count)
                 return (
                     Request.multis(.create, count, in: path),
                     { [Request(.create, child(path, $0 + count)), Request(.delete, child(path, $0)), list] }
@@ -18,7 +18,7 @@ enum Trials {
         }
         let drained = Trial("list the last 10 of \(queueLength)") {
             let setup = Request.multis(.create, queueLength, in: $0) + Request.multis(.delete, queueLength - 10, in: $0)
-            return (setup, Trial.always(Request(.list, $0, first: 10)))
+            return (setup, Trial.always(Request.list($0, first: 10)))
         }
         return unchanged + [get(100_000)] + changing + [drained]
     }
@@ -106,9 +106,7 @@ enum Trials {
 
     private static func scans(_ count: Int) -> [Trial] {
         [
-            repeating("getChildren2 of \(count)", children: count) {
-                Request(.getChildren2, $0, first: count) { $0.append(0 as UInt8) }
-            },
+            repeating("getChildren of \(count)", children: count) { Request(.list, $0, first: count) },
             repeating("getAllChildrenNumber of \(count)", children: count) {
                 Request(.getAllChildrenNumber, $0, first: count)
             },

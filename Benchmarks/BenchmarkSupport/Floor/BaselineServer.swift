@@ -188,7 +188,7 @@ package struct BaselineServer: ~Copyable {
         }
         let operation = Operation(rawValue: ReplyLayout.int32(frame, 8))
         let request = UnsafeRawBufferPointer(start: frame, count: byteCount)
-        if SizedZnodes.matches(request), let operation, sized.answer(operation, request, connection) { return }
+        if SizedZnodes.matches(request), sized.answer(request, connection) { return }
         if operation?.isWrite == true { try log(frame, byteCount, connection) }
         let pathByteCount = operation == .create ? Int(ReplyLayout.int32(frame, 12)) : 0
         let bodyByteCount =

@@ -21,7 +21,11 @@ struct SizedZnodes {
     }
 
     /// Handles a request that `matches`. Returns false if the caller must still reply to it.
-    mutating func answer(_ operation: Operation, _ frame: UnsafeRawBufferPointer, _ connection: Connection) -> Bool {
+    mutating func answer(_ frame: UnsafeRawBufferPointer, _ connection: Connection) -> Bool {
+        let code = Int32(bigEndian: frame.loadUnaligned(fromByteOffset: 8, as: Int32.self))
+        guard let operation = code == Request.Code.getChildren2.rawValue ? .list : Operation(rawValue: code) else {
+            return false
+        }
         let length = Int(UInt32(bigEndian: frame.loadUnaligned(fromByteOffset: 12, as: UInt32.self)))
         let path = frame[Self.pathOffset...].prefix(length)
         let end = path.dropFirst().firstIndex(of: UInt8(ascii: "/")) ?? path.endIndex
@@ -32,8 +36,7 @@ struct SizedZnodes {
         guard operation != .exists else { return false }
         if !request.elementsEqual(frame[8...]) {
             let size = min(1 << 20, Int(top.dropFirst(2).prefix { $0.isNumber }) ?? 0)
-            let byteCount =
-                operation == .list ? size * (4 + Request.name(0).utf8.count) : size + ReplyLayout.statByteCount
+            let byteCount = size * (operation == .list ? 4 + Request.name(0).utf8.count : 1) + ReplyLayout.statByteCount
             let count = withUnsafeBytes(of: Int32(size).bigEndian) { Array($0) }
             (request, reply) = (Array(frame[8...]), Self.frame(xid: 0, count + [UInt8](repeating: 0, count: byteCount)))
         }

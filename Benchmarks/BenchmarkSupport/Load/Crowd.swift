@@ -16,7 +16,7 @@ final class Crowd {
     /// Whether a client that loses its connection tries another server at the next tick. Otherwise, a loss is an error.
     var failsOver = false
     private(set) var members: [CrowdMember] = []
-    private let addresses: [ServerAddress]
+    let addresses: [ServerAddress]
     private let timeoutMilliseconds: Int32
     private let poll = benchmark_poll_create()
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256 << 10, alignment: 64)
@@ -70,7 +70,7 @@ final class Crowd {
         try settle()
     }
 
-    /// Waits until every member has been connected without expecting a reply or event.
+    /// Waits until each member is connected and expects no reply or event, or its session has ended.
     func settle() throws { for member in members where !member.isIdle { try run { member.isIdle } } }
 
     /// Sends the requests that `next` returns on the first session, with 16 in flight, and waits until all members are idle.

@@ -30,6 +30,11 @@ struct Request {
     /// The name of a numbered child, which has 11 bytes.
     static func name(_ number: Int) -> String { "n" + String(10_000_000_000 + number).dropFirst() }
 
+    /// Lists with `getChildren2`, as Curator does. ZooKeeper caches its reply, but not that of `getChildren`.
+    static func list(_ path: String, watches: Bool = false, first: Int? = nil) -> Request {
+        Request(.getChildren2, path, first: first) { $0.append((watches ? 1 : 0) as UInt8) }
+    }
+
     /// Returns a multi that creates, sets or deletes empty numbered children.
     static func multi(_ operation: Operation, _ numbers: Range<Int>, in parent: String, mode: CreateMode = .persistent)
         -> Request

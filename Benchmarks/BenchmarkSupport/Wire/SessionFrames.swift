@@ -33,11 +33,9 @@ enum SessionFrames {
     }
 
     /// Builds a one-off request without a template.
-    static func request(_ operation: Operation, xid: Int32, path: String, value: [UInt8] = [], watches: Bool = false)
-        -> [UInt8]
-    {
+    static func request(_ operation: Operation, xid: Int32, path: String, value: [UInt8] = []) -> [UInt8] {
         var frame = FrameBuilder(operation: operation.rawValue, xid: xid)
-        frame.appendBody(operation, path: ArraySlice(path.utf8), value: value[...], watches: watches)
+        frame.appendBody(operation, path: ArraySlice(path.utf8), value: value[...])
         return frame.finished()
     }
 }
