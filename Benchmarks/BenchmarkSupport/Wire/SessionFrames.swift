@@ -8,10 +8,12 @@ enum SessionFrames {
     static var ping: [UInt8] { FrameBuilder(operation: 11, xid: pingXid).finished() }
 
     /// Returns a connect request that opens a new session or resumes `grant`.
-    static func connect(timeoutMilliseconds: Int32, resuming grant: SessionGrant? = nil) -> [UInt8] {
+    static func connect(timeoutMilliseconds: Int32, resuming grant: SessionGrant? = nil, after zxid: Int64 = 0)
+        -> [UInt8]
+    {
         var frame = FrameBuilder()
         frame.append(0 as Int32)
-        frame.append(0 as Int64)
+        frame.append(zxid)
         frame.append(timeoutMilliseconds)
         frame.append(grant?.session ?? 0)
         frame.append(buffer: grant?.password ?? [UInt8](repeating: 0, count: 16))
@@ -31,11 +33,9 @@ enum SessionFrames {
     }
 
     /// Builds a one-off request without a template.
-    static func request(_ operation: Operation, xid: Int32, path: String, value: [UInt8] = [], watches: Bool = false)
-        -> [UInt8]
-    {
+    static func request(_ operation: Operation, xid: Int32, path: String, value: [UInt8] = []) -> [UInt8] {
         var frame = FrameBuilder(operation: operation.rawValue, xid: xid)
-        frame.appendBody(operation, path: ArraySlice(path.utf8), value: value[...], watches: watches)
+        frame.appendBody(operation, path: ArraySlice(path.utf8), value: value[...])
         return frame.finished()
     }
 }
