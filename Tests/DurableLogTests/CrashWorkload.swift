@@ -143,7 +143,7 @@ final class CrashWorkload {
 
     private func acknowledge() throws {
         moments.set(appended: appended)
-        let last = log.status.lastSequence
+        let last = log.lastSequence
         log.flush()
         // The shortage lasted for only one call, so retry as the writer thread would.
         if log.status.isShortOfSpace { log.flush() }

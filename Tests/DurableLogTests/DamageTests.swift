@@ -28,9 +28,7 @@ private struct Victim {
         image = fixture.fileSystem.image.crashed { _ in .lost }
         let files = try LogFiles(MemoryFileSystem(image: image), LogFixture.directory, isSyncing: false)
         scans = try files.segments.map { segment in
-            var scan = SegmentScan(segment.file, segment.path, segment.header)
-            try scan.scan()
-            return scan
+            try SegmentScan.of(segment.file, segment.header)
         }
     }
 
@@ -86,8 +84,7 @@ struct DamageTests {
         let image = fixture.fileSystem.image.crashed { _ in .lost }
         let files = try LogFiles(MemoryFileSystem(image: image), LogFixture.directory, isSyncing: false)
         let segment = try #require(files.segments.first)
-        var scan = SegmentScan(segment.file, segment.path, segment.header)
-        try scan.scan()
+        let scan = try SegmentScan.of(segment.file, segment.header)
         let group = try #require(scan.groups.first { $0.header.baseSlot == Slot(rawValue: 9) })
         let whole = try LogFixture(image, policy: .cluster).inspect()
         #expect(whole.base?.slot == Slot(rawValue: 9) && whole.reachedSlot == Slot(rawValue: 9))
@@ -286,8 +283,7 @@ struct DamageTests {
         _ = log.stepMark()
         var image = fixture.fileSystem.image
         let files = try LogFiles(MemoryFileSystem(image: image), LogFixture.directory, isSyncing: false)
-        var scan = SegmentScan(files.segments[0].file, files.segments[0].path, files.segments[0].header)
-        try scan.scan()
+        let scan = try SegmentScan.of(files.segments[0].file, files.segments[0].header)
         let groups = scan.groups.filter { (9...11).contains($0.header.summary.highestSlot.rawValue) }
         #expect(groups.count == 3)
         for group in groups { image.damage(scan.path, at: group.header.offset + 9, flipping: 1) }
@@ -309,8 +305,7 @@ struct DamageTests {
             log.flush()
         }
         let files = try LogFiles(fixture.fileSystem, LogFixture.directory, isSyncing: false)
-        var scan = SegmentScan(files.segments[0].file, files.segments[0].path, files.segments[0].header)
-        try scan.scan()
+        let scan = try SegmentScan.of(files.segments[0].file, files.segments[0].header)
         let bad = try #require(scan.groups.first { $0.header.summary.highestSlot.rawValue == 6 }).header.offset
         fixture.fileSystem.inject(
             FaultInjection(.read, errno: .ioError, isPersistent: true, offsets: bad..<(bad + 4_096)))
@@ -356,8 +351,7 @@ struct DamageTests {
         let files = try LogFiles(fixture.fileSystem, LogFixture.directory, isSyncing: false)
         var image = fixture.fileSystem.image
         for segment in files.segments.dropFirst() {
-            var scan = SegmentScan(segment.file, segment.path, segment.header)
-            try scan.scan()
+            let scan = try SegmentScan.of(segment.file, segment.header)
             for record in scan.records where record.slot.rawValue < 3 {
                 image.damage(segment.path, at: record.offset, flipping: 1)
             }

@@ -28,7 +28,7 @@ struct DecisionTableTests {
     func rows() {
         for (header, areRecordsIntact, wasDurable, policy, verdict) in Self.rows {
             let facts = GroupFacts(
-                header: header, areRecordsIntact: areRecordsIntact, wasDurable: wasDurable, isSuperseded: false,
+                header: header, areRecordsIntact: areRecordsIntact, wasDurable: wasDurable,
                 policy: policy)
             #expect(facts.verdict == verdict, "\(facts)")
         }
@@ -46,10 +46,6 @@ struct DecisionTableTests {
                             Self.rows.contains {
                                 $0.0 == header && $0.1 == areRecordsIntact && $0.2 == wasDurable && $0.3 == policy
                             })
-                        let superseded = GroupFacts(
-                            header: header, areRecordsIntact: areRecordsIntact, wasDurable: wasDurable,
-                            isSuperseded: true, policy: policy)
-                        #expect(superseded.verdict == .endOfSegment)
                     }
                 }
             }
@@ -61,7 +57,7 @@ struct DecisionTableTests {
     func aloneIsStrict() {
         for header in GroupFacts.Header.allCases {
             let facts = GroupFacts(
-                header: header, areRecordsIntact: false, wasDurable: true, isSuperseded: false, policy: .alone)
+                header: header, areRecordsIntact: false, wasDurable: true, policy: .alone)
             #expect(facts.verdict == .refuse)
         }
     }

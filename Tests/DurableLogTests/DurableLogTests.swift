@@ -236,7 +236,6 @@ struct DurableLogTests {
         log.flush()
         #expect(log.durableSequence < second)
         #expect(log.failure?.description.contains("Input/output error") == true)
-        #expect(log.status.failure == log.failure)
         #expect(throws: LogRefusal.failed) { try log.accept(3) }
         #expect(throws: LogRefusal.failed) { _ = try log.append(promise: ballot(9)) }
         let writes = fixture.fileSystem.callCount(.write)

@@ -10,20 +10,15 @@ struct FormatTests {
     private let generation = Identifier128(high: 0x1122_3344_5566_7788, low: 0x99AA_BBCC_DDEE_FF00)
 
     private func header() -> GroupHeader {
-        var header = GroupHeader(
+        GroupHeader(
             generation: generation, ordinal: 77, offset: 8192, payloadByteCount: 300, recordCount: 2,
+            tableChecksum: 0xDEAD_BEEF, chain: 0x0102_0304_0506_0708, durableThrough: 76,
+            promised: Ballot(round: 4, replica: ReplicaID(rawValue: 3)), chosenThrough: Slot(rawValue: 8),
+            highestSlot: Slot(rawValue: 9), baseSlot: Slot(rawValue: 3),
             summary: GroupSummary(
                 lowestSlot: Slot(rawValue: 5), highestSlot: Slot(rawValue: 9), ballot: ballot(3), holdsState: true),
+            previous: GroupSummary(lowestSlot: Slot(rawValue: 1), highestSlot: Slot(rawValue: 4), ballot: ballot(2)),
             flags: [.mark, .cleanStop])
-        header.tableChecksum = 0xDEAD_BEEF
-        header.chain = 0x0102_0304_0506_0708
-        header.durableThrough = 76
-        header.promised = Ballot(round: 4, replica: ReplicaID(rawValue: 3))
-        header.chosenThrough = Slot(rawValue: 8)
-        header.highestSlot = Slot(rawValue: 9)
-        header.baseSlot = Slot(rawValue: 3)
-        header.previous = GroupSummary(lowestSlot: Slot(rawValue: 1), highestSlot: Slot(rawValue: 4), ballot: ballot(2))
-        return header
     }
 
     private func decode(_ bytes: [UInt8], at offset: UInt64 = 8192) -> GroupHeader? {
@@ -125,14 +120,13 @@ struct FormatTests {
         for place in stride(from: 0, to: 8192, by: 8) { buffer.store(littleEndian: random.next(), at: place) }
         var header = GroupHeader(
             generation: segment.header.generation, ordinal: random.next() % 8, offset: offset,
-            payloadByteCount: Int(random.next() % 4_000), recordCount: Int(random.next() % 40),
+            payloadByteCount: UInt32(random.next() % 4_000), recordCount: UInt32(random.next() % 40), chain: 0,
+            durableThrough: random.next() % 9, promised: ballot(random.next()), chosenThrough: .none,
+            highestSlot: Slot(rawValue: random.next()), baseSlot: .none,
             summary: GroupSummary(
                 lowestSlot: Slot(rawValue: random.next() >> (random.next() % 64)), highestSlot: Slot(rawValue: .max),
                 ballot: ballot(random.next())),
-            flags: GroupFlags(rawValue: UInt8(truncatingIfNeeded: random.next() & 15)))
-        header.durableThrough = random.next() % 9
-        header.promised = ballot(random.next())
-        header.highestSlot = Slot(rawValue: random.next())
+            previous: GroupSummary(), flags: GroupFlags(rawValue: UInt8(truncatingIfNeeded: random.next() & 15)))
         let table = header.tableOffset..<(header.tableOffset + Int(header.recordCount) * Layout.recordEntryByteCount)
         for place in 0..<Int(header.recordCount) where random.next() & 1 == 0 {
             // Mostly valid kinds, with mostly invalid payload ranges.

@@ -22,8 +22,7 @@ struct LostGroupTests {
             log.flush()
         }
         let files = try LogFiles(fixture.fileSystem, LogFixture.directory, isSyncing: false)
-        var scan = SegmentScan(files.segments[0].file, files.segments[0].path, files.segments[0].header)
-        try scan.scan()
+        let scan = try SegmentScan.of(files.segments[0].file, files.segments[0].header)
         let lost = try #require(
             scan.groups.first { $0.header.summary.highestSlot.rawValue == 4 && $0.header.promised == ballot(2) })
         var image = fixture.fileSystem.image
@@ -51,9 +50,7 @@ struct LostGroupTests {
         }
         let files = try LogFiles(fixture.fileSystem, LogFixture.directory, isSyncing: false)
         for (segment, lost) in [(0, 3...4), (1, 0...0), (1, 0...1)] {
-            var scan = SegmentScan(
-                files.segments[segment].file, files.segments[segment].path, files.segments[segment].header)
-            try scan.scan()
+            let scan = try SegmentScan.of(files.segments[segment].file, files.segments[segment].header)
             var image = fixture.fileSystem.image
             for group in scan.groups[lost] { image.damage(scan.path, at: group.header.offset, flipping: 1) }
             let (again, recovered) = try LogFixture(image, policy: .cluster).open()

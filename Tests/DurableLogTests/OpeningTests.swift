@@ -147,8 +147,7 @@ struct OpeningTests {
             } while log.status.segmentCount < 2
             // Destroy the following group, so that nothing proves that the first one existed.
             let second = try LogFiles(fixture.fileSystem, LogFixture.directory, isSyncing: false).segments[1]
-            var scan = SegmentScan(second.file, second.path, second.header)
-            try scan.scan()
+            let scan = try SegmentScan.of(second.file, second.header)
             #expect(scan.groups.count == 2)
             let zeros = [UInt8](repeating: 0, count: 4_096)
             try fixture.fileSystem.open(second.path, .write).write(zeros.span.bytes, at: scan.groups[1].header.offset)

@@ -81,9 +81,9 @@ struct EnvironmentTests {
             return byteCount
         }
         #expect(try readAll() == 20_000_000)
-        let before = try ResidentMemory.read().fileByteCount
+        let before = try residentFileByteCount()
         try environment.releaseResidentPages()
-        let after = try ResidentMemory.read().fileByteCount
+        let after = try residentFileByteCount()
         #expect(before >= after + 15_000_000, "before \(before), after \(after)")
         #expect(try readAll() == 20_000_000)
     }
@@ -106,4 +106,9 @@ struct EnvironmentTests {
         #expect(statistics.overflowPageCount == 0)
         #expect(try transaction.freePageCount() > 200)
     }
+}
+
+private func residentFileByteCount() throws -> Int {
+    let text = String(decoding: try RealFileSystem().readStream("/proc/self/statm", byteCountMax: 128), as: UTF8.self)
+    return try #require(Int(text.split(separator: " ")[2])) * Environment.machinePageByteCount
 }

@@ -21,7 +21,7 @@ struct TransactionTests {
         #expect(rows.map(\.1) == [[1]])
     }
 
-    @Test("a reader sees one state until it renews")
+    @Test("a reader sees one state until it ends")
     func oneState() throws {
         let directory = try ScratchDirectory("lmdb-state")
         let environment = try Environment.open(directory.file("data.mdb").string)
@@ -30,7 +30,7 @@ struct TransactionTests {
         let first = transaction.transactionID
         try environment.commit([(key(1), [2])])
         #expect(try transaction.bytes(database, key(1)) == [1])
-        try transaction.renew()
+        transaction = try environment.beginReading()
         #expect(try transaction.bytes(database, key(1)) == [2])
         #expect(transaction.transactionID == first + 1)
     }

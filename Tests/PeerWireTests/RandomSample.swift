@@ -84,7 +84,7 @@ struct RandomSample {
             return Sample(.synced(SyncedPosition(incarnation: incarnation, promised: ballot(), slot: slot())))
         default:
             let message = message(kind)
-            return Sample(.consensus(message), bytes(message.payloadByteCount))
+            return Sample(.consensus(message), bytes(message.carriedValue?.value.byteCount ?? 0))
         }
     }
 

@@ -134,15 +134,6 @@ struct RealFileSystemTests {
         }
     }
 
-    @Test("resident memory is read from the system, and from its text")
-    func residentMemory() throws {
-        #expect(try ResidentMemory.read().byteCount > 1_000_000)
-        let memory = ResidentMemory(status: "Name:\tx\nVmRSS:\t  12 kB\nRssAnon:\t 7 kB\nRssFile:\t5 kB\n")
-        #expect(memory.byteCount == 12_288)
-        #expect(memory.anonymousByteCount == 7_168)
-        #expect(memory.fileByteCount == 5_120)
-    }
-
     @Test("a file is overwritten in place")
     func overwrites() throws {
         let directory = try ScratchDirectory("overwrite")

@@ -40,7 +40,7 @@ struct OutageTests {
         cluster[laggard.rawValue].engine?.peerConnected(leader.identity.replica)
         cluster.loses = { _, receiver, body in
             guard case .consensus(let message)? = try? PeerWire.decode(body.span.bytes).message else { return false }
-            return receiver == laggard && message.carriesValue
+            return receiver == laggard && message.carriedValue != nil
         }
         for number in 0...(leader.engine?.consensus.state.configuration.membershipDelaySlotCount ?? 0) {
             leader.create("/n\(number)")

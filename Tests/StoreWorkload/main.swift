@@ -95,7 +95,7 @@ for round in 0..<(CommandLine.arguments.count > 2 ? 6 : 0) {
     let runCount = workload.store.status.runCount
     try workload.checkpoint(allowsRuns: true)
     let status = workload.store.status
-    if runCount > 0, status.runCount == runCount, status.last?.counts.deferredRowCount != 0 { combinedCount += 1 }
+    if runCount > 0, status.runCount == runCount, status.last?.deferredRowCount != 0 { combinedCount += 1 }
     // The first run stays, so that the second checkpoint can combine with it.
     for step in 0..<(round == 0 ? 0 : 3) { try maintain(workload.store, compacts: round == 1 && step == 0) }
     try workload.tree.renewReader()

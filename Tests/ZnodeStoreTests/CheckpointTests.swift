@@ -150,9 +150,7 @@ struct CheckpointTests {
         try driver.checkpoint()
         let status = driver.store.status
         let last = try #require(status.last)
-        #expect(last.slot == driver.tree.appliedSlot)
-        #expect(last.counts.rowCount == 5 && last.counts.chunkCount == 3)
-        #expect(last.nanoseconds >= last.commitNanoseconds && last.commitNanoseconds > 0)
+        #expect(last.rowCount == 5 && last.chunkCount == 3)
         #expect(status.readerCount == 1)
         #expect(status.usedByteCount > 0 && status.usedByteCount < 200_000)
     }
@@ -167,7 +165,7 @@ struct CheckpointTests {
         #expect(try driver.create("/d") == .nodeExists)
         try driver.set("/a/b/c", [2])
         try driver.checkpoint()
-        #expect(driver.store.status.last?.counts.rowCount == 1)
+        #expect(driver.store.status.last?.rowCount == 1)
     }
 
     @Test("that runs out of address space reports that, and leaves the previous one intact")

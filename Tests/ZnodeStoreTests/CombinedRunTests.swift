@@ -61,7 +61,7 @@ struct CombinedRunTests {
     func oldReader() throws {
         let directory = try ScratchDirectory("runs-combined-reader")
         let driver = try reopen(directory, combiningUpTo: 1_000_000)
-        let (old, buffer, name) = (try driver.store.makeStoreReader(), ZnodeBuffer(), Array("z650".utf8))
+        let (old, buffer, name) = (try driver.store.makeReader(), ZnodeBuffer(), Array("z650".utf8))
         let parent = try #require(try driver.tree.znode(at: Array("/dir".utf8).span.bytes)).id
         try driver.set("/dir/z650", [9])
         #expect(try checkpoint(driver, offset: 10) == 2)

@@ -104,7 +104,7 @@ struct LookaheadTests {
         for path in paths.prefix(10) { #expect(try driver.set(path, [5]) == .ok) }
         #expect(driver.tree.takeLoadedRowCount() == 0)
         try driver.checkpoint(allowsRuns: true)
-        #expect(driver.store.status.last?.counts.rowCount == 10)
+        #expect(driver.store.status.last?.rowCount == 10)
     }
 
     @Test("proposals that are never applied change no result, digest or stored row", arguments: 0..<UInt64(4))

@@ -152,7 +152,7 @@ struct RunTests {
         #expect(try driver.store.leafPageCount() <= pageCount + 2, "the first change of each znode splits no page")
         for number in stride(from: 0, to: 3_000, by: 30) { try driver.set("/\(10_000 + number)", data) }
         try driver.checkpoint(allowsRuns: true)
-        let counts = try #require(driver.store.status.last?.counts)
+        let counts = try #require(driver.store.status.last)
         #expect(counts.deferredRowCount > 90 && counts.writtenByteCount < 10 * 4_096, "\(counts)")
     }
 
@@ -224,7 +224,7 @@ struct RunTests {
     func sharedFilters() throws {
         let directory = try ScratchDirectory("runs-banks")
         let driver = try makeStoreWithRuns(directory.path)
-        let (old, buffer) = (try driver.store.makeStoreReader(), ZnodeBuffer())
+        let (old, buffer) = (try driver.store.makeReader(), ZnodeBuffer())
         let parent = try #require(try driver.tree.znode(at: Array("/dir".utf8).span.bytes)).id
         for round in 1...45 {
             let paths = stride(from: 100 + round + 3, to: 700, by: 50).map { "/dir/z\($0)" }
@@ -250,7 +250,7 @@ struct RunTests {
         for number in 0..<200 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: 40_000)) }
         try driver.checkpoint()
         #expect(!driver.store.isWorthCompacting)
-        var old: ZnodeStoreReader? = try driver.store.makeStoreReader()
+        var old: (any ZnodeBaseReader)? = try driver.store.makeReader()
         for number in 20..<200 { try driver.delete("/\(number)") }
         try driver.checkpoint()
         try directory.link("znodes.mdb", as: "backup")

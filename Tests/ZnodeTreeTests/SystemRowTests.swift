@@ -14,7 +14,7 @@ struct SystemRowTests {
         meta.nextNodeID = NodeID(rawValue: 4)
         meta.nodeCount = 5
         meta.approximateByteCount = 6
-        meta.digest = TreeDigest(znodes: 7, sessions: 8)
+        (meta.digest.znodes, meta.digest.sessions) = (7, 8)
         meta.sessionCount = 9
         meta.ephemeralCount = 10
         meta.reapableCount = 11

@@ -70,7 +70,7 @@ struct ClusterSettingsTests {
         let members = found.servers.map(\.member)
         func member(_ number: UInt8, _ host: String, _ port: Int, _ isObserver: Bool = false) -> ConfiguredServer {
             ConfiguredServer(
-                replica: ReplicaID(rawValue: number), host: host, peerPort: port, isObserver: isObserver)
+                id: ServerID(ReplicaID(rawValue: number)), host: host, peerPort: port, isObserver: isObserver)
         }
         #expect(
             members == [
@@ -236,7 +236,8 @@ struct ClusterSettingsTests {
         #expect(mixed.problems.count == 1 && mixed.problems[0].hasPrefix("zoo.cfg:3: "))
         #expect(mixed.warnings.count == 1 && mixed.warnings[0].hasPrefix("zoo.cfg:1: server.1 is on ::1"))
         for host in ["127.0.0.1.example", "127.example", "1270.0.0.1", "127.0.0.256", "128.0.0.1"] {
-            let member = ConfiguredServer(replica: ReplicaID(rawValue: 1), host: host, peerPort: 1, isObserver: false)
+            let member = ConfiguredServer(
+                id: ServerID(ReplicaID(rawValue: 1)), host: host, peerPort: 1, isObserver: false)
             #expect(!member.isOnLoopback, "\(host)")
         }
     }

@@ -1,6 +1,7 @@
 import CoreTypes
 import Glibc
 import Logging
+import PosixIO
 import Synchronization
 import ZooKeeperServer
 
@@ -82,28 +83,13 @@ struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
         _ format: Format, _ level: Logger.Level, _ message: String, _ pairs: [(key: String, value: String)]
     ) -> String {
         guard format == .json else {
-            return "\(timestamp()) \(level) \(message.printable())"
+            return "\(WallClock.now.utcText) \(level) \(message.printable())"
                 + pairs.map { " \($0.key)=\(quoted($0.value))" }.joined()
         }
         let fields =
-            [("time", timestamp()), ("level", "\(level)"), ("message", message)] + pairs.map { ($0.key, $0.value) }
+            [("time", WallClock.now.utcText), ("level", "\(level)"), ("message", message)]
+            + pairs.map { ($0.key, $0.value) }
         return JSONValue.object(fields.map { ($0.0, .text($0.1)) }).formatted(.compact)
-    }
-
-    /// UTC with milliseconds, as in RFC 3339.
-    private static func timestamp() -> String {
-        var now = timespec()
-        clock_gettime(CLOCK_REALTIME, &now)
-        var parts = tm()
-        gmtime_r(&now.tv_sec, &parts)
-        func digits(_ value: Int, _ count: Int) -> String {
-            let text = String(value)
-            return String(repeating: "0", count: max(0, count - text.count)) + text
-        }
-        return
-            "\(digits(Int(parts.tm_year) + 1900, 4))-\(digits(Int(parts.tm_mon) + 1, 2))-\(digits(Int(parts.tm_mday), 2))"
-            + "T\(digits(Int(parts.tm_hour), 2)):\(digits(Int(parts.tm_min), 2)):\(digits(Int(parts.tm_sec), 2))"
-            + ".\(digits(now.tv_nsec / 1_000_000, 3))Z"
     }
 
     /// Quotes the text if it is empty or contains spaces, quotation marks or control characters.

@@ -15,9 +15,7 @@ extension ConsensusReplica {
         if ballot > promised || role != .follower { leaveRole(following: .none, ballot: ballot, into: &effects) }
         recordBallot(ballot, into: &effects)
         restartElectionWait()
-        let promise = makePromise(ballot, firstSlot: firstSlot)
-        effects.sendAfterPersist.append(
-            DeferredEnvelope(after: issued, Envelope(to: sender.replica, .promise(promise))))
+        effects.send(.promise(makePromise(ballot, firstSlot: firstSlot)), to: sender.replica, after: issued)
     }
 
     /// Builds a promise that reports every value accepted from `firstSlot` on, above the chosen prefix.
@@ -101,14 +99,9 @@ extension ConsensusReplica {
         if entry.ballot != accept.ballot || entry.state != .accepted {
             recordChosenIfDue(into: &effects)
             recordBallot(accept.ballot, into: &effects)
-            let token = issue(
-                .accept(
-                    AcceptRecord(
-                        slot: accept.slot, ballot: accept.ballot, source: accept.ballot, value: accept.value)),
-                into: &effects)
-            window[accept.slot] = SlotEntry(
-                ballot: accept.ballot, value: accept.value, token: token, votes: 0, state: .accepted,
-                isChosen: entry.isChosen)
+            let record = AcceptRecord(
+                slot: accept.slot, ballot: accept.ballot, source: accept.ballot, value: accept.value)
+            store(record, isChosen: entry.isChosen, into: &effects)
         }
         acknowledge(accept.slot, accept.ballot, into: &effects)
     }
@@ -120,18 +113,14 @@ extension ConsensusReplica {
     /// in a FIFO queue.
     private mutating func acknowledge(_ slot: Slot, _ ballot: Ballot, into effects: inout Effects) {
         guard mayVote || isObserver(of: slot) else { return }
-        let last = effects.sendAfterPersist.count - 1
-        if last >= 0, effects.sendAfterPersist[last].envelope.receiver == ballot.replica,
-            case .accepted(ballot, let first, let previous) = effects.sendAfterPersist[last].envelope.message,
-            previous.next == slot
+        var first = slot
+        if let last = effects.sendAfterPersist.last?.envelope, last.receiver == ballot.replica,
+            case .accepted(ballot, let start, let previous) = last.message, previous.next == slot
         {
-            effects.sendAfterPersist[last] = DeferredEnvelope(
-                after: issued, Envelope(to: ballot.replica, .accepted(ballot: ballot, first: first, last: slot)))
-            return
+            first = start
+            effects.sendAfterPersist.removeLast()
         }
-        effects.sendAfterPersist.append(
-            DeferredEnvelope(
-                after: issued, Envelope(to: ballot.replica, .accepted(ballot: ballot, first: slot, last: slot))))
+        effects.send(.accepted(ballot: ballot, first: first, last: slot), to: ballot.replica, after: issued)
     }
 
     /// Whether this replica may acknowledge a slot as an observer. Such an acknowledgement serves flow control and is
@@ -154,8 +143,7 @@ extension ConsensusReplica {
     mutating func beginVoting(into effects: inout Effects) {
         guard role == .follower, leader != .none, leader == promised.replica else { return }
         recordBallot(promised, into: &effects)
-        let promise = makePromise(promised, firstSlot: chosenThrough.next)
-        effects.sendAfterPersist.append(DeferredEnvelope(after: issued, Envelope(to: leader, .promise(promise))))
+        effects.send(.promise(makePromise(promised, firstSlot: chosenThrough.next)), to: leader, after: issued)
         acknowledgeHeld(after: chosenThrough, through: window.lastUsed, into: &effects)
     }
 

@@ -122,22 +122,19 @@ extension ConsensusReplica {
             effects.send.append(Envelope(to: sender.replica, .unavailable(firstSlot: firstRetainedSlot)))
             return
         }
-        effects.serve.append(ServeRequest(to: sender.replica, slots: SlotRange(first: first, last: end)))
+        effects.serve.append(ServeRequest(receiver: sender.replica, slots: SlotRange(first: first, last: end)))
     }
 
     /// Handles a peer's reply that it cannot serve a fetch. If the peer's log starts after the requested slot, this
     /// replica needs a snapshot. Otherwise the slot is corrupt at the peer, and the retry goes to another peer.
     mutating func receiveUnavailable(_ firstSlot: Slot, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard let asked = catchUp.asked, catchUp.askedPeer == sender.replica else { return }
-        catchUp.asked = nil
         if firstSlot > asked.first {
             leadership.learnedTick = now
-            effects.snapshotNeed = SnapshotNeed(from: sender.replica, firstSlot: firstSlot)
-            catchUp.asked = asked
+            effects.snapshotNeed = SnapshotNeed(peer: sender.replica, firstSlot: firstSlot)
             catchUp.deadline = now.adding(milliseconds: electionTimeoutMilliseconds)
         } else {
             catchUp.deadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
-            catchUp.asked = asked
         }
     }
 

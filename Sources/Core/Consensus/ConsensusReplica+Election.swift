@@ -195,7 +195,7 @@ extension ConsensusReplica {
             }) {
                 continue
             }
-            effects.sendAfterPersist.append(DeferredEnvelope(after: issued, Envelope(to: peer.replica, prepare)))
+            effects.send(prepare, to: peer.replica, after: issued)
         }
     }
 

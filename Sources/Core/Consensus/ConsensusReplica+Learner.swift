@@ -89,11 +89,8 @@ extension ConsensusReplica {
         // under `promised`, so that recovery prefers it to the corrupt one.
         let ballot = entry.state == .faulty || entry.state == .unknown ? promised : learn.ballot
         recordBallot(ballot, into: &effects)
-        let token = issue(
-            .accept(AcceptRecord(slot: learn.slot, ballot: ballot, source: learn.ballot, value: learn.value)),
-            into: &effects)
-        window[learn.slot] = SlotEntry(
-            ballot: ballot, value: learn.value, token: token, votes: 0, state: .accepted, isChosen: true)
+        let record = AcceptRecord(slot: learn.slot, ballot: ballot, source: learn.ballot, value: learn.value)
+        store(record, isChosen: true, into: &effects)
     }
 
     /// Rewrites a corrupt slot of the chosen prefix, under a ballot that supersedes the corrupt record.

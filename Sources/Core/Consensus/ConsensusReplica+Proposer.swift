@@ -35,10 +35,8 @@ extension ConsensusReplica {
         let ballot = leadership.ballot
         let wasChosen = window[slot].isChosen
         recordChosenIfDue(into: &effects)
-        let token = issue(
-            .accept(AcceptRecord(slot: slot, ballot: ballot, source: source, value: value)), into: &effects)
-        window[slot] = SlotEntry(
-            ballot: ballot, value: value, token: token, votes: 0, state: .accepted, isChosen: wasChosen)
+        store(
+            AcceptRecord(slot: slot, ballot: ballot, source: source, value: value), isChosen: wasChosen, into: &effects)
         leadership.nextSlot = slot.next
         leadership.byteCount += Int(value.byteCount)
         if peers.count > 1 { sendAccepts(into: &effects) }
@@ -50,6 +48,14 @@ extension ConsensusReplica {
         effects.persist.append(record)
         effects.persistThrough = issued
         return issued
+    }
+
+    /// Issues the record, and holds its value in the window.
+    @inline(__always)
+    mutating func store(_ record: AcceptRecord, isChosen: Bool, into effects: inout Effects) {
+        let token = issue(.accept(record), into: &effects)
+        window[record.slot] = SlotEntry(
+            ballot: record.ballot, value: record.value, token: token, votes: 0, state: .accepted, isChosen: isChosen)
     }
 
     /// Called when every record through `token` is durable.

@@ -36,12 +36,10 @@ extension ConsensusReplica {
     /// the read timeout.
     package mutating func readIndex(_ token: ReadToken, into effects: inout Effects) {
         let deadline = now.adding(milliseconds: configuration.readTimeoutMilliseconds)
-        guard reads.count + forwardedReads.count < configuration.pendingReadCountMax else {
+        guard !isFenced, reads.count + forwardedReads.count < configuration.pendingReadCountMax else {
             return effects.readAnswers.append(ReadAnswer(token: token, slot: nil))
         }
-        if isFenced {
-            effects.readAnswers.append(ReadAnswer(token: token, slot: nil))
-        } else if role == .leader {
+        if role == .leader {
             reads.append(PendingRead(token: token, requester: .none, round: 0, slot: .none, deadline: deadline))
         } else if leader != .none, leader != configuration.identity.replica {
             forwardedReads.append(ForwardedRead(token: token, ballot: promised, deadline: deadline))

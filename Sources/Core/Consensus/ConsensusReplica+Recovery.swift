@@ -273,9 +273,7 @@ extension ConsensusReplica {
         if isDamaged, promised.replica == sender.replica, mayVote {
             // A requested value is corrupt here, although this replica's promise may have reported it as intact. Send
             // an updated promise, so that the leader reconsiders which value to propose in that slot.
-            let promise = makePromise(promised, firstSlot: first)
-            effects.sendAfterPersist.append(
-                DeferredEnvelope(after: issued, Envelope(to: sender.replica, .promise(promise))))
+            effects.send(.promise(makePromise(promised, firstSlot: first)), to: sender.replica, after: issued)
         }
     }
 

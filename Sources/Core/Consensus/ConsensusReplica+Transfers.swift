@@ -65,13 +65,15 @@ extension ConsensusReplica {
 }
 
 extension Message {
-    /// Whether the message carries the bytes of a value.
-    var carriesValue: Bool {
+    /// The value whose bytes are the message's payload, if it has one.
+    package var carriedValue: (slot: Slot, value: ValueDescriptor)? {
         switch self {
-        case .accept, .learn, .held: true
+        case .accept(let accept): (accept.slot, accept.value)
+        case .learn(let learn): (learn.slot, learn.value)
+        case .held(let slot, _, let value): (slot, value)
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .lead, .accepted, .chosen, .heartbeat,
             .heartbeatReply, .fetch, .unavailable, .fetchAccepted, .readIndex, .readIndexReply, .askLease, .lease:
-            false
+            nil
         }
     }
 }

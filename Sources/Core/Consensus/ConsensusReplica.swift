@@ -209,7 +209,7 @@ package struct ConsensusReplica: Hashable, Sendable {
         _ message: Message, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
         guard message.isPlausible, let index = heard(from: sender), approach(message.highestBallot) else { return }
-        if message.carriesValue { peers[index].arrivingTick = nil }
+        if message.carriedValue != nil { peers[index].arrivingTick = nil }
         switch message {
         case .preVote(let ballot, let chosen):
             receivePreVote(ballot, chosenThrough: chosen, from: sender, into: &effects)

@@ -19,13 +19,6 @@ package struct AcceptRecord: Hashable, Sendable {
     package var ballot: Ballot
     package var source: Ballot
     package var value: ValueDescriptor
-
-    package init(slot: Slot, ballot: Ballot, source: Ballot, value: ValueDescriptor) {
-        self.slot = slot
-        self.ballot = ballot
-        self.source = source
-        self.value = value
-    }
 }
 
 /// A message and its receiver.
@@ -44,11 +37,6 @@ package struct DeferredEnvelope: Hashable, Sendable {
     /// The record that must be durable first, which implies all earlier records.
     package var after: PersistToken
     package var envelope: Envelope
-
-    package init(after: PersistToken, _ envelope: Envelope) {
-        self.after = after
-        self.envelope = envelope
-    }
 }
 
 /// A replica's role, as reported to the engine.
@@ -68,11 +56,6 @@ package enum RoleState: Hashable, Sendable {
 package struct ServeRequest: Hashable, Sendable {
     package var receiver: ReplicaID
     package var slots: SlotRange
-
-    package init(to receiver: ReplicaID, slots: SlotRange) {
-        self.receiver = receiver
-        self.slots = slots
-    }
 }
 
 /// The answer to a read-index request.
@@ -81,11 +64,6 @@ package struct ReadAnswer: Hashable, Sendable {
     /// The read may be answered once this slot is applied locally. Nil if no leader confirmed the request; retry with a
     /// new token.
     package var slot: Slot?
-
-    package init(token: ReadToken, slot: Slot?) {
-        self.token = token
-        self.slot = slot
-    }
 }
 
 /// This replica lags too far to catch up from the log. It needs a snapshot from `peer`, whose log starts at
@@ -93,11 +71,6 @@ package struct ReadAnswer: Hashable, Sendable {
 package struct SnapshotNeed: Hashable, Sendable {
     package var peer: ReplicaID
     package var firstSlot: Slot
-
-    package init(from peer: ReplicaID, firstSlot: Slot) {
-        self.peer = peer
-        self.firstSlot = firstSlot
-    }
 }
 
 /// The work that the engine must do after one or more steps, in the order of the fields.
@@ -137,6 +110,10 @@ package struct Effects: Sendable {
     package var divergences: [Slot] = []
 
     package init() {}
+
+    mutating func send(_ message: Message, to receiver: ReplicaID, after token: PersistToken) {
+        sendAfterPersist.append(DeferredEnvelope(after: token, envelope: Envelope(to: receiver, message)))
+    }
 
     /// Empties the buffer and keeps its capacity. `persistThrough` is unchanged.
     package mutating func removeAll() {

@@ -52,7 +52,7 @@ package enum Input: Hashable, Sendable {
 /// The log makes records durable in the order of issue, so "durable through token t" determines the state of every
 /// record. Records are never overwritten and tokens are never reused, so a completion cannot be mistaken for that of
 /// another write. This avoids etcd's ABA problem with completions that are identified by log index.
-package struct PersistToken: RawRepresentable, Hashable, Comparable, Sendable {
+package struct PersistToken: OrderedValue {
     package var rawValue: UInt64
 
     @inlinable
@@ -61,7 +61,4 @@ package struct PersistToken: RawRepresentable, Hashable, Comparable, Sendable {
     /// Before the first record.
     @inlinable
     package static var none: PersistToken { PersistToken(rawValue: 0) }
-
-    @inlinable
-    package static func < (left: PersistToken, right: PersistToken) -> Bool { left.rawValue < right.rawValue }
 }

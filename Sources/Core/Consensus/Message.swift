@@ -157,10 +157,8 @@ package enum Message: Hashable, Sendable {
 }
 
 /// Identifies one read-index request of one replica. The engine never reuses a token, even for a retry.
-package struct ReadToken: RawRepresentable, Hashable, Comparable, Sendable {
+package struct ReadToken: OrderedValue {
     package var rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
-
-    package static func < (left: ReadToken, right: ReadToken) -> Bool { left.rawValue < right.rawValue }
 }

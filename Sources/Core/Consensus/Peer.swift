@@ -53,23 +53,9 @@ struct Peer: Hashable, Sendable {
     /// A time on the peer's clock after which a quorum confirmed the leader.
     var confirmedTick = Tick(rawValue: 0)
 
-    init(replica: ReplicaID) { self.replica = replica }
-
     /// Resets the state for a new ballot or connection. `slot` is the first slot to send.
     mutating func begin(at slot: Slot, now: Tick) {
-        rewind(to: slot, now: now)
-        acceptedThrough = .none
-        filledThrough = .none
-        heldThrough = .none
-        announcedThrough = .none
-        answeredRound = 0
-        echoRound = 0
-        lastHeard = nil
-        arrivingTick = nil
-        sendingTick = nil
-        latestTick = Tick(rawValue: 0)
-        echoTick = latestTick
-        confirmedTick = latestTick
+        self = Peer(replica: replica, incarnation: incarnation, nextSlot: slot, progressTick: now)
     }
 
     /// Forgets the slots in flight, so that sending resumes at `slot`.

@@ -118,13 +118,7 @@ extension Promise {
     ///
     /// - Complexity: O(log entries).
     func entries(at slot: Slot) -> ArraySlice<PromiseEntry> {
-        var low = 0
-        var high = entries.count
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].slot < slot { low = middle + 1 } else { high = middle }
-        }
-        return entries[low...].prefix { $0.slot == slot }
+        entries.sortedSuffix { $0.slot >= slot }.prefix { $0.slot == slot }
     }
 
     /// The last slot that is reported in any way, or `chosenThrough`.

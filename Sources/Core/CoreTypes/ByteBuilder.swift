@@ -168,4 +168,10 @@
         unsafe (storage + count).initializeMemory(as: UInt8.self, repeating: 0, count: added)
         count += added
     }
+
+    /// Appends the high half and then the low half, each in little-endian order.
+    package func append(identifier: Identifier128) {
+        append(littleEndian: identifier.high)
+        append(littleEndian: identifier.low)
+    }
 }

@@ -1,6 +1,6 @@
 /// A replica's server ID, 1 to 254, as in `server.N=` and `myid`. 0 means none.
 @usableFromInline
-package struct ReplicaID: RawRepresentable, Hashable, Comparable, Sendable {
+package struct ReplicaID: OrderedValue {
     @usableFromInline package var rawValue: UInt8
 
     @inlinable
@@ -9,28 +9,11 @@ package struct ReplicaID: RawRepresentable, Hashable, Comparable, Sendable {
     /// No replica.
     @inlinable
     package static var none: ReplicaID { ReplicaID(rawValue: 0) }
-
-    // Comparisons are written out, because the synthesised and defaulted ones are not inlined across modules.
-
-    @inlinable
-    package static func == (left: ReplicaID, right: ReplicaID) -> Bool { left.rawValue == right.rawValue }
-
-    @inlinable
-    package static func < (left: ReplicaID, right: ReplicaID) -> Bool { left.rawValue < right.rawValue }
-
-    @inlinable
-    package static func > (left: ReplicaID, right: ReplicaID) -> Bool { left.rawValue > right.rawValue }
-
-    @inlinable
-    package static func <= (left: ReplicaID, right: ReplicaID) -> Bool { left.rawValue <= right.rawValue }
-
-    @inlinable
-    package static func >= (left: ReplicaID, right: ReplicaID) -> Bool { left.rawValue >= right.rawValue }
 }
 
 /// A session ID. A client sends 0 to request a new session. The wire format is a signed long with the same bits.
 @usableFromInline
-package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
+package struct SessionID: OrderedValue {
     @usableFromInline package var rawValue: UInt64
 
     @inlinable
@@ -47,23 +30,6 @@ package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     /// Creates an ID from the signed long of the client protocol.
     @inlinable
     package init(wireValue: Int64) { self.init(rawValue: UInt64(bitPattern: wireValue)) }
-
-    // Comparisons are written out, because the synthesised and defaulted ones are not inlined across modules.
-
-    @inlinable
-    package static func == (left: SessionID, right: SessionID) -> Bool { left.rawValue == right.rawValue }
-
-    @inlinable
-    package static func < (left: SessionID, right: SessionID) -> Bool { left.rawValue < right.rawValue }
-
-    @inlinable
-    package static func > (left: SessionID, right: SessionID) -> Bool { left.rawValue > right.rawValue }
-
-    @inlinable
-    package static func <= (left: SessionID, right: SessionID) -> Bool { left.rawValue <= right.rawValue }
-
-    @inlinable
-    package static func >= (left: SessionID, right: SessionID) -> Bool { left.rawValue >= right.rawValue }
 }
 
 /// Identifies an attachment, the binding of a session to a connection. A replica never reuses an attachment ID.
@@ -71,7 +37,7 @@ package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
 /// The engine assigns the IDs. The upper 32 bits identify the process run, and the lower 32 bits count the attachments
 /// of that run. 0 means none.
 @usableFromInline
-package struct AttachmentID: RawRepresentable, Hashable, Comparable, Sendable {
+package struct AttachmentID: OrderedValue {
     @usableFromInline package var rawValue: UInt64
 
     @inlinable
@@ -80,23 +46,6 @@ package struct AttachmentID: RawRepresentable, Hashable, Comparable, Sendable {
     /// No attachment.
     @inlinable
     package static var none: AttachmentID { AttachmentID(rawValue: 0) }
-
-    // Comparisons are written out, because the synthesised and defaulted ones are not inlined across modules.
-
-    @inlinable
-    package static func == (left: AttachmentID, right: AttachmentID) -> Bool { left.rawValue == right.rawValue }
-
-    @inlinable
-    package static func < (left: AttachmentID, right: AttachmentID) -> Bool { left.rawValue < right.rawValue }
-
-    @inlinable
-    package static func > (left: AttachmentID, right: AttachmentID) -> Bool { left.rawValue > right.rawValue }
-
-    @inlinable
-    package static func <= (left: AttachmentID, right: AttachmentID) -> Bool { left.rawValue <= right.rawValue }
-
-    @inlinable
-    package static func >= (left: AttachmentID, right: AttachmentID) -> Bool { left.rawValue >= right.rawValue }
 }
 
 /// A random, permanent 128-bit identifier, used for a cluster, an incarnation of a data directory, or one use of a
@@ -123,13 +72,7 @@ package struct Identifier128: Hashable, Sendable, CustomStringConvertible {
     package static var none: Identifier128 { Identifier128(high: 0, low: 0) }
 
     /// 32 lower-case hexadecimal digits.
-    @usableFromInline package var description: String {
-        func digits(_ value: UInt64) -> String {
-            let text = String(value, radix: 16)
-            return String(repeating: "0", count: 16 - text.count) + text
-        }
-        return digits(high) + digits(low)
-    }
+    @usableFromInline package var description: String { high.digits(16, radix: 16) + low.digits(16, radix: 16) }
 
     /// Parses the format of `description`. Returns nil for any other text.
     package init?(_ description: String) {

@@ -26,3 +26,16 @@ extension String {
         return text
     }
 }
+
+extension BinaryInteger {
+    /// The number in `radix`, with leading zeros if it has fewer than `count` digits.
+    package func digits(_ count: Int, radix: Int = 10) -> String {
+        let text = String(self, radix: radix)
+        return String(repeating: "0", count: Swift.max(0, count - text.count)) + text
+    }
+}
+
+extension RawSpan {
+    /// The bytes as `0x` and two digits each.
+    package var hexadecimal: String { "0x" + [UInt8](copying: self).map { $0.digits(2, radix: 16) }.joined() }
+}

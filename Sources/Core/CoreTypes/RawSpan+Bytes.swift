@@ -87,6 +87,11 @@ extension RawSpan {
         }
         return byteCount < other.byteCount
     }
+
+    /// Reads what `ByteBuilder.append(identifier:)` writes.
+    package func identifier(at offset: Int) -> Identifier128 {
+        Identifier128(high: integer(at: offset), low: integer(at: offset + 8))
+    }
 }
 
 extension [UInt8] {

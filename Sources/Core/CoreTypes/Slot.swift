@@ -2,7 +2,7 @@
 ///
 /// Slot 0 is "none": the first slot that can hold a proposal is 1.
 @usableFromInline
-package struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
+package struct Slot: OrderedValue {
     @usableFromInline package var rawValue: UInt64
 
     @inlinable
@@ -19,21 +19,4 @@ package struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
     /// The slot before this one, or `none` if this slot is `none`.
     @inlinable
     package var previous: Slot { Slot(rawValue: rawValue == 0 ? 0 : rawValue - 1) }
-
-    // Comparisons are written out, because the synthesised and defaulted ones are not inlined across modules.
-
-    @inlinable
-    package static func == (left: Slot, right: Slot) -> Bool { left.rawValue == right.rawValue }
-
-    @inlinable
-    package static func < (left: Slot, right: Slot) -> Bool { left.rawValue < right.rawValue }
-
-    @inlinable
-    package static func > (left: Slot, right: Slot) -> Bool { left.rawValue > right.rawValue }
-
-    @inlinable
-    package static func <= (left: Slot, right: Slot) -> Bool { left.rawValue <= right.rawValue }
-
-    @inlinable
-    package static func >= (left: Slot, right: Slot) -> Bool { left.rawValue >= right.rawValue }
 }

@@ -3,7 +3,7 @@
 ///
 /// Ticks order timeouts within one process run. Only differences between ticks of one run have a meaning.
 @usableFromInline
-package struct Tick: RawRepresentable, Hashable, Comparable, Sendable {
+package struct Tick: OrderedValue {
     @usableFromInline package var rawValue: UInt64
 
     @inlinable
@@ -12,30 +12,13 @@ package struct Tick: RawRepresentable, Hashable, Comparable, Sendable {
     /// Returns the tick that is `milliseconds` later.
     @inlinable
     package func adding(milliseconds: UInt64) -> Tick { Tick(rawValue: rawValue + milliseconds) }
-
-    // Comparisons are written out, because the synthesised and defaulted ones are not inlined across modules.
-
-    @inlinable
-    package static func == (left: Tick, right: Tick) -> Bool { left.rawValue == right.rawValue }
-
-    @inlinable
-    package static func < (left: Tick, right: Tick) -> Bool { left.rawValue < right.rawValue }
-
-    @inlinable
-    package static func > (left: Tick, right: Tick) -> Bool { left.rawValue > right.rawValue }
-
-    @inlinable
-    package static func <= (left: Tick, right: Tick) -> Bool { left.rawValue <= right.rawValue }
-
-    @inlinable
-    package static func >= (left: Tick, right: Tick) -> Bool { left.rawValue >= right.rawValue }
 }
 
 /// A timestamp in milliseconds since 1970-01-01 00:00 UTC, which the leader assigns to a proposal.
 ///
 /// The timestamps of successive slots never decrease. A znode's `ctime` and `mtime` are such timestamps.
 @usableFromInline
-package struct WallClockTime: RawRepresentable, Hashable, Comparable, Sendable {
+package struct WallClockTime: OrderedValue {
     @usableFromInline package var rawValue: Int64
 
     @inlinable
@@ -44,21 +27,4 @@ package struct WallClockTime: RawRepresentable, Hashable, Comparable, Sendable {
     /// The Unix epoch, which is older than any assigned timestamp.
     @inlinable
     package static var zero: WallClockTime { WallClockTime(rawValue: 0) }
-
-    // Comparisons are written out, because the synthesised and defaulted ones are not inlined across modules.
-
-    @inlinable
-    package static func == (left: WallClockTime, right: WallClockTime) -> Bool { left.rawValue == right.rawValue }
-
-    @inlinable
-    package static func < (left: WallClockTime, right: WallClockTime) -> Bool { left.rawValue < right.rawValue }
-
-    @inlinable
-    package static func > (left: WallClockTime, right: WallClockTime) -> Bool { left.rawValue > right.rawValue }
-
-    @inlinable
-    package static func <= (left: WallClockTime, right: WallClockTime) -> Bool { left.rawValue <= right.rawValue }
-
-    @inlinable
-    package static func >= (left: WallClockTime, right: WallClockTime) -> Bool { left.rawValue >= right.rawValue }
 }

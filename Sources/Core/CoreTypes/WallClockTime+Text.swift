@@ -5,10 +5,6 @@ extension WallClockTime {
             let (quotient, remainder) = value.quotientAndRemainder(dividingBy: divisor)
             return remainder < 0 ? (quotient - 1, remainder + divisor) : (quotient, remainder)
         }
-        func digits(_ value: Int64, _ count: Int = 2) -> String {
-            let text = String(value)
-            return String(repeating: "0", count: Swift.max(0, count - text.count)) + text
-        }
         let (days, time) = split(rawValue, by: 86_400_000)
         // Count in eras of 400 years whose years begin on 1 March, so that a leap day is the last day of its year.
         let (era, dayOfEra) = split(days + 719_468, by: 146_097)
@@ -18,7 +14,8 @@ extension WallClockTime {
         let month: Int64 = (5 * dayOfYear + 2) / 153
         let day: Int64 = dayOfYear - (153 * month + 2) / 5 + 1
         let year: Int64 = era * 400 + yearOfEra + month / 10
-        return "\(digits(year, 4))-\(digits((month + 2) % 12 + 1))-\(digits(day))T\(digits(time / 3_600_000)):"
-            + "\(digits(time / 60_000 % 60)):\(digits(time / 1_000 % 60)).\(digits(time % 1_000, 3))Z"
+        let (hour, minute, second): (Int64, Int64, Int64) = (time / 3_600_000, time / 60_000 % 60, time / 1_000 % 60)
+        return "\(year.digits(4))-\(((month + 2) % 12 + 1).digits(2))-\(day.digits(2))T\(hour.digits(2)):"
+            + "\(minute.digits(2)):\(second.digits(2)).\((time % 1_000).digits(3))Z"
     }
 }

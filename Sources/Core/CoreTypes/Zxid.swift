@@ -2,7 +2,7 @@
 ///
 /// ZooKeeper clients treat it as an opaque, increasing signed long. 0 precedes the first command.
 @usableFromInline
-package struct Zxid: RawRepresentable, Hashable, Comparable, Sendable {
+package struct Zxid: OrderedValue {
     @usableFromInline package var rawValue: UInt64
 
     @inlinable
@@ -19,21 +19,4 @@ package struct Zxid: RawRepresentable, Hashable, Comparable, Sendable {
     /// The zxid as the signed long of the client protocol.
     @inlinable
     package var wireValue: Int64 { Int64(bitPattern: rawValue) }
-
-    // Comparisons are written out, because the synthesised and defaulted ones are not inlined across modules.
-
-    @inlinable
-    package static func == (left: Zxid, right: Zxid) -> Bool { left.rawValue == right.rawValue }
-
-    @inlinable
-    package static func < (left: Zxid, right: Zxid) -> Bool { left.rawValue < right.rawValue }
-
-    @inlinable
-    package static func > (left: Zxid, right: Zxid) -> Bool { left.rawValue > right.rawValue }
-
-    @inlinable
-    package static func <= (left: Zxid, right: Zxid) -> Bool { left.rawValue <= right.rawValue }
-
-    @inlinable
-    package static func >= (left: Zxid, right: Zxid) -> Bool { left.rawValue >= right.rawValue }
 }

@@ -60,35 +60,46 @@ extension ByteBuilder {
         }
     }
 
-    func append(fieldsOf message: SessionMessage) {
+    func append(fieldsOf message: PeerMessage) {
         switch message {
-        case .activity(let number, let count), .confirmation(let number, let count):
+        case .consensus(let message): append(fieldsOf: message)
+        case .formation, .admission, .lowSpace: break
+        case .forward(let count), .touches(let count): append(littleEndian: count)
+        case .sessions(.activity(let number, let count)), .sessions(.confirmation(let number, let count)),
+            .probes(.probe(let number, let count)), .probes(.request(let number, let count)):
             append(littleEndian: number)
             append(littleEndian: count)
-        case .succession(let ballot, let previous):
+        case .sessions(.succession(let ballot, let previous)):
             append(ballot)
             append(previous)
-        case .deadlines(let ballot, let former, let count):
+        case .sessions(.deadlines(let ballot, let former, let count)):
             append(ballot)
             append(former)
             append(littleEndian: count)
+        case .probes(.reply(let number)): append(littleEndian: number)
+        case .digest(let slot, let digest), .history(let slot, let digest):
+            append(slot)
+            append(littleEndian: digest)
+        case .fetchSnapshot(let after, let name, let offset):
+            append(after)
+            append(name)
+            append(littleEndian: offset)
+        case .snapshotPiece(let name, let offset):
+            append(name)
+            append(littleEndian: offset)
+        case .directory(let identity, let finding):
+            append(littleEndian: identity.replica.rawValue)
+            append(identifier: identity.incarnation.value)
+            append(littleEndian: finding.rawValue)
+        case .removed(let slot): append(slot)
+        case .standing(let slot, let isCurrent):
+            append(slot)
+            append(isCurrent)
+        case .synced(let position):
+            append(identifier: position.incarnation.value)
+            append(position.promised)
+            append(position.slot)
         }
-    }
-
-    func append(fieldsOf message: ProbeMessage) {
-        switch message {
-        case .probe(let number, let byteCount), .request(let number, let byteCount):
-            append(littleEndian: number)
-            append(littleEndian: byteCount)
-        case .reply(let number): append(littleEndian: number)
-        }
-    }
-
-    func append(_ position: SyncedPosition) {
-        append(littleEndian: position.incarnation.value.high)
-        append(littleEndian: position.incarnation.value.low)
-        append(position.promised)
-        append(position.slot)
     }
 
     func append(_ name: SnapshotName) {

@@ -72,16 +72,21 @@ package struct SyncedPosition: Hashable, Sendable {
     }
 }
 
-extension Message {
-    /// The size of the value that the message carries, or 0.
-    var payloadByteCount: UInt32 {
+extension PeerMessage {
+    /// The length that the message's fields give its payload, or the limit if they give none.
+    var payloadLength: (byteCount: Int, isExact: Bool) {
         switch self {
-        case .accept(let accept): accept.value.byteCount
-        case .learn(let chosen): chosen.value.byteCount
-        case .held(_, _, let value): value.byteCount
-        case .preVote, .preVoteReply, .prepare, .promise, .reject, .lead, .accepted, .chosen, .heartbeat,
-            .heartbeatReply, .fetch, .unavailable, .fetchAccepted, .readIndex, .readIndexReply, .askLease, .lease:
-            0
+        case .consensus(let message): (Int(message.carriedValue?.value.byteCount ?? 0), true)
+        case .touches(let count), .sessions(.confirmation(_, let count)): (Int(count) * 8, true)
+        case .sessions(.activity(_, let count)): (Int(count) * 12, true)
+        case .sessions(.deadlines(_, _, let count)): (Int(count) * 20, true)
+        case .probes(.probe(_, let byteCount)): (Int(byteCount), true)
+        case .digest, .fetchSnapshot, .admission, .standing, .lowSpace, .synced, .history, .directory, .removed,
+            .sessions(.succession), .probes(.reply), .probes(.request):
+            (0, true)
+        case .forward: (Limits.proposalByteCountMax, false)
+        case .snapshotPiece: (Limits.snapshotPieceByteCountMax, false)
+        case .formation: (Limits.bootstrapByteCountMax, false)
         }
     }
 }

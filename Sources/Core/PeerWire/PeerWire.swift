@@ -28,59 +28,9 @@ package enum PeerWire {
     ///   - payload: must have the length that `message` specifies; see `PeerMessage`.
     package static func append(_ message: PeerMessage, payload: RawSpan, to builder: ByteBuilder) {
         builder.append(littleEndian: PeerMessageKind(message).rawValue)
-        let expected: Int?
-        switch message {
-        case .consensus(let message):
-            builder.append(fieldsOf: message)
-            expected = Int(message.payloadByteCount)
-        case .forward(let commandCount):
-            builder.append(littleEndian: commandCount)
-            expected = nil
-        case .touches(let count):
-            builder.append(littleEndian: count)
-            expected = Int(count) * MemoryLayout<UInt64>.size
-        case .sessions(let message):
-            builder.append(fieldsOf: message)
-            expected = message.payloadByteCount
-        case .probes(let message):
-            builder.append(fieldsOf: message)
-            expected = message.payloadByteCount
-        case .digest(let slot, let digest), .history(let slot, let digest):
-            builder.append(littleEndian: slot.rawValue)
-            builder.append(littleEndian: digest)
-            expected = 0
-        case .fetchSnapshot(let after, let name, let offset):
-            builder.append(littleEndian: after.rawValue)
-            builder.append(name)
-            builder.append(littleEndian: offset)
-            expected = 0
-        case .snapshotPiece(let name, let offset):
-            builder.append(name)
-            builder.append(littleEndian: offset)
-            expected = nil
-        case .formation:
-            expected = nil
-        case .admission, .lowSpace:
-            expected = 0
-        case .directory(let identity, let finding):
-            builder.append(littleEndian: identity.replica.rawValue)
-            builder.append(littleEndian: identity.incarnation.value.high)
-            builder.append(littleEndian: identity.incarnation.value.low)
-            builder.append(littleEndian: finding.rawValue)
-            expected = 0
-        case .removed(let slot):
-            builder.append(littleEndian: slot.rawValue)
-            expected = 0
-        case .standing(let slot, let isCurrent):
-            builder.append(littleEndian: slot.rawValue)
-            builder.append(littleEndian: UInt8(isCurrent ? 1 : 0))
-            expected = 0
-        case .synced(let position):
-            builder.append(position)
-            expected = 0
-        }
-        invariant(
-            expected == nil || expected == payload.byteCount, "the payload length does not match the message")
+        builder.append(fieldsOf: message)
+        let (expected, isExact) = message.payloadLength
+        invariant(!isExact || expected == payload.byteCount, "the payload length does not match the message")
         builder.append(payload)
     }
 
@@ -94,25 +44,11 @@ package enum PeerWire {
     ) throws(PeerWireError) -> (message: PeerMessage, payloadOffset: Int) {
         var reader = PeerFieldReader(body)
         let message = try reader.message()
-        let actual = reader.remaining
-        switch message {
-        case .consensus(let message):
-            try check(actual, is: Int(message.payloadByteCount), at: reader.offset)
-        case .forward:
-            try check(actual, isAtMost: Limits.proposalByteCountMax, at: reader.offset)
-        case .touches(let count):
-            try check(actual, is: Int(count) * MemoryLayout<UInt64>.size, at: reader.offset)
-        case .sessions(let message):
-            try check(actual, is: message.payloadByteCount, at: reader.offset)
-        case .probes(let message):
-            try check(actual, is: message.payloadByteCount, at: reader.offset)
-        case .digest, .fetchSnapshot, .admission, .standing, .lowSpace, .synced, .history, .directory, .removed:
-            try check(actual, is: 0, at: reader.offset)
-        case .snapshotPiece:
-            try check(actual, isAtMost: Limits.snapshotPieceByteCountMax, at: reader.offset)
-        case .formation:
-            try check(actual, isAtMost: Limits.bootstrapByteCountMax, at: reader.offset)
+        let (actual, (expected, isExact)) = (reader.remaining, message.payloadLength)
+        if isExact, actual != expected {
+            throw PeerWireError(.payloadByteCount(expected: expected, actual: actual), offset: reader.offset)
         }
+        guard actual <= expected else { throw PeerWireError(.countTooLarge(UInt64(actual)), offset: reader.offset) }
         return (message, reader.offset)
     }
 
@@ -144,15 +80,5 @@ package enum PeerWire {
             .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines, .directory, .removed, .probe:
             return false
         }
-    }
-
-    private static func check(_ actual: Int, is expected: Int, at offset: Int) throws(PeerWireError) {
-        guard actual == expected else {
-            throw PeerWireError(.payloadByteCount(expected: expected, actual: actual), offset: offset)
-        }
-    }
-
-    private static func check(_ actual: Int, isAtMost most: Int, at offset: Int) throws(PeerWireError) {
-        guard actual <= most else { throw PeerWireError(.countTooLarge(UInt64(actual)), offset: offset) }
     }
 }

@@ -9,6 +9,4 @@ package enum ProbeMessage: Hashable, Sendable {
 
     /// The size limit of a probe.
     package static let byteCountMax = 1 << 20
-
-    var payloadByteCount: Int { if case .probe(_, let byteCount) = self { Int(byteCount) } else { 0 } }
 }

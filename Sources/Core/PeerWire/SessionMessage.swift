@@ -14,20 +14,4 @@ package enum SessionMessage: Hashable, Sendable {
     /// The leader of `former` hands over its deadlines to the leader of `ballot`. An entry is a session ID, its
     /// attachment and its idle time.
     case deadlines(ballot: Ballot, former: Ballot, count: UInt32)
-
-    private var entryByteCount: Int {
-        switch self {
-        case .activity: 12
-        case .confirmation, .succession: 8
-        case .deadlines: 20
-        }
-    }
-
-    var payloadByteCount: Int {
-        switch self {
-        case .activity(_, let count), .confirmation(_, let count), .deadlines(_, _, let count):
-            Int(count) * entryByteCount
-        case .succession: 0
-        }
-    }
 }

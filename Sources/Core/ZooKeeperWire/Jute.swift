@@ -81,14 +81,8 @@ package struct JuteReader: ~Escapable {
     @_lifetime(copy self)
     @inline(__always)
     package mutating func string() throws(JuteError) -> RawSpan {
-        let start = offset
-        let length = try int32()
-        if length == -1 { return try bytes(0) }
-        guard length >= 0, Int(length) <= byteCountMax else {
-            offset = start
-            throw JuteError(.unreasonableLength(length), offset: start)
-        }
-        return try bytes(Int(length))
+        if let value = try buffer() { return value }
+        return try bytes(0)
     }
 
     /// Reads the bytes of a mandatory string, such as a path or a scheme. As in ZooKeeper, a null string fails in the

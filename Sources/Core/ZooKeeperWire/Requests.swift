@@ -73,12 +73,9 @@ package struct CreateRequest: ~Escapable {
     @_lifetime(copy reader)
     @_lifetime(reader: copy reader)
     package init(from reader: inout JuteReader, hasTTL: Bool) throws(JuteError) {
-        let path = try reader.requiredString()
-        let data = try reader.buffer()
-        let acl = try ACLReader.skip(&reader)
-        self.path = path
-        self.data = data
-        self.acl = acl
+        path = try reader.requiredString()
+        data = try reader.buffer()
+        acl = try ACLReader.skip(&reader)
         flags = try reader.int32()
         ttlMilliseconds = hasTTL ? try reader.int64() : 0
     }
@@ -131,10 +128,8 @@ package struct SetDataRequest: ~Escapable {
     @_lifetime(copy reader)
     @_lifetime(reader: copy reader)
     package init(from reader: inout JuteReader) throws(JuteError) {
-        let path = try reader.string()
-        let data = try reader.buffer()
-        self.path = path
-        self.data = data
+        path = try reader.string()
+        data = try reader.buffer()
         version = try reader.int32()
     }
 }

@@ -97,10 +97,6 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         outgoing.append(body, to: replica, connection: connection)
     }
 
-    package func sendUnhurried(_ body: RawSpan, to replica: ReplicaID) { send(body, to: replica) }
-
-    package func sendLater(_ body: RawSpan, to replica: ReplicaID) { send(body, to: replica) }
-
     package func flush() {
         guard !outgoing.isEmpty else { return }
         endpoint.carry(outgoing)

@@ -151,7 +151,7 @@ extension ReplicaEngine {
     }
 
     private func receive(_ message: Message, _ payload: RawSpan, from peer: ReplicaIdentity) {
-        if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
+        if let (slot, value) = message.carriedValue, value.kind != .noOp {
             // Drop the message if there is no capacity for its value, or if the payload does not match the value's
             // checksum or command count. That is safe, because the value will be sent again.
             guard records.hasRoom(forValueOf: payload.byteCount, in: slot), UInt64(crc32c(payload)) == value.checksum,

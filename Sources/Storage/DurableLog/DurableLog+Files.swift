@@ -13,8 +13,7 @@ extension DurableLog {
             guard case .log(let ordinal) = SegmentName(name) else { continue }
             let path = directory.appending(name)
             let file = try LogError.mapping { () throws(FileError) in try fileSystem.open(path, []) }
-            let header = try LogFiles.read(file, path, ordinal).header
-            return LogIdentity(clusterID: header.clusterID, incarnation: header.incarnation)
+            return try LogFiles.read(file, ordinal).header.identity
         }
         return nil
     }
@@ -27,8 +26,7 @@ extension DurableLog {
     ) throws(LogError) -> [UInt8]? {
         for segment in try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .salvaging).segments.reversed()
         {
-            var scan = SegmentScan(segment.file, segment.path, segment.header)
-            do throws(FileError) { try scan.scan() } catch { throw .file(error) }
+            let scan = try SegmentScan.of(segment.file, segment.header)
             for change in scan.groups.reversed().flatMap({ $0.stateChanges.reversed() }) {
                 switch change {
                 case .membership(let bytes): return bytes
@@ -55,7 +53,7 @@ extension DurableLog {
         var count = 0
         for segment in try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .salvaging).segments {
             let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
-            guard let offset = segment.wrongSize?.part == .unusedSpace ? end : segment.damagedHeaderOffset else {
+            guard let offset = segment.wrongSize?.part == .unusedSpace ? end : segment.damagedHeader?.offset else {
                 continue
             }
             count += 1

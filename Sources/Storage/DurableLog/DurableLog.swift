@@ -53,7 +53,10 @@ package final class DurableLog: @unchecked Sendable {
     package static func inspect(
         fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot
     ) throws(LogError) -> RecoveredLog {
-        try LogOpening.inspect(fileSystem, directory, policy: policy, firstSlotNeeded: firstSlotNeeded)
+        let start = MonotonicClock.nanoseconds
+        var log = try LogOpening.recover(fileSystem, directory, policy: policy, firstSlotNeeded: firstSlotNeeded).log
+        log.report.durationNanoseconds = MonotonicClock.nanoseconds - start
+        return log
     }
 
     private init(_ parts: LogOpening.Parts) {
@@ -346,21 +349,13 @@ package final class DurableLog: @unchecked Sendable {
     package var status: LogStatus {
         let (archiveFailure, archiveLag) = (archiver?.failure, archiver?.lagMilliseconds ?? 0)
         return shared.locked {
-            let counters = shared.counters
             let catalog = shared.catalog
             return LogStatus(
-                syncMode: shared.syncMode, probe: probe, groupCount: counters.groupCount, markCount: counters.markCount,
-                recordCount: counters.recordCount, payloadByteCount: counters.payloadByteCount,
-                writtenByteCount: counters.writtenByteCount, syncTime: counters.syncTime,
-                controller: shared.controller, segmentCount: catalog.live.count,
+                syncMode: shared.syncMode, probe: probe, counters: shared.counters, segmentCount: catalog.live.count,
                 segmentByteCount: catalog.live.reduce(0) { $0 + $1.header.segmentByteCount },
-                preparedCount: catalog.prepared.count, spareCount: catalog.spares.count,
-                createdSegmentCount: counters.createdSegmentCount,
-                recycledSegmentCount: counters.recycledSegmentCount, stallCount: counters.stallCount,
-                promised: shared.promised, chosenThrough: shared.chosenThrough, lastSequence: shared.lastSequence,
-                durableSequence: durableSequence, pendingByteCount: shared.pendingByteCount,
-                shortage: shared.shortage,
-                archiveFailure: archiveFailure, archiveLagMilliseconds: archiveLag, failure: shared.failure)
+                preparedCount: catalog.prepared.count, spareCount: catalog.spares.count, promised: shared.promised,
+                chosenThrough: shared.chosenThrough, pendingByteCount: shared.pendingByteCount,
+                shortage: shared.shortage, archiveFailure: archiveFailure, archiveLagMilliseconds: archiveLag)
         }
     }
 

@@ -50,9 +50,8 @@ package struct LogMap: Sendable {
             segments.append(
                 Segment(
                     path: segment.path, byteCount: segment.header.segmentByteCount,
-                    isHeaderIntact: segment.damagedHeaderOffset == nil))
-            var scan = SegmentScan(segment.file, segment.path, segment.header)
-            try LogError.mapping { () throws(FileError) in try scan.scan() }
+                    isHeaderIntact: segment.damagedHeader == nil))
+            let scan = try SegmentScan.of(segment.file, segment.header)
             if let first = scan.groups.first { groups.removeAll { $0.ordinal >= first.header.ordinal } }
             groups += scan.groups.map { Group($0, scan) }
         }

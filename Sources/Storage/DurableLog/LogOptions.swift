@@ -45,6 +45,11 @@ package struct LogOptions: Sendable {
 
     package init() {}
 
+    /// The source of segment generations, which distinguish a segment's groups from stale data in a recycled file.
+    func makeGenerator() -> any RandomNumberGenerator {
+        if let randomSeed { SplitMix64(seed: randomSeed) } else { SystemRandomNumberGenerator() }
+    }
+
     /// The maximum combined size of the encoded membership and the description of the base. The first group of each
     /// segment repeats both, so that older segments can be removed.
     package var stateByteCountMax: Int { min(65_536, segmentByteCount / 8) }
@@ -70,27 +75,6 @@ package struct LogOptions: Sendable {
             return "groupByteCountMax is \(groupByteCountMax); use at least 4096"
         }
         return nil
-    }
-}
-
-/// The source of segment generations: the random numbers that distinguish a segment's groups from stale data in a
-/// recycled file. Tests can seed it.
-enum LogRandom: RandomNumberGenerator {
-    case system
-    case seeded(SplitMix64)
-
-    init(seed: UInt64?) { self = seed.map { .seeded(SplitMix64(seed: $0)) } ?? .system }
-
-    mutating func next() -> UInt64 {
-        switch self {
-        case .system:
-            var system = SystemRandomNumberGenerator()
-            return system.next()
-        case .seeded(var generator):
-            let value = generator.next()
-            self = .seeded(generator)
-            return value
-        }
     }
 }
 

@@ -2,6 +2,7 @@ package import CoreTypes
 package import PosixIO
 
 /// A consistent snapshot of the log's state and counters, for status output and metrics.
+@dynamicMemberLookup
 package struct LogStatus: Sendable {
     /// How groups are made durable.
     package var syncMode: SyncMode
@@ -11,29 +12,16 @@ package struct LogStatus: Sendable {
     /// system does not support. Empty if the options specified the mode.
     package var probe: [SyncModeProbe.Result]
 
-    package var groupCount: UInt64
-    package var markCount: UInt64
-    package var recordCount: UInt64
-    /// The bytes of payloads only; `writtenByteCount` also includes headers and padding.
-    package var payloadByteCount: UInt64
-    package var writtenByteCount: UInt64
-    package var syncTime: TimeHistogram
-    /// The group commit controller, with its current estimates.
-    package var controller: GroupCommitController
+    var counters: LogCounters
+    package subscript<Value>(dynamicMember counter: KeyPath<LogCounters, Value>) -> Value { counters[keyPath: counter] }
 
     package var segmentCount: Int
     package var segmentByteCount: UInt64
     package var preparedCount: Int
     package var spareCount: Int
-    package var createdSegmentCount: UInt64
-    package var recycledSegmentCount: UInt64
-    /// How often the writer had to wait for a segment.
-    package var stallCount: UInt64
 
     package var promised: Ballot
     package var chosenThrough: Slot
-    package var lastSequence: LogSequence
-    package var durableSequence: LogSequence
     /// The size of the records that are not yet durable.
     package var pendingByteCount: Int
     /// The transient error that currently keeps the log from preparing or writing a segment: a lack of disk space, file
@@ -44,18 +32,18 @@ package struct LogStatus: Sendable {
     /// An upper bound on the age of the oldest write that cannot be restored from the archive; 0 if there is none.
     package var archiveLagMilliseconds: UInt64
     package var isShortOfSpace: Bool { shortage != nil }
-    package var failure: LogFailure?
 }
 
 /// Counters that the log's threads update. Guarded by `LogShared.lock`.
-struct LogCounters: Sendable {
-    var groupCount: UInt64 = 0
-    var markCount: UInt64 = 0
-    var recordCount: UInt64 = 0
-    var payloadByteCount: UInt64 = 0
-    var writtenByteCount: UInt64 = 0
-    var createdSegmentCount: UInt64 = 0
-    var recycledSegmentCount: UInt64 = 0
-    var stallCount: UInt64 = 0
-    var syncTime = TimeHistogram()
+package struct LogCounters: Sendable {
+    package var groupCount: UInt64 = 0
+    package var markCount: UInt64 = 0
+    package var recordCount: UInt64 = 0
+    /// Includes headers and padding.
+    package var writtenByteCount: UInt64 = 0
+    package var createdSegmentCount: UInt64 = 0
+    package var recycledSegmentCount: UInt64 = 0
+    /// How often the writer had to wait for a segment.
+    package var stallCount: UInt64 = 0
+    package var syncTime = TimeHistogram()
 }

@@ -32,10 +32,6 @@ internal import CLMDB
         get { unsafe _overrideLifetime(place.value.bytes, borrowing: self) }
     }
 
-    /// Moves to the first row. Returns false if there is none.
-    @_lifetime(self: copy self)
-    package mutating func moveToFirst() throws(LMDBError) -> Bool { try place.move(MDB_FIRST, path) }
-
     /// Moves to the last row. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func moveToLast() throws(LMDBError) -> Bool { try place.move(MDB_LAST, path) }

@@ -78,10 +78,16 @@ func withValue<Result>(_ span: RawSpan, _ body: (inout MDB_val) -> Result) -> Re
     }
 }
 
-/// Calls `mdb_get`. Returns its result code and, if that is 0, the value.
-@inline(__always)
-@unsafe func get(_ transaction: OpaquePointer, _ database: Database, _ key: RawSpan) -> (Int32, MDB_val) {
-    var found = unsafe MDB_val()
-    let code = unsafe withValue(key) { unsafe mdb_get(transaction, database.handle, &$0, &found) }
-    return unsafe (code, found)
+extension Environment {
+    /// Looks up a key, and checks that its value is within `bounds`.
+    @inline(__always)
+    @unsafe func get(
+        _ key: RawSpan, in database: Database, _ transaction: OpaquePointer, _ bounds: ValueBounds
+    ) throws(LMDBError) -> MDB_val? {
+        var found = unsafe MDB_val()
+        let code = unsafe withValue(key) { unsafe mdb_get(transaction, database.handle, &$0, &found) }
+        if code == 0, unsafe bounds.contain(found) { return unsafe found }
+        if code == MDB_NOTFOUND { return nil }
+        throw LMDBError(code: code == 0 ? MDB_CORRUPTED : code, "read", path: path)
+    }
 }

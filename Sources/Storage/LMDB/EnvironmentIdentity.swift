@@ -8,7 +8,7 @@ struct EnvironmentIdentity: Hashable, Sendable {
     private var name: String
 
     /// Every environment this process has open.
-    private static let entered = Mutex<[EnvironmentIdentity]>([])
+    private static let entered = Mutex<Set<EnvironmentIdentity>>([])
 
     init(of path: String) throws(LMDBError) {
         let slash = path.utf8.lastIndex(of: UInt8(ascii: "/"))
@@ -27,19 +27,11 @@ struct EnvironmentIdentity: Hashable, Sendable {
     }
 
     /// Notes that the environment is being opened; false when it is open already.
-    static func enter(_ identity: EnvironmentIdentity) -> Bool {
-        entered.withLock { open in
-            guard !open.contains(identity) else { return false }
-            open.append(identity)
-            return true
-        }
-    }
+    static func enter(_ identity: EnvironmentIdentity) -> Bool { entered.withLock { $0.insert(identity).inserted } }
 
     static func contains(_ identity: EnvironmentIdentity) -> Bool { entered.withLock { $0.contains(identity) } }
 
-    static func leave(_ identity: EnvironmentIdentity) {
-        entered.withLock { open in open.removeAll { $0 == identity } }
-    }
+    static func leave(_ identity: EnvironmentIdentity) { entered.withLock { _ = $0.remove(identity) } }
 }
 
 /// Throws the error for an LMDB return code, unless the code means success.

@@ -4,7 +4,7 @@ internal import Synchronization
 /// A consistent read-only view of an environment. Returned values point into the memory map, without copying.
 ///
 /// A transaction may move between threads, but only one may use it at a time. While it is open, LMDB cannot reuse its
-/// pages, so the file grows with every commit. End or `renew` it promptly.
+/// pages, so the file grows with every commit. End it promptly.
 @safe package struct ReadTransaction: ~Copyable {
     let environment: Environment
     let handle: ReadHandle
@@ -34,29 +34,16 @@ internal import Synchronization
         environment.pool.withLock { $0.append(handle) }
     }
 
-    /// Moves to the newest committed state. The compiler checks that no earlier span or cursor outlives this call.
-    package mutating func renew() throws(LMDBError) {
-        unsafe mdb_txn_reset(handle.transaction)
-        try check(unsafe mdb_txn_renew(handle.transaction), "renew", environment.path)
-        handle.bounds = environment.valueBounds
-    }
-
     /// The ID of the write transaction that committed this state.
     package var transactionID: UInt64 { UInt64(unsafe mdb_txn_id(handle.transaction)) }
 
     /// Returns a key's value without copying it, or nil if the key is absent. O(log n), no allocation.
     @_lifetime(borrow self)
     package func value(_ database: Database, _ key: RawSpan) throws(LMDBError) -> RawSpan? {
-        let (code, value) = unsafe get(handle.transaction, database, key)
-        switch code {
-        case 0:
-            guard unsafe handle.bounds.contain(value) else {
-                throw LMDBError(.corrupted, "read", path: environment.path)
-            }
-            return unsafe _overrideLifetime(value.bytes, borrowing: self)
-        case MDB_NOTFOUND: return nil
-        default: throw LMDBError(code: code, "read", path: environment.path)
+        guard let value = unsafe try environment.get(key, in: database, handle.transaction, handle.bounds) else {
+            return nil
         }
+        return unsafe _overrideLifetime(value.bytes, borrowing: self)
     }
 
     /// Returns an unpositioned cursor over a database. Reuses a cached cursor to avoid an allocation.
@@ -77,10 +64,8 @@ internal import Synchronization
     package func freePageCount() throws(LMDBError) -> Int {
         var total = 0
         var cursor = try cursor(.free)
-        var isAtRow = try cursor.moveToFirst()
-        while isAtRow {
+        while try cursor.moveToNext() {
             if cursor.value.byteCount >= 8 { total &+= unsafe cursor.value.unsafeLoad(as: Int.self) }
-            isAtRow = try cursor.moveToNext()
         }
         return total
     }

@@ -63,14 +63,8 @@ internal import CoreTypes
     /// The value of a key as this transaction sees it; nil when there is none. Valid until the next change.
     @_lifetime(borrow self)
     package func value(_ database: Database, _ key: RawSpan) throws(LMDBError) -> RawSpan? {
-        let (code, value) = unsafe get(try open, database, key)
-        switch code {
-        case 0:
-            guard unsafe bounds.contain(value) else { throw LMDBError(.corrupted, "read", path: environment.path) }
-            return unsafe _overrideLifetime(value.bytes, borrowing: self)
-        case MDB_NOTFOUND: return nil
-        default: throw LMDBError(code: code, "read", path: environment.path)
-        }
+        guard let value = unsafe try environment.get(key, in: database, open, bounds) else { return nil }
+        return unsafe _overrideLifetime(value.bytes, borrowing: self)
     }
 
     /// Sets the value of a key.

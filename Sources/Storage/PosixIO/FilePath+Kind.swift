@@ -12,4 +12,14 @@ extension FilePath {
         defer { unsafe aviary_free(target) }
         return unsafe FilePath(platformString: target)
     }
+
+    /// Calls a function of `CPosix` with this path. A negative result is an error number, and is thrown.
+    @discardableResult
+    func perform<Outcome: SignedInteger>(
+        _ operation: FileOperation, _ call: (UnsafePointer<CChar>) -> Outcome
+    ) throws(FileError) -> Outcome {
+        let outcome = unsafe withPlatformString(call)
+        if outcome < 0 { throw FileError(operation, self, errno: Errno(rawValue: Int32(-outcome))) }
+        return outcome
+    }
 }

@@ -69,6 +69,12 @@ extension FileSystem {
 }
 
 extension File {
+    /// Reads into `range` of `buffer`, and returns the number of bytes read.
+    package func read(_ range: Range<Int>, of buffer: AlignedBuffer, at offset: UInt64) throws(FileError) -> Int {
+        var span = buffer.mutableBytes(range)
+        return try read(into: &span, at: offset)
+    }
+
     /// Reads `byteCountMax` bytes, or fewer if the file ends first.
     package func read(byteCountMax: Int, at offset: UInt64) throws(FileError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: byteCountMax)

@@ -11,12 +11,8 @@ package final class RealFile: File {
 
     init(path: FilePath, options: FileOptions) throws(FileError) {
         self.path = path
-        let operation: FileOperation = options.contains(.create) ? .create : .open
-        do throws(Errno) {
-            descriptor = try OwnedFileDescriptor(path, options)
-        } catch {
-            throw FileError(operation, path, errno: error)
-        }
+        descriptor = try OwnedFileDescriptor(
+            path, flags: options.rawValue, for: options.contains(.create) ? .create : .open)
     }
 
     package func read(into bytes: inout MutableRawSpan, at offset: UInt64) throws(FileError) -> Int {
@@ -96,23 +92,9 @@ package final class RealFile: File {
 package struct OwnedFileDescriptor: ~Copyable, Sendable {
     package let rawValue: Int32
 
-    /// Takes over an open descriptor.
-    package init(taking rawValue: Int32) { self.rawValue = rawValue }
-
-    /// Opens a file as `FileOptions` says; a directory with `isDirectory`.
-    package init(_ path: FilePath, _ options: FileOptions, isDirectory: Bool = false) throws(Errno) {
-        let flags = options.rawValue | (isDirectory ? AVIARY_OPEN_DIRECTORY : 0)
-        let opened = unsafe path.withPlatformString { unsafe aviary_open($0, flags) }
-        guard opened >= 0 else { throw Errno(rawValue: -opened) }
-        rawValue = opened
-    }
-
-    /// Closes the descriptor and reports any error. An error does not affect data that was already synced.
-    package consuming func close() throws(Errno) {
-        let descriptor = rawValue
-        discard self
-        let outcome = aviary_close(descriptor)
-        if outcome < 0 { throw Errno(rawValue: -outcome) }
+    /// - Parameter flags: the bits of `FileOptions`, or `AVIARY_OPEN_DIRECTORY`.
+    package init(_ path: FilePath, flags: Int32, for operation: FileOperation) throws(FileError) {
+        rawValue = unsafe try path.perform(operation) { unsafe aviary_open($0, flags) }
     }
 
     deinit { _ = aviary_close(rawValue) }

@@ -10,23 +10,18 @@ package final class RealFileSystem: FileSystem {
     }
 
     package func createDirectory(_ path: FilePath) throws(FileError) {
-        let outcome = unsafe path.withPlatformString { unsafe aviary_make_directory($0) }
-        if outcome == -Errno.fileExists.rawValue {
+        do throws(FileError) {
+            unsafe try path.perform(.createDirectory, aviary_make_directory)
+        } catch {
+            guard error.errno == .fileExists else { throw error }
             // The name exists. Opening it as a directory either succeeds or gives the right error.
-            do throws(Errno) {
-                try OwnedFileDescriptor(path, [], isDirectory: true).close()
-                return
-            } catch {
-                throw FileError(.createDirectory, path, errno: error)
-            }
+            _ = try OwnedFileDescriptor(path, flags: AVIARY_OPEN_DIRECTORY, for: .createDirectory)
         }
-        if outcome < 0 { throw FileError(.createDirectory, path, errno: Errno(rawValue: -outcome)) }
     }
 
     package func list(_ directory: FilePath) throws(FileError) -> [String] {
         var names: UnsafeMutablePointer<CChar>?
-        let count = unsafe directory.withPlatformString { path in unsafe aviary_list(path, &names) }
-        if count < 0 { throw FileError(.list, directory, errno: Errno(rawValue: Int32(-count))) }
+        let count = unsafe try directory.perform(.list) { unsafe aviary_list($0, &names) }
         defer { unsafe aviary_free(names) }
         let bytes = unsafe UnsafeRawBufferPointer(start: names, count: count)
         let listed = unsafe bytes.split(separator: 0).map { unsafe String(decoding: $0, as: UTF8.self) }
@@ -34,37 +29,28 @@ package final class RealFileSystem: FileSystem {
     }
 
     package func rename(_ source: FilePath, to target: FilePath) throws(FileError) {
-        let outcome = unsafe source.withPlatformString { from in
-            unsafe target.withPlatformString { to in unsafe aviary_rename(from, to) }
+        unsafe try source.perform(.rename) { from in
+            unsafe target.withPlatformString { unsafe aviary_rename(from, $0) }
         }
-        if outcome < 0 { throw FileError(.rename, source, errno: Errno(rawValue: -outcome)) }
     }
 
-    package func remove(_ path: FilePath) throws(FileError) {
-        let outcome = unsafe path.withPlatformString { unsafe aviary_remove($0) }
-        if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
-    }
+    package func remove(_ path: FilePath) throws(FileError) { unsafe try path.perform(.remove, aviary_remove) }
 
     package func removeAll(_ path: FilePath) throws(FileError) {
-        let outcome = unsafe aviary_remove_tree(path.string, 0)
-        if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
+        unsafe try path.perform(.remove) { unsafe aviary_remove_tree($0, 0) }
     }
 
     /// Empties a directory. Fails if `path` is a symbolic link.
     package func removeContents(of path: FilePath) throws(FileError) {
-        let outcome = unsafe aviary_remove_tree(path.string, 1)
-        if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
+        unsafe try path.perform(.remove) { unsafe aviary_remove_tree($0, 1) }
     }
 
     package func removeGradually(_ path: FilePath) throws(FileError) {
-        let outcome = unsafe aviary_remove_gradually(path.string, path.removingLastComponent().string)
-        if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
+        unsafe try path.perform(.remove) { unsafe aviary_remove_gradually($0, path.removingLastComponent().string) }
     }
 
     package func exists(_ path: FilePath) throws(FileError) -> Bool {
-        let outcome = unsafe path.withPlatformString { unsafe aviary_exists($0) }
-        if outcome < 0 { throw FileError(.exists, path, errno: Errno(rawValue: -outcome)) }
-        return outcome == 1
+        unsafe try path.perform(.exists, aviary_exists) == 1
     }
 
     package func syncDirectory(_ path: FilePath) throws(FileError) {
@@ -76,14 +62,10 @@ package final class RealFileSystem: FileSystem {
     }
 
     package func requireDirectorySync(_ path: FilePath) throws(FileError) {
-        do throws(Errno) {
-            // Follows a symbolic link, because the caller wants to sync the directory that it points to.
-            let directory = try OwnedFileDescriptor(path, [], isDirectory: true)
-            let outcome = aviary_sync_all(directory.rawValue)
-            if outcome < 0 { throw Errno(rawValue: -outcome) }
-        } catch {
-            throw FileError(.syncDirectory, path, errno: error)
-        }
+        // Follows a symbolic link, because the caller wants to sync the directory that it points to.
+        let directory = try OwnedFileDescriptor(path, flags: AVIARY_OPEN_DIRECTORY, for: .syncDirectory)
+        let outcome = aviary_sync_all(directory.rawValue)
+        if outcome < 0 { throw FileError(.syncDirectory, path, errno: Errno(rawValue: -outcome)) }
     }
 
     package func lockDirectory(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock {
@@ -95,9 +77,7 @@ package final class RealFileSystem: FileSystem {
     }
 
     package func freeByteCount(_ directory: FilePath) throws(FileError) -> UInt64 {
-        let count = unsafe directory.withPlatformString { unsafe aviary_free_byte_count($0) }
-        if count < 0 { throw FileError(.freeByteCount, directory, errno: Errno(rawValue: Int32(-count))) }
-        return UInt64(count)
+        UInt64(unsafe try directory.perform(.freeByteCount, aviary_free_byte_count))
     }
 }
 
@@ -113,10 +93,8 @@ extension RealFileSystem {
     ///
     /// - Returns: false if gzip(1) fails, for example because the source is corrupt.
     package func unpackGzip(_ source: FilePath, to target: FilePath) throws(FileError) -> Bool {
-        let outcome = unsafe source.withPlatformString { source in
-            unsafe target.withPlatformString { unsafe aviary_gunzip(source, $0) }
-        }
-        if outcome < 0 { throw FileError(.read, source, errno: Errno(rawValue: -outcome)) }
-        return outcome == 0
+        unsafe try source.perform(.read) { from in
+            unsafe target.withPlatformString { unsafe aviary_gunzip(from, $0) }
+        } == 0
     }
 }

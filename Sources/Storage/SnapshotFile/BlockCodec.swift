@@ -16,32 +16,14 @@ package final class BlockCodec {
     package func compress(_ block: RawSpan) -> Int? {
         // Make the output buffer one byte smaller than the input, so that LZ4 fails unless it saves space. The caller
         // then stores the block uncompressed.
-        let capacity = block.byteCount - 1
-        reserve(capacity)
-        let output = output
-        var target = output.mutableBytes(0..<capacity)
-        let count = unsafe block.withUnsafeBytes { source in
-            unsafe target.withUnsafeMutableBytes { target in
-                unsafe LZ4_compress_default(
-                    source.baseAddress, target.baseAddress, Int32(source.count), Int32(target.count))
-            }
-        }
-        return count > 0 ? Int(count) : nil
+        let count = convert(block, capacity: block.byteCount - 1, compresses: true)
+        return count > 0 ? count : nil
     }
 
     /// Decompresses a block. Returns false unless that yields exactly `byteCount` bytes. Read the result with
     /// `bytes(_:)`.
     package func decompress(_ block: RawSpan, byteCount: Int) -> Bool {
-        reserve(byteCount)
-        let output = output
-        var target = output.mutableBytes(0..<byteCount)
-        let count = unsafe block.withUnsafeBytes { source in
-            unsafe target.withUnsafeMutableBytes { target in
-                unsafe LZ4_decompress_safe(
-                    source.baseAddress, target.baseAddress, Int32(source.count), Int32(target.count))
-            }
-        }
-        return Int(count) == byteCount
+        convert(block, capacity: byteCount, compresses: false) == byteCount
     }
 
     /// The first `count` bytes of the output of the last `compress` or `decompress`.
@@ -51,7 +33,17 @@ package final class BlockCodec {
         return unsafe _overrideLifetime(output.bytes(0..<count), borrowing: self)
     }
 
-    private func reserve(_ count: Int) {
-        if output.byteCount < count { output = AlignedBuffer(byteCount: count) }
+    private func convert(_ block: RawSpan, capacity: Int, compresses: Bool) -> Int {
+        if output.byteCount < capacity { output = AlignedBuffer(byteCount: capacity) }
+        let (output, count) = (output, Int32(block.byteCount))
+        var target = output.mutableBytes(0..<capacity)
+        let result = unsafe block.withUnsafeBytes { source in
+            unsafe target.withUnsafeMutableBytes { target in
+                unsafe compresses
+                    ? LZ4_compress_default(source.baseAddress, target.baseAddress, count, Int32(capacity))
+                    : LZ4_decompress_safe(source.baseAddress, target.baseAddress, count, Int32(capacity))
+            }
+        }
+        return Int(result)
     }
 }

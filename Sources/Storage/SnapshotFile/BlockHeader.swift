@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import SystemPackage
 
 /// The 32 bytes before the stored bytes of a block.
 struct BlockHeader: Equatable {
@@ -36,24 +37,25 @@ struct BlockHeader: Equatable {
 
     /// Decodes a block header. Rejects sizes beyond the format's limits before any memory is allocated for them.
     static func read(
-        _ bytes: RawSpan, headerChecksum: UInt32, number: UInt32, at start: UInt64
-    ) throws(SnapshotFault) -> BlockHeader {
+        _ bytes: RawSpan, headerChecksum: UInt32, number: UInt32, at start: UInt64, in path: FilePath
+    ) throws(SnapshotError) -> BlockHeader {
         let checksum = crc32c(bytes.extracting(0..<Offset.checksum), continuing: headerChecksum)
         guard checksum == bytes.integer(at: Offset.checksum), bytes.integer(at: 0) == SnapshotFormat.blockMagic else {
-            throw SnapshotFault(.damaged, start, "header of block \(number)")
+            throw SnapshotError(.damaged, path, offset: start, field: "header of block \(number)")
         }
         let header = BlockHeader(
             number: bytes.integer(at: Offset.number), storedByteCount: bytes.integer(at: Offset.storedByteCount),
             rowByteCount: bytes.integer(at: Offset.rowByteCount), encoding: bytes.integer(at: Offset.encoding),
             rowCount: bytes.integer(at: Offset.rowCount), storedChecksum: bytes.integer(at: Offset.storedChecksum))
         guard header.number == number else {
-            throw SnapshotFault(.damaged, start + UInt64(Offset.number), "number of block \(number)")
+            throw SnapshotError(
+                .damaged, path, offset: start + UInt64(Offset.number), field: "number of block \(number)")
         }
         guard header.rowByteCount > 0, header.rowByteCount <= UInt32(SnapshotFormat.blockByteCountMax),
             header.storedByteCount > 0, header.storedByteCount <= header.rowByteCount,
             header.encoding <= SnapshotFormat.Encoding.lz4,
             header.encoding == SnapshotFormat.Encoding.lz4 || header.storedByteCount == header.rowByteCount
-        else { throw SnapshotFault(.damaged, start, "sizes of block \(number)") }
+        else { throw SnapshotError(.damaged, path, offset: start, field: "sizes of block \(number)") }
         return header
     }
 }

@@ -19,15 +19,11 @@ package struct SnapshotDirectory: Sendable {
 
     /// The path of a slot's snapshot.
     package func path(of slot: Slot) -> FilePath {
-        let digits = String(slot.rawValue)
-        let zeros = String(repeating: "0", count: Self.digitCount - digits.utf8.count)
-        return path.appending(Self.prefix + zeros + digits)
+        path.appending(Self.prefix + slot.rawValue.digits(Self.digitCount))
     }
 
     /// The path of a slot's snapshot while it is being written.
-    package func temporaryPath(of slot: Slot) -> FilePath {
-        path.appending((path(of: slot).lastComponent?.string ?? "") + SnapshotWriter.temporarySuffix)
-    }
+    package func temporaryPath(of slot: Slot) -> FilePath { SnapshotWriter.temporaryPath(of: path(of: slot)) }
 
     /// The slots of all finished snapshots, newest first. Does not read the files.
     package func slots() throws(SnapshotError) -> [Slot] {
@@ -52,10 +48,12 @@ package struct SnapshotDirectory: Sendable {
     @discardableResult
     package func keepNewest(_ count: Int, through newest: Slot = Slot(rawValue: .max)) throws(SnapshotError) -> [Slot] {
         let removed = Array(try slots().filter { $0 <= newest }.dropFirst(max(count, 1)))
-        for slot in removed {
-            do throws(FileError) { try fileSystem.removeGradually(path(of: slot)) } catch { throw SnapshotError(error) }
+        do throws(FileError) {
+            for slot in removed { try fileSystem.removeGradually(path(of: slot)) }
+            if !removed.isEmpty { try fileSystem.syncDirectory(path) }
+        } catch {
+            throw SnapshotError(error)
         }
-        if !removed.isEmpty { try syncDirectory() }
         return removed
     }
 
@@ -63,7 +61,7 @@ package struct SnapshotDirectory: Sendable {
     package func removeTemporaries() throws(SnapshotError) {
         for name in try names() where name.hasSuffix(SnapshotWriter.temporarySuffix) {
             guard Self.slot(of: String(name.dropLast(SnapshotWriter.temporarySuffix.count))) != nil else { continue }
-            try remove(path.appending(name))
+            do throws(FileError) { try fileSystem.remove(path.appending(name)) } catch { throw SnapshotError(error) }
         }
     }
 
@@ -76,13 +74,5 @@ package struct SnapshotDirectory: Sendable {
 
     private func names() throws(SnapshotError) -> [String] {
         do throws(FileError) { return try fileSystem.list(path) } catch { throw SnapshotError(error) }
-    }
-
-    private func remove(_ path: FilePath) throws(SnapshotError) {
-        do throws(FileError) { try fileSystem.remove(path) } catch { throw SnapshotError(error) }
-    }
-
-    private func syncDirectory() throws(SnapshotError) {
-        do throws(FileError) { try fileSystem.syncDirectory(path) } catch { throw SnapshotError(error) }
     }
 }

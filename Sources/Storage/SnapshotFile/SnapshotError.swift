@@ -71,16 +71,3 @@ extension SnapshotError.Kind {
         }
     }
 }
-
-/// A decoding error and its offset. The caller adds the file's path to make a `SnapshotError`.
-struct SnapshotFault: Error {
-    var kind: SnapshotError.Kind
-    var offset: UInt64
-    var field: String
-
-    init(_ kind: SnapshotError.Kind, _ offset: UInt64, _ field: String) {
-        self.kind = kind
-        self.offset = offset
-        self.field = field
-    }
-}

@@ -1,27 +1,19 @@
 internal import CoreTypes
+internal import SystemPackage
 
 /// The totals of a snapshot, stored in the last 96 bytes of the file. Only a finished snapshot has a footer.
 package struct SnapshotFooter: Equatable, Sendable {
-    package var blockCount: UInt64
+    package var blockCount: UInt64 = 0
     /// Bytes of all rows before compression.
-    package var rowByteCount: UInt64
+    package var rowByteCount: UInt64 = 0
     /// The size of all blocks in the file, including their headers.
-    package var storedByteCount: UInt64
+    package var storedByteCount: UInt64 = 0
     /// The digest of the tree in the snapshot. The caller of `SnapshotWriter.finish` computes it; this module only
     /// stores it.
-    package var digest: UInt64
+    package var digest: UInt64 = 0
     /// CRC-32C of the bytes of all rows before compression, one after another.
-    package var rowChecksum: UInt32
-    var rowCounts: [UInt64]
-
-    init() {
-        blockCount = 0
-        rowByteCount = 0
-        storedByteCount = 0
-        digest = 0
-        rowChecksum = 0
-        rowCounts = Array(repeating: 0, count: SnapshotSection.countMax)
-    }
+    package var rowChecksum: UInt32 = 0
+    var rowCounts = [UInt64](repeating: 0, count: SnapshotSection.countMax)
 
     /// Rows of one section.
     package func rowCount(_ section: SnapshotSection) -> UInt64 { section.index.map { rowCounts[$0] } ?? 0 }
@@ -61,16 +53,16 @@ package struct SnapshotFooter: Equatable, Sendable {
 
     /// Decodes a footer from the last bytes of a file. `start` is their file offset.
     static func read(
-        _ bytes: RawSpan, headerChecksum: UInt32, at start: UInt64
-    ) throws(SnapshotFault) -> SnapshotFooter {
+        _ bytes: RawSpan, headerChecksum: UInt32, at start: UInt64, in path: FilePath
+    ) throws(SnapshotError) -> SnapshotFooter {
         guard bytes.byteCount == SnapshotFormat.footerByteCount,
             bytes.integer(at: Offset.trailer) == SnapshotFormat.trailerMagic
-        else { throw SnapshotFault(.truncated, start + UInt64(Offset.trailer), "trailer magic") }
+        else { throw SnapshotError(.truncated, path, offset: start + UInt64(Offset.trailer), field: "trailer magic") }
         let checksum = crc32c(bytes.extracting(0..<Offset.checksum), continuing: headerChecksum)
         guard checksum == bytes.integer(at: Offset.checksum), bytes.integer(at: Offset.checksum + 4) == UInt32(0),
             bytes.integer(at: 0) == SnapshotFormat.footerMagic,
             bytes.integer(at: Offset.byteCount) == UInt32(SnapshotFormat.footerByteCount)
-        else { throw SnapshotFault(.damaged, start, "footer checksum") }
+        else { throw SnapshotError(.damaged, path, offset: start, field: "footer checksum") }
         var footer = SnapshotFooter()
         footer.blockCount = bytes.integer(at: Offset.blockCount)
         footer.rowByteCount = bytes.integer(at: Offset.rowByteCount)

@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import SystemPackage
 
 /// The first 128 bytes of a snapshot, which identify its origin and its slot.
 package struct SnapshotHeader: Equatable, Sendable {
@@ -35,10 +36,8 @@ extension SnapshotHeader {
         builder.append(littleEndian: SnapshotFormat.magic)
         builder.append(littleEndian: SnapshotFormat.version)
         builder.append(littleEndian: UInt32(SnapshotFormat.headerByteCount))
-        for identifier in [cluster.value, incarnation.value] {
-            builder.append(littleEndian: identifier.high)
-            builder.append(littleEndian: identifier.low)
-        }
+        builder.append(identifier: cluster.value)
+        builder.append(identifier: incarnation.value)
         builder.append(littleEndian: slot.rawValue)
         builder.append(littleEndian: zxid.rawValue)
         builder.append(littleEndian: time.rawValue)
@@ -62,25 +61,25 @@ extension SnapshotHeader {
     }
 
     /// Decodes a header, and returns it with its checksum.
-    static func read(_ bytes: RawSpan) throws(SnapshotFault) -> (SnapshotHeader, checksum: UInt32) {
+    static func read(_ bytes: RawSpan, in path: FilePath) throws(SnapshotError) -> (SnapshotHeader, checksum: UInt32) {
         guard bytes.byteCount >= SnapshotFormat.headerByteCount else {
-            throw SnapshotFault(.truncated, UInt64(bytes.byteCount), "header")
+            throw SnapshotError(.truncated, path, offset: UInt64(bytes.byteCount), field: "header")
         }
-        guard bytes.integer(at: 0) == SnapshotFormat.magic else { throw SnapshotFault(.notASnapshot, 0, "magic") }
+        guard bytes.integer(at: 0) == SnapshotFormat.magic else {
+            throw SnapshotError(.notASnapshot, path, offset: 0, field: "magic")
+        }
         // Check the version first, because a newer format may keep its checksum elsewhere.
         let version: UInt32 = bytes.integer(at: Offset.version)
         guard version <= SnapshotFormat.version else {
-            throw SnapshotFault(.newerVersion(version), UInt64(Offset.version), "version")
+            throw SnapshotError(.newerVersion(version), path, offset: UInt64(Offset.version), field: "version")
         }
         let checksum = crc32c(bytes.extracting(0..<Offset.checksum))
         guard version > 0, checksum == bytes.integer(at: Offset.checksum),
             bytes.integer(at: Offset.byteCount) == UInt32(SnapshotFormat.headerByteCount)
-        else { throw SnapshotFault(.damaged, 0, "header checksum") }
-        func identifier(_ offset: Int) -> Identifier128 {
-            Identifier128(high: bytes.integer(at: offset), low: bytes.integer(at: offset + 8))
-        }
+        else { throw SnapshotError(.damaged, path, offset: 0, field: "header checksum") }
         let header = SnapshotHeader(
-            cluster: ClusterID(identifier(Offset.cluster)), incarnation: Incarnation(identifier(Offset.incarnation)),
+            cluster: ClusterID(bytes.identifier(at: Offset.cluster)),
+            incarnation: Incarnation(bytes.identifier(at: Offset.incarnation)),
             slot: Slot(rawValue: bytes.integer(at: Offset.slot)), zxid: Zxid(rawValue: bytes.integer(at: Offset.zxid)),
             time: WallClockTime(rawValue: bytes.integer(at: Offset.time)),
             stateMachineVersion: bytes.integer(at: Offset.stateMachineVersion))

@@ -57,11 +57,7 @@ package final class SnapshotReader {
         let input = AlignedBuffer(byteCount: AlignedBuffer.alignment)
         self.input = input
         let headerCount = try Self.read(file, SnapshotFormat.headerByteCount, at: 0, into: input)
-        do throws(SnapshotFault) {
-            (header, headerChecksum) = try SnapshotHeader.read(input.bytes(0..<headerCount))
-        } catch {
-            throw SnapshotError(error.kind, path, offset: error.offset, field: error.field)
-        }
+        (header, headerChecksum) = try SnapshotHeader.read(input.bytes(0..<headerCount), in: path)
         guard fileByteCount >= UInt64(SnapshotFormat.headerByteCount + SnapshotFormat.footerByteCount) else {
             throw SnapshotError(.truncated, path, offset: fileByteCount, field: "footer")
         }
@@ -73,11 +69,8 @@ package final class SnapshotReader {
             let offset = fileByteCount - UInt64(SnapshotFormat.footerByteCount)
             let bytes = AlignedBuffer(byteCount: AlignedBuffer.alignment)
             let count = try Self.read(file, SnapshotFormat.footerByteCount, at: offset, into: bytes)
-            do throws(SnapshotFault) {
-                footer = try SnapshotFooter.read(bytes.bytes(0..<count), headerChecksum: headerChecksum, at: offset)
-            } catch {
-                throw SnapshotError(error.kind, path, offset: error.offset, field: error.field)
-            }
+            footer = try SnapshotFooter.read(
+                bytes.bytes(0..<count), headerChecksum: headerChecksum, at: offset, in: path)
         }
         availableByteCount = byteCount
     }
@@ -166,14 +159,9 @@ extension SnapshotReader {
         guard offset + UInt64(SnapshotFormat.blockHeaderByteCount) <= availableByteCount else { return false }
         try fill(SnapshotFormat.blockHeaderByteCount, at: offset)
         let input = input
-        let block: BlockHeader
-        do throws(SnapshotFault) {
-            block = try BlockHeader.read(
-                input.bytes(0..<SnapshotFormat.blockHeaderByteCount), headerChecksum: headerChecksum, number: number,
-                at: offset)
-        } catch {
-            throw SnapshotError(error.kind, path, offset: error.offset, field: error.field)
-        }
+        let block = try BlockHeader.read(
+            input.bytes(0..<SnapshotFormat.blockHeaderByteCount), headerChecksum: headerChecksum, number: number,
+            at: offset, in: path)
         let storedOffset = offset + UInt64(SnapshotFormat.blockHeaderByteCount)
         let storedCount = Int(block.storedByteCount)
         guard end - storedOffset >= UInt64(storedCount) else { throw damage("length of block \(number)") }
@@ -249,8 +237,7 @@ extension SnapshotReader {
         _ file: any File, _ count: Int, at offset: UInt64, into buffer: AlignedBuffer
     ) throws(SnapshotError) -> Int {
         do throws(FileError) {
-            var target = buffer.mutableBytes(0..<count)
-            return try file.read(into: &target, at: offset)
+            return try file.read(0..<count, of: buffer, at: offset)
         } catch {
             throw SnapshotError(error)
         }

@@ -70,7 +70,7 @@ package final class SnapshotWriter {
         }
     }
 
-    private static func temporaryPath(of path: FilePath) -> FilePath {
+    static func temporaryPath(of path: FilePath) -> FilePath {
         path.removingLastComponent().appending((path.lastComponent?.string ?? "") + temporarySuffix)
     }
 

@@ -61,14 +61,7 @@ final class StoreConversion {
         guard let slot = databases[name] == nil ? StoreDatabases.runNames.firstIndex(of: name) : nil else {
             return databases[name]
         }
-        if runs.isEmpty {
-            runs = try StoreError.ofLMDB { () throws(LMDBError) in
-                let transaction = try environment.beginWriting()
-                let made = try StoreDatabases.makeRuns(transaction)
-                try transaction.commit()
-                return made
-            }
-        }
+        if runs.isEmpty { runs = try StoreDatabases.makeRuns(in: environment) }
         return runs[slot]
     }
 

@@ -1,3 +1,4 @@
+internal import CoreTypes
 package import PosixIO
 internal import Synchronization
 package import SystemPackage
@@ -98,9 +99,7 @@ package final class StoreCrashCounter: Sendable {
 
     /// Ignores errors: a failed write only loses one count, which is no reason to stop serving.
     private func write(_ sum: Int) {
-        let digits = String(sum)
-        let text = String(repeating: "0", count: 3 - digits.utf8.count) + digits + "\n"
-        let bytes = Array(text.utf8)
+        let bytes = Array("\(sum.digits(3))\n".utf8)
         guard let file = try? fileSystem.open(path, [.write, .ensure]) else { return }
         try? file.write(unsafe bytes.span.bytes, at: 0)
     }

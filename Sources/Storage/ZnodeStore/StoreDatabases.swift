@@ -47,10 +47,14 @@ struct StoreDatabases: Sendable {
         return runs
     }
 
-    static func makeRuns(_ transaction: borrowing WriteTransaction) throws(LMDBError) -> [Database] {
-        var runs: [Database] = []
-        for name in runNames { runs.append(try transaction.makeDatabase(named: name)) }
-        return runs
+    static func makeRuns(in environment: Environment) throws(StoreError) -> [Database] {
+        try StoreError.ofLMDB { () throws(LMDBError) in
+            let transaction = try environment.beginWriting()
+            var runs: [Database] = []
+            for name in runNames { runs.append(try transaction.makeDatabase(named: name)) }
+            try transaction.commit()
+            return runs
+        }
     }
 
     subscript(name: String) -> Database? {

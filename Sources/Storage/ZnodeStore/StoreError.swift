@@ -100,7 +100,7 @@ extension StoreError {
     /// Wraps an LMDB error, and adds the key of the affected row.
     init(_ error: LMDBError, key: RawSpan) {
         self.init(error)
-        what += ", key \(hexadecimal(key))"
+        what += ", key \(key.hexadecimal)"
     }
 
     init(_ error: FileError) {
@@ -154,23 +154,11 @@ extension StoreError {
 extension StorageFault {
     /// A failure of LMDB while a key was read.
     init(_ error: LMDBError, _ database: String, key: RawSpan) {
-        self.init(
-            "\(error.operation): \(error.kind.text)", at: "\(error.path), \(database), key \(hexadecimal(key))",
-            remedy: StoreError.rebuildRemedy)
+        self.init("\(error.operation): \(error.kind.text)", error.path, database, key: key)
     }
 
     /// A corrupt row; `what` describes the corruption.
     init(_ what: String, _ path: String, _ database: String, key: RawSpan) {
-        self.init(what, at: "\(path), \(database), key \(hexadecimal(key))", remedy: StoreError.rebuildRemedy)
+        self.init(what, at: "\(path), \(database), key \(key.hexadecimal)", remedy: StoreError.rebuildRemedy)
     }
-}
-
-/// A key as text: hexadecimal, since names may hold anything.
-func hexadecimal(_ key: RawSpan) -> String {
-    var text = "0x"
-    for offset in 0..<key.byteCount {
-        let byte = key.byte(at: offset)
-        text += (byte < 16 ? "0" : "") + String(byte, radix: 16)
-    }
-    return text
 }

@@ -44,29 +44,23 @@ final class StoreFile: Sendable {
         try StoreError.ofLMDB { () throws(LMDBError) in try environment.beginWriting() }
     }
 
+    @_lifetime(borrow transaction)
+    func systemValue(_ key: RawSpan, _ transaction: borrowing ReadTransaction) throws(StoreError) -> RawSpan? {
+        do throws(LMDBError) { return try transaction.value(databases.system, key) } catch { throw StoreError(error) }
+    }
+
     /// Creates the run databases in a transaction of their own. A read transaction can use only the databases that were
     /// known when it began, and that includes every transaction that can see a run.
     func makeRunDatabases() throws(StoreError) {
         guard runDatabases.isEmpty else { return }
-        let made = try StoreError.ofLMDB { () throws(LMDBError) in
-            let transaction = try environment.beginWriting()
-            let made = try StoreDatabases.makeRuns(transaction)
-            try transaction.commit()
-            return made
-        }
+        let made = try StoreDatabases.makeRuns(in: environment)
         runs.withLock { $0.databases = made }
     }
 
     /// Returns the runs that a transaction sees, or nil if there are none.
     func runSet(_ transaction: borrowing ReadTransaction) throws(StoreError) -> RunSet? {
         let key = RunTable.key
-        let value: RawSpan?
-        do throws(LMDBError) {
-            value = unsafe try transaction.value(databases.system, key.span.bytes)
-        } catch {
-            throw StoreError(error)
-        }
-        guard let value else {
+        guard let value = unsafe try systemValue(key.span.bytes, transaction) else {
             runs.withLock { $0.cached = nil }
             return nil
         }

@@ -1,8 +1,5 @@
-package import CoreTypes
-
 /// The store's current state and counters, for status output and metrics.
 package struct StoreStatus: Sendable {
-    package var path = ""
     /// The size of all pages ever allocated, including free pages.
     package var usedByteCount = 0
     /// Address space reserved: the most the file can grow to.
@@ -18,19 +15,5 @@ package struct StoreStatus: Sendable {
     /// The age of the oldest read transaction. It has prevented page reuse for that long.
     package var oldestReaderNanoseconds: UInt64 = 0
     /// The last checkpoint that was written by this process.
-    package var last: WrittenCheckpoint?
-
-    package init() {}
-}
-
-/// A checkpoint that is durable.
-package struct WrittenCheckpoint: Equatable, Sendable {
-    package var slot: Slot
-    package var counts: CheckpointCounts
-    /// The time from the call until the checkpoint was durable.
-    package var nanoseconds: UInt64
-    /// The part of that time spent in the commit, which writes the pages and syncs twice.
-    package var commitNanoseconds: UInt64
-    /// The growth of the used part of the file.
-    package var grownByteCount: Int
+    package var last: CheckpointCounts?
 }

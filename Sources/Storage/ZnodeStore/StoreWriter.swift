@@ -30,7 +30,9 @@ final class StoreWriter: @unchecked Sendable {
 
     private var location: FilePath { StoreFiles.data(in: directory) }
 
-    func write(_ delta: Delta, allowsRuns: Bool, progress: (_ rowCount: Int) -> Bool) throws(StoreError) -> Written {
+    func write(_ delta: Delta, allowsRuns: Bool, progress: (_ rowCount: Int) -> Bool) throws(StoreError)
+        -> CheckpointCounts
+    {
         try syncDirectoryIfNeeded()
         let written = try CheckpointWriter.write(
             delta, to: file, allowsRuns: allowsRuns, upTo: .end, progress: progress)
@@ -47,8 +49,6 @@ final class StoreWriter: @unchecked Sendable {
         try? measure()
         return written
     }
-
-    typealias Written = (counts: CheckpointCounts, commitNanoseconds: UInt64)
 
     func perform(_ step: StoreStep) throws(StoreError) -> StoreWork {
         defer { try? measure() }

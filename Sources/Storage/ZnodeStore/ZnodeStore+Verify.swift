@@ -1,6 +1,6 @@
 package import CoreTypes
 internal import LMDB
-internal import PosixIO
+package import PosixIO
 import Synchronization
 package import SystemPackage
 internal import ZnodeTree
@@ -16,7 +16,6 @@ extension ZnodeStore {
     /// - Throws: if the verification cannot run or is cancelled. Corruption is returned in the report instead.
     @discardableResult
     package func verify(_ pace: VerifyPace = .init()) throws(StoreError) -> VerifyReport {
-        let start = MonotonicClock.nanoseconds
         let number = readers.enter()
         defer { readers.leave(number) }
         var report = VerifyReport()
@@ -33,10 +32,14 @@ extension ZnodeStore {
                 transaction = consume begun
                 return (writer.file, handle, meta)
             }
-            if pace.checksPages { try walkPages(handle, meta, pace, into: &report) }
+            if pace.checksPages {
+                _ = try PageAudit.run(handle, meta, visitRow: nil) {
+                    pace.afterStep?(VerifyProgress(byteCount: $1)) ?? true
+                }
+            }
             // Only now may LMDB read the file, because its pages are intact.
             if let begun = transaction.take() {
-                let verifier = RowVerifier(path: path, pace: pace, report: report)
+                let verifier = RowVerifier(path: path, pace: pace)
                 try verifier.run(StoreView(file, begun))
                 report = verifier.report
             }
@@ -44,21 +47,7 @@ extension ZnodeStore {
             guard error.provesCorruption else { throw error }
             report.findings.append(error)
         }
-        report.nanoseconds = MonotonicClock.nanoseconds - start
         return report
-    }
-
-    private func walkPages(
-        _ file: any File, _ meta: MetaPage, _ pace: VerifyPace, into report: inout VerifyReport
-    ) throws(StoreError) {
-        var progress = VerifyProgress()
-        let pages = try PageAudit.run(file, meta, visitRow: nil) { pageCount, byteCount in
-            progress.pageCount += pageCount
-            progress.byteCount = byteCount
-            return pace.afterStep?(progress) ?? true
-        }
-        report.usedPageCount = pages.usedPageCount
-        report.freePageCount = pages.freePageCount
     }
 
     /// Checks the pages of a store without opening it in LMDB, so that corruption cannot crash the process. For startup
@@ -66,16 +55,12 @@ extension ZnodeStore {
     ///
     /// Takes about 1 s per 2 GB in the page cache, plus the disk's time for uncached pages.
     ///
+    /// - Parameter byteCountMax: in a larger file, only LMDB's two meta pages are checked, unless the file is shorter
+    ///   than they claim and so may be truncated.
     /// - Throws: `.damaged` at the first page that is unreadable or unsafe for LMDB; `.notAStore` if the file does not
     ///   begin like a store.
-    package static func checkPages(in directory: FilePath) throws(StoreError) {
-        try checkPages(in: directory, byteCountMax: .max, RealFileSystem())
-    }
-
-    /// Checks all pages if the data file has at most `byteCountMax` bytes, or if it is shorter than its meta page
-    /// claims and so may be truncated. Otherwise checks only LMDB's two meta pages.
-    static func checkPages(
-        in directory: FilePath, byteCountMax: UInt64, _ fileSystem: any FileSystem
+    package static func checkPages(
+        in directory: FilePath, byteCountMax: UInt64 = .max, _ fileSystem: any FileSystem = RealFileSystem()
     ) throws(StoreError) {
         let data = StoreFiles.data(in: directory)
         let isThere = try StoreError.ofFiles { () throws(FileError) in try fileSystem.exists(data) }

@@ -30,7 +30,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         var shape: StoreShape
         var mergeStepCount: UInt64 = 0
         var compactionCount: UInt64 = 0
-        var last: WrittenCheckpoint?
+        var last: CheckpointCounts?
     }
 
     /// The current data file. A compaction replaces it.
@@ -120,12 +120,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         (try? fileSystem.exists(StoreFiles.data(in: directory))) ?? true
     }
 
-    package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try makeStoreReader() }
-
-    /// A reader of the last checkpoint.
-    package func makeStoreReader() throws(StorageFault) -> ZnodeStoreReader {
-        ZnodeStoreReader(self, try makeView())
-    }
+    package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { ZnodeStoreReader(self, try makeView()) }
 
     func makeView() throws(StorageFault) -> StoreView {
         do throws(StoreError) {

@@ -1,5 +1,6 @@
-import Consensus
 import CoreTypes
+
+@testable import Consensus
 
 /// Mutants that seed a bug between consensus and the network.
 extension Simulation {

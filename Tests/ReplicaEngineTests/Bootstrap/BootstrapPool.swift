@@ -1,6 +1,7 @@
 import Consensus
 import CoreTypes
-import ReplicaEngine
+
+@testable import ReplicaEngine
 
 /// Interns bootstrap states and records as small numbers, and memoizes each state's transitions. An explored state is
 /// then only a few numbers, and every transition is computed once.

@@ -156,13 +156,11 @@ package struct WatchDelivery: Hashable, Sendable {
 
 /// A position in a simulation run. Every event in the cluster has a unique step, so steps give the exact real-time
 /// order.
-package struct Step: RawRepresentable, Hashable, Comparable, Sendable {
+package struct Step: OrderedValue {
     package var rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Later than every step. It is the response step of an operation that was never answered.
     package static var never: Step { Step(rawValue: .max) }
-
-    package static func < (left: Step, right: Step) -> Bool { left.rawValue < right.rawValue }
 }

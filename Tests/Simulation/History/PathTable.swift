@@ -57,7 +57,7 @@ package struct PathTable: Sendable {
 }
 
 /// A path's number in one history's `PathTable`. Numbers from different histories are not comparable.
-package struct PathID: RawRepresentable, Hashable, Comparable, Sendable {
+package struct PathID: OrderedValue {
     package var rawValue: UInt32
 
     package init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -69,6 +69,4 @@ package struct PathID: RawRepresentable, Hashable, Comparable, Sendable {
 
     /// The index into arrays that have one element per path.
     var index: Int { Int(rawValue) }
-
-    package static func < (left: PathID, right: PathID) -> Bool { left.rawValue < right.rawValue }
 }

@@ -146,7 +146,7 @@ final class SimulatedReplica {
 
     /// The replica's entry in a server list.
     func entry(isObserver: Bool) -> ServerEntry {
-        ServerEntry(ConfiguredServer(replica: id, host: "h", peerPort: Int(id.rawValue), isObserver: isObserver))
+        ServerEntry(ConfiguredServer(id: ServerID(id), host: "h", peerPort: Int(id.rawValue), isObserver: isObserver))
     }
 
     /// Limits the disk so that only 8 KiB remain free.

@@ -146,15 +146,3 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
         return merged
     }
 }
-
-extension Array {
-    /// Finds the matching elements by binary search. They must follow all elements that do not match.
-    package func sortedSuffix(where matches: (Element) -> Bool) -> ArraySlice<Element> {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if matches(self[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return self[low...]
-    }
-}

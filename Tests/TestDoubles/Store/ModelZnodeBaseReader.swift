@@ -102,7 +102,6 @@ final class ModelZnodeBaseReader: ZnodeBaseReader {
     }
 
     private func fault(_ what: String, _ key: [UInt8]) -> StorageFault {
-        let digits = key.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-        return StorageFault(what, at: "model base, key 0x\(digits)", remedy: "rebuild the store")
+        unsafe StorageFault(what, at: "model base, key \(key.span.bytes.hexadecimal)", remedy: "rebuild the store")
     }
 }

@@ -30,8 +30,7 @@ enum ACLFixup {
     private static func isOpen(_ list: RawSpan) -> Bool {
         let open: StaticString =
             "\u{0}\u{0}\u{0}\u{1}\u{0}\u{0}\u{0}\u{1F}\u{0}\u{0}\u{0}\u{5}world\u{0}\u{0}\u{0}\u{6}anyone"
-        let bytes = unsafe RawSpan(_unsafeStart: UnsafeRawPointer(open.utf8Start), byteCount: open.utf8CodeUnitCount)
-        return list.equals(bytes)
+        return list.equals(open)
     }
 
     private static func fixedEntries(_ list: RawSpan, _ identities: RawSpan, _ version: UInt16) throws -> [ACLEntry] {

@@ -50,27 +50,17 @@ package enum AccessCheck {
     }
 
     /// Whether the connection has authenticated as the superuser.
-    static func isSuper(_ identities: RawSpan) -> Bool {
-        do {
-            var reader = try Identities.Reader(identities)
-            while let identity = try reader.next() {
-                if identity.scheme.equals("super") { return true }
-            }
-        } catch {
-            return false
-        }
-        return false
-    }
+    static func isSuper(_ identities: RawSpan) -> Bool { contains(identities, scheme: "super", id: nil) }
 
     /// Whether the connection has authenticated as the SASL user `super`. That user is not a superuser.
-    static func isSASLSuper(_ identities: RawSpan) -> Bool {
-        do {
-            var reader = try Identities.Reader(identities)
-            while let identity = try reader.next() {
-                if identity.scheme.equals("sasl"), identity.id.equals("super") { return true }
-            }
-        } catch {
-            return false
+    static func isSASLSuper(_ identities: RawSpan) -> Bool { contains(identities, scheme: "sasl", id: "super") }
+
+    @inline(__always)
+    private static func contains(_ identities: RawSpan, scheme: StaticString, id: StaticString?) -> Bool {
+        guard var reader = try? Identities.Reader(identities) else { return false }
+        while let identity = try? reader.next() {
+            if let id, !identity.id.equals(id) { continue }
+            if identity.scheme.equals(scheme) { return true }
         }
         return false
     }

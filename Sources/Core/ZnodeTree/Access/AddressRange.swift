@@ -46,7 +46,7 @@ struct AddressRange: Equatable {
     }
 
     private static func version6(_ text: String) -> [UInt8]? {
-        let halves = text.components(around: "::")
+        let halves = text.split(separator: "::", omittingEmptySubsequences: false)
         guard halves.count <= 2, let head = groups(halves[0]) else { return nil }
         if halves.count == 1 { return head.count == 16 ? head : nil }
         guard let tail = groups(halves[1]), head.count + tail.count <= 14 else { return nil }
@@ -54,7 +54,7 @@ struct AddressRange: Equatable {
     }
 
     /// Parses IPv6 groups such as `a:b:c` into bytes. Empty text gives no bytes.
-    private static func groups(_ text: String) -> [UInt8]? {
+    private static func groups(_ text: Substring) -> [UInt8]? {
         if text.isEmpty { return [] }
         var bytes: [UInt8] = []
         for part in text.split(separator: ":", omittingEmptySubsequences: false) {
@@ -66,18 +66,5 @@ struct AddressRange: Equatable {
             bytes.append(UInt8(value & 0xFF))
         }
         return bytes.count <= 16 ? bytes : nil
-    }
-}
-
-extension String {
-    /// The parts between occurrences of a separator, without Foundation.
-    fileprivate func components(around separator: String) -> [String] {
-        var parts: [String] = []
-        var rest = Substring(self)
-        while let range = rest.firstRange(of: separator) {
-            parts.append(String(rest[..<range.lowerBound]))
-            rest = rest[range.upperBound...]
-        }
-        return parts + [String(rest)]
     }
 }

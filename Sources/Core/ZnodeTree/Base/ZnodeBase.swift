@@ -119,7 +119,10 @@ package struct StorageFault: Error, Equatable, Sendable, CustomStringConvertible
     /// The action that the operator should take.
     package var remedy: String
 
-    package init(_ what: String, at location: String, remedy: String) {
+    package init(
+        _ what: String, at location: String,
+        remedy: String = "rebuild the store from the newest snapshot and the log: aviaryctl rebuild"
+    ) {
         self.what = what
         self.location = location
         self.remedy = remedy

@@ -88,20 +88,16 @@ package struct CommandError: Error, Equatable, Sendable, CustomStringConvertible
 package struct CommandReader: ~Escapable {
     private var reader: ByteReader
     /// The proposal's header.
-    package let header: ProposalHeader
+    package private(set) var header: ProposalHeader
     /// Commands not read yet.
     package private(set) var remaining: UInt32
 
     @_lifetime(copy proposal)
     package init(_ proposal: RawSpan) throws(CommandError) {
-        header = try ProposalHeader(proposal)
-        reader = ByteReader(proposal.extracting(droppingLast: header.trailerByteCount))
-        remaining = header.commandCount
-        do throws(ByteReader.EndOfBytes) {
-            _ = try reader.bytes(ProposalHeader.encodedByteCount)
-        } catch {
-            throw CommandError(.proposalTooShort, offset: error.offset)
-        }
+        let header = try ProposalHeader(proposal)
+        let commands = proposal.extracting(droppingLast: header.trailerByteCount)
+        try self.init(commands, from: ProposalHeader.encodedByteCount, count: header.commandCount)
+        self.header = header
     }
 
     /// Starts at the command at byte offset `start`.

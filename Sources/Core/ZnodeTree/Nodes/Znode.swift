@@ -16,14 +16,14 @@ package struct Znode: Equatable, Sendable {
     package var mtime: WallClockTime
     package var owner: ZnodeOwner
     /// The wrapping sum of `hash64(name)` over the children. A listing uses it to detect a missing row.
-    package var childNamesDigest: UInt64
+    package var childNamesDigest: UInt64 = 0
     /// How often the data was set.
-    package var version: Int32
+    package var version: Int32 = 0
     /// How many children were ever created: ZooKeeper's *stored* cversion, and the next sequence suffix.
-    package var createCount: Int32
+    package var createCount: Int32 = 0
     /// How often the ACL was set.
-    package var aversion: Int32
-    package var childCount: UInt32
+    package var aversion: Int32 = 0
+    package var childCount: UInt32 = 0
     /// The size of the data, or -1 for null, which is distinct from empty data.
     package var dataByteCount: Int32
 
@@ -38,11 +38,6 @@ package struct Znode: Equatable, Sendable {
         ctime = time
         mtime = time
         self.owner = owner
-        childNamesDigest = 0
-        version = 0
-        createCount = 0
-        aversion = 0
-        childCount = 0
         self.dataByteCount = dataByteCount
     }
 
@@ -73,7 +68,7 @@ package struct Znode: Equatable, Sendable {
 ///
 /// A znode that is deleted and created again gets a new ID, so a key (parent ID, name) always refers to the same
 /// parent.
-package struct NodeID: RawRepresentable, Hashable, Comparable, Sendable {
+package struct NodeID: OrderedValue {
     package var rawValue: UInt64
 
     @inlinable
@@ -86,7 +81,4 @@ package struct NodeID: RawRepresentable, Hashable, Comparable, Sendable {
     /// The root of every tree.
     @inlinable
     package static var root: NodeID { NodeID(rawValue: 1) }
-
-    @inlinable
-    package static func < (left: NodeID, right: NodeID) -> Bool { left.rawValue < right.rawValue }
 }

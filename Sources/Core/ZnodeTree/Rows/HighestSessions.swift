@@ -24,17 +24,11 @@ package struct HighestSessions: Equatable, Sendable {
     /// Records that a session was opened, keeping the IDs sorted.
     mutating func note(_ session: SessionID) {
         let replica = session.rawValue >> 56
-        for index in ids.indices {
-            if ids[index] >> 56 == replica {
-                ids[index] = max(ids[index], session.rawValue)
-                return
-            }
-            if ids[index] >> 56 > replica {
-                ids.insert(session.rawValue, at: index)
-                return
-            }
+        if let index = ids.firstIndex(where: { $0 >> 56 == replica }) {
+            ids[index] = max(ids[index], session.rawValue)
+        } else {
+            ids.insert(session.rawValue, at: ids.count { $0 < session.rawValue })
         }
-        ids.append(session.rawValue)
     }
 
     func encode(into builder: ByteBuilder) {
@@ -43,15 +37,9 @@ package struct HighestSessions: Equatable, Sendable {
     }
 
     @_lifetime(reader: copy reader)
-    init(from reader: inout ByteReader) throws(RowError) {
-        do {
-            let count: UInt32 = try reader.integer()
-            guard count <= 256 else { throw RowError(.field(.init("highestSessions"))) }
-            for _ in 0..<count { ids.append(try reader.integer()) }
-        } catch let error as RowError {
-            throw error
-        } catch {
-            throw RowError(.byteCount)
-        }
+    init(from reader: inout ByteReader) throws {
+        let count: UInt32 = try reader.integer()
+        guard count <= 256 else { throw RowError(.field("highestSessions")) }
+        for _ in 0..<count { ids.append(try reader.integer()) }
     }
 }

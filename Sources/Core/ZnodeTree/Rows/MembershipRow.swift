@@ -11,14 +11,9 @@ package struct MembershipRow: Equatable, Sendable {
     /// The slot at which `newest` takes effect. It may be later than the applied slot.
     package var firstSlot: Slot
     package var newest: [UInt8]
+}
 
-    package init(previousFirstSlot: Slot, previous: [UInt8], firstSlot: Slot, newest: [UInt8]) {
-        self.previousFirstSlot = previousFirstSlot
-        self.previous = previous
-        self.firstSlot = firstSlot
-        self.newest = newest
-    }
-
+extension MembershipRow {
     /// Appends the encoded row, without the checksum that precedes it in the store.
     func encode(into builder: ByteBuilder) {
         builder.append(littleEndian: previousFirstSlot.rawValue)

@@ -63,12 +63,12 @@ package struct MetaRow: Equatable, Sendable {
                 throw RowError(.layout(UInt8(truncatingIfNeeded: version)))
             }
             let flags: UInt16 = try reader.integer()
-            guard flags < 16 else { throw RowError(.field(.init("flags"))) }
+            guard flags < 16 else { throw RowError(.field("flags")) }
             hasMembership = flags & 1 != 0
             aclState.isSkipping = flags & 2 != 0
             aclState.startedSkipping = flags & 4 != 0
             let versionsSinceFirst: UInt16 = try reader.integer()
-            guard versionsSinceFirst < .max else { throw RowError(.field(.init("commandVersion"))) }
+            guard versionsSinceFirst < .max else { throw RowError(.field("commandVersion")) }
             commandVersion = versionsSinceFirst + 1
             appliedSlot = Slot(rawValue: try reader.integer())
             lastZxid = Zxid(rawValue: try reader.integer())
@@ -96,10 +96,7 @@ package struct MetaRow: Equatable, Sendable {
     /// - Throws: `StorageFault` if the row is corrupt or was written by a newer version.
     package static func read(from reader: any ZnodeBaseReader) throws(StorageFault) -> MetaRow? {
         var found: MetaRow?
-        try reader.forEachSystemRow(prefix: SystemKey.meta) { key, value throws(StorageFault) in
-            guard let payload = SystemRow.payload(key: key, value: value) else {
-                throw StorageFault.systemRow("the checksum does not match", key: key)
-            }
+        try reader.forEachRow(SystemKey.meta) { key, _, payload throws(StorageFault) in
             do throws(RowError) {
                 found = try MetaRow(payload: payload)
             } catch {
@@ -113,14 +110,7 @@ package struct MetaRow: Equatable, Sendable {
 extension StorageFault {
     /// The fault for a corrupt system row.
     static func systemRow(_ what: String, key: RawSpan) -> StorageFault {
-        var digits = ""
-        for offset in 0..<key.byteCount {
-            let byte = key.byte(at: offset)
-            digits += (byte < 16 ? "0" : "") + String(byte, radix: 16)
-        }
-        return StorageFault(
-            "system row: \(what)", at: "the store's system rows, key 0x\(digits)",
-            remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
+        StorageFault("system row: \(what)", at: "the store's system rows, key \(key.hexadecimal)")
     }
 }
 
@@ -137,9 +127,4 @@ package struct TreeDigest: Hashable, Sendable {
     package var sessions: UInt64 = 0
 
     package init() {}
-
-    package init(znodes: UInt64, sessions: UInt64) {
-        self.znodes = znodes
-        self.sessions = sessions
-    }
 }

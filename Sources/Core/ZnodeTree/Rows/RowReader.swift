@@ -33,7 +33,7 @@ struct RowReader: ~Escapable {
         var shift: UInt64 = 0
         while true {
             let next = try byte()
-            if shift == 63, next > 1 { throw RowError(.field(.init("varint"))) }
+            if shift == 63, next > 1 { throw RowError(.field("varint")) }
             value |= UInt64(next & 0x7F) << shift
             if next & 0x80 == 0 { return value }
             shift += 7
@@ -48,14 +48,14 @@ struct RowReader: ~Escapable {
 
     @_lifetime(self: copy self)
     mutating func zigzag32(_ name: StaticString) throws(RowError) -> Int32 {
-        guard let value = Int32(exactly: try zigzag()) else { throw RowError(.field(.init(name))) }
+        guard let value = Int32(exactly: try zigzag()) else { throw RowError(.field(name.description)) }
         return value
     }
 
     @_lifetime(self: copy self)
     mutating func count(_ name: StaticString, max: Int) throws(RowError) -> Int {
         let value = try varint()
-        guard value <= UInt64(max) else { throw RowError(.field(.init(name))) }
+        guard value <= UInt64(max) else { throw RowError(.field(name.description)) }
         return Int(value)
     }
 
@@ -77,16 +77,9 @@ package struct RowError: Error, Equatable, Sendable, CustomStringConvertible {
         /// The row ends within a field, or has bytes after its last field.
         case byteCount
         /// A field has an invalid value.
-        case field(StaticName)
+        case field(String)
         /// The row was written by a newer version.
         case layout(UInt8)
-    }
-
-    /// A field name that is `Equatable`, unlike `StaticString`.
-    package struct StaticName: Equatable, Sendable, CustomStringConvertible {
-        package let description: String
-
-        package init(_ name: StaticString) { description = "\(name)" }
     }
 
     package var reason: Reason

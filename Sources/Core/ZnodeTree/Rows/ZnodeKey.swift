@@ -27,15 +27,10 @@ package enum ZnodeKey {
             && (keyName.byte(at: hashedPrefixByteCount)) == UInt8(ascii: "/")
     }
 
-    /// Appends the key form of a name that is too long for a key: a prefix of the name, "/" and a 16-byte hash.
-    package static func appendHashedForm(of name: RawSpan, to builder: ByteBuilder) {
-        KeyName.appendHashedForm(of: name, to: builder)
-    }
-
     /// Appends a name in its key form: unchanged, or hashed if it is long.
     package static func appendKeyName(of name: RawSpan, to builder: ByteBuilder) {
         if isHashed(nameByteCount: name.byteCount) {
-            appendHashedForm(of: name, to: builder)
+            KeyName.appendHashedForm(of: name, to: builder)
         } else {
             builder.append(name)
         }

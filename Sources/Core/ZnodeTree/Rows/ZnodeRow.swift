@@ -162,19 +162,19 @@ extension ZnodeRow {
         }
         if flags.contains(.acl) {
             let count = try reader.count("ACL", max: Int(Int32.max))
-            if count == 0 { throw RowError(.field(.init("ACL"))) }
+            if count == 0 { throw RowError(.field("ACL")) }
             buffer.setACL(try reader.bytes(count))
         }
         if flags.contains(.nullData) {
             buffer.node.dataByteCount = -1
         } else if flags.contains(.largeData) {
             let count = try reader.count("data", max: Int(Int32.max))
-            guard isLarge(dataByteCount: count) else { throw RowError(.field(.init("data"))) }
+            guard isLarge(dataByteCount: count) else { throw RowError(.field("data")) }
             buffer.node.dataByteCount = Int32(count)
             buffer.dataHash = try reader.fixed()
             buffer.isDataLeftOut = true
         } else {
-            guard !isLarge(dataByteCount: reader.remaining) else { throw RowError(.field(.init("data"))) }
+            guard !isLarge(dataByteCount: reader.remaining) else { throw RowError(.field("data")) }
             buffer.node.dataByteCount = Int32(reader.remaining)
             buffer.setData(try reader.bytes(reader.remaining))
         }
@@ -210,7 +210,7 @@ extension ZnodeRow {
         let layout = try reader.byte()
         guard layout == ZnodeRow.layout else { throw RowError(.layout(layout)) }
         let flags = Flags(rawValue: try reader.byte())
-        if flags.contains(.nullData), flags.contains(.largeData) { throw RowError(.field(.init("flags"))) }
+        if flags.contains(.nullData), flags.contains(.largeData) { throw RowError(.field("flags")) }
         node.id = NodeID(rawValue: try reader.varint())
         node.czxid = Zxid(rawValue: try reader.varint())
         node.ctime = WallClockTime(rawValue: try reader.zigzag())

@@ -11,28 +11,17 @@ package struct Session: Equatable, Sendable {
     /// The replica to which the client is connected.
     package var replica: ReplicaID
     /// Whether the session belongs to an embedding process. Such a session ends with the process and never times out.
-    package var isHidden: Bool
+    package var isHidden = false
     /// The attachment that holds the session. Only commands from this attachment are executed.
     package var attachment: AttachmentID
     /// The sequence number that the next command must have. It is 1 after attaching.
-    package var nextSequence: UInt64
+    package var nextSequence: UInt64 = 1
 
     /// The payload size of a session row.
     static let rowByteCount = 40
+}
 
-    package init(
-        id: SessionID, password: SessionPassword, timeoutMilliseconds: UInt32, replica: ReplicaID,
-        isHidden: Bool = false, attachment: AttachmentID, nextSequence: UInt64 = 1
-    ) {
-        self.id = id
-        self.password = password
-        self.timeoutMilliseconds = timeoutMilliseconds
-        self.replica = replica
-        self.isHidden = isHidden
-        self.attachment = attachment
-        self.nextSequence = nextSequence
-    }
-
+extension Session {
     /// Appends the payload of the session's row.
     func encode(into builder: ByteBuilder) {
         builder.append(littleEndian: replica.rawValue)

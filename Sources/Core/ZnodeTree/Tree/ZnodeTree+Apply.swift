@@ -156,7 +156,6 @@ extension ZnodeTree {
         let context = CommandContext(
             zxid: meta.lastZxid.next, session: session.id, commandIndex: commandIndex, identities: identities,
             enforcesQuotas: enforcesQuotas)
-        var error = ErrorCode.ok
         effort = CommandEffort()
         large.trial.isRunning = large.isStepwise
         defer { large.trial.isRunning = false }
@@ -173,8 +172,7 @@ extension ZnodeTree {
         }
         invariant(!large.trial.needsSteps, "a command took effect without the steps that it has requested")
         settleOwners()
-        error = .ok
-        finish(header, index, commandIndex, error: error, output)
+        finish(header, index, commandIndex, error: .ok, output)
     }
 
     private mutating func finish(

@@ -12,6 +12,16 @@ extension ZnodeTree {
         markStale(index)
     }
 
+    /// Replaces a znode's data. The caller updates its versions and times.
+    @inline(__always)
+    mutating func replaceData(of index: DeltaIndex, with data: RawSpan, isNull: Bool = false) {
+        willChange(index)
+        meta.approximateByteCount &-= UInt64(max(active[index].node.dataByteCount, 0))
+        meta.approximateByteCount &+= UInt64(data.byteCount)
+        active.setData(index, data, isInPlaceAllowed: undo == nil)
+        active[index].node.dataByteCount = isNull ? -1 : Int32(data.byteCount)
+    }
+
     /// Saves an entry in the undo log if a multi is in progress.
     private mutating func keep(_ index: DeltaIndex) {
         // Only the oldest value matters, and consecutive operations often change the same parent.

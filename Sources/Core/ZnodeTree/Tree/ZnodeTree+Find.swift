@@ -71,7 +71,7 @@ extension ZnodeTree {
         }
         let key = longName
         key.removeAll()
-        ZnodeKey.appendHashedForm(of: name, to: key)
+        KeyName.appendHashedForm(of: name, to: key)
         let found = try look(parent, keyName: key.bytes, nameHash: hash64(key.bytes), wantsData)
         guard let found, name.equals(found.name) else { return nil }
         return found
@@ -130,9 +130,7 @@ extension ZnodeTree {
         let buffer = buffer
         guard try reader.read(parent: parent, keyName: keyName, includingLargeData: wantsData, into: buffer) else {
             if above == nil { return nil }
-            throw StorageFault(
-                "large data is missing", at: "the store's row of a child of \(parent.rawValue)",
-                remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
+            throw StorageFault("large data is missing", at: "the store's row of a child of \(parent.rawValue)")
         }
         if isHidden(buffer.node) { return nil }
         let data = unsafe ByteRun(buffer.data)
@@ -238,7 +236,7 @@ extension ZnodeTree {
             return NameKey(keyName: name, hash: hash, longName: RawSpan(), fullHash: hash)
         }
         longName.removeAll()
-        ZnodeKey.appendHashedForm(of: name, to: longName)
+        KeyName.appendHashedForm(of: name, to: longName)
         let keyName = unsafe _overrideLifetime(longName.bytes, copying: name)
         return NameKey(keyName: keyName, hash: hash64(keyName), longName: name, fullHash: hash)
     }

@@ -76,8 +76,7 @@ extension ZnodeTree {
             throw StorageFault(
                 "found \(found.0) sessions, \(found.1) ephemerals and \(found.2) container or TTL znodes, but expected "
                     + "\(meta.sessionCount), \(meta.ephemeralCount) and \(meta.reapableCount)",
-                at: "the store's system rows",
-                remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
+                at: "the store's system rows")
         }
     }
 }

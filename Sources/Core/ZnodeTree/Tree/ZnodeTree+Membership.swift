@@ -49,8 +49,7 @@ extension ZnodeTree {
         guard meta.hasMembership == (storedMembership != nil) else {
             throw StorageFault(
                 "the membership row \(meta.hasMembership ? "is missing" : "does not belong to the checkpoint")",
-                at: "the store's system rows",
-                remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
+                at: "the store's system rows")
         }
     }
 }

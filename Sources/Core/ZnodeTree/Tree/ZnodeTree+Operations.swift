@@ -31,17 +31,12 @@ extension ZnodeTree {
         if isServerListPath(request.path) { throw .refused(.badArguments) }
         let data: RawSpan
         if let given = request.data { data = given } else { data = RawSpan() }
-        let isNull = request.data == nil
         let change = QuotaUsage(byteCount: Int64(data.byteCount) - Int64(max(active[index].node.dataByteCount, 0)))
         let quotas = try quotas(over: request.path)
         try check(quotas, request.path, adding: change, context: context, output)
         try checkVersion(request.version, active[index].node.version)
         count(change, at: request.path, for: quotas)
-        willChange(index)
-        meta.approximateByteCount &-= UInt64(max(active[index].node.dataByteCount, 0))
-        meta.approximateByteCount &+= UInt64(data.byteCount)
-        active.setData(index, data, isInPlaceAllowed: undo == nil)
-        active[index].node.dataByteCount = isNull ? -1 : Int32(data.byteCount)
+        replaceData(of: index, with: data, isNull: request.data == nil)
         active[index].node.version = ZnodeTree.nextVersion(active[index].node.version)
         active[index].node.mzxid = context.zxid
         active[index].node.mtime = meta.lastTime

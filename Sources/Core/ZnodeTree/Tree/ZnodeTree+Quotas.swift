@@ -168,11 +168,7 @@ extension ZnodeTree {
 
     mutating func setUsage(_ usage: QuotaUsage, in stats: DeltaIndex) {
         let text = usage.text
-        willChange(stats)
-        meta.approximateByteCount &-= UInt64(max(active[stats].node.dataByteCount, 0))
-        meta.approximateByteCount &+= UInt64(text.count)
-        unsafe active.setData(stats, text.span.bytes, isInPlaceAllowed: undo == nil)
-        active[stats].node.dataByteCount = Int32(text.count)
+        unsafe replaceData(of: stats, with: text.span.bytes)
     }
 
     // MARK: Recounting

@@ -82,11 +82,7 @@ extension ZnodeTree {
     }
 
     private mutating func put(_ data: [UInt8], version: Int32, at index: DeltaIndex) {
-        willChange(index)
-        meta.approximateByteCount &-= UInt64(max(active[index].node.dataByteCount, 0))
-        meta.approximateByteCount &+= UInt64(data.count)
-        unsafe active.setData(index, data.span.bytes, isInPlaceAllowed: undo == nil)
-        active[index].node.dataByteCount = Int32(data.count)
+        unsafe replaceData(of: index, with: data.span.bytes)
         active[index].node.version = version
     }
 

@@ -89,16 +89,22 @@ extension ZnodeTree {
     mutating func reap(_ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput) throws(StorageFault) {
         guard body.byteCount > 8 else { return }
         let number = body.integer(at: 0, UInt64.self)
-        let path = [UInt8](copying: body.extracting(8..<body.byteCount))
-        guard let index = try find(path) else { return }
-        let node = active[index].node
-        guard node.id.rawValue == number, let payload = reapables.path(of: node.id),
-            ZnodeTree.isReapable(
-                node, ReapableRow(payload: payload), now: meta.ttlClock?.time ?? meta.lastTime.rawValue)
-        else { return }
-        guard let doomed = try doomed(path, index) else { return }
-        delete([doomed], zxid: takeZxid(output), commandIndex, output)
-        settleOwners()
+        let path = body.extracting(droppingFirst: 8)
+        do throws(TreeFailure) {
+            guard let index = try existing(path), let parts = PathParts(path), let parent = try existing(parts.parent)
+            else { return }
+            let (node, now) = (active[index].node, meta.ttlClock?.time ?? meta.lastTime.rawValue)
+            guard node.id.rawValue == number, let payload = reapables.path(of: node.id),
+                ZnodeTree.isReapable(node, ReapableRow(payload: payload), now: now)
+            else { return }
+            let doomed = DoomedZnode(
+                path: [UInt8](copying: path), parentByteCount: parts.parent.byteCount, index: index, parent: parent,
+                quotas: try quotas(over: path))
+            delete([doomed], zxid: takeZxid(output), commandIndex, output)
+            settleOwners()
+        } catch {
+            if case .fault(let fault) = error { throw fault }
+        }
     }
 
     /// Scans `placeCount` positions of the table of containers and TTL znodes, starting at `place`. Returns the znodes
@@ -191,39 +197,10 @@ extension ZnodeTree {
         return try existing(path)
     }
 
-    /// Copies the znode at `path` and its parent into the active delta. Returns the znode's entry, or nil if it does
-    /// not exist. The path must be well formed.
-    @discardableResult
-    private mutating func find(_ path: [UInt8]) throws(StorageFault) -> DeltaIndex? {
-        do throws(TreeFailure) {
-            let index = unsafe try existing(path.span.bytes)
-            if let parts = unsafe PathParts(path.span.bytes) { _ = try existing(parts.parent) }
-            return index
-        } catch {
-            if case .fault(let fault) = error { throw fault }
-            return nil
-        }
-    }
-
     static func missingEphemeral(_ node: NodeID, of session: SessionID) -> StorageFault {
         StorageFault(
             "ephemeral znode \(node.rawValue) of session 0x\(String(session.rawValue, radix: 16)) is missing",
-            at: "the store's rows of znodes",
-            remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
-    }
-
-    /// Collects the parent and the quotas that deleting a znode affects.
-    private mutating func doomed(_ path: [UInt8], _ index: DeltaIndex) throws(StorageFault) -> DoomedZnode? {
-        guard let parts = unsafe PathParts(path.span.bytes) else { return nil }
-        do throws(TreeFailure) {
-            guard let parent = try existing(parts.parent) else { return nil }
-            return DoomedZnode(
-                path: path, parentByteCount: parts.parent.byteCount, index: index, parent: parent,
-                quotas: unsafe try quotas(over: path.span.bytes))
-        } catch {
-            if case .fault(let fault) = error { throw fault }
-            return nil
-        }
+            at: "the store's rows of znodes")
     }
 
     mutating func markDirty(_ index: Int) {

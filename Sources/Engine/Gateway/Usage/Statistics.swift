@@ -104,8 +104,7 @@ package struct LatencySummary: Sendable {
         guard count > 0 else { return "0.0" }
         // Rounded to 1/10 000 of a millisecond.
         let parts = (sumNanoseconds / count + 50) / 100
-        var fraction = String(parts % 10_000)
-        fraction = String(repeating: "0", count: 4 - fraction.count) + fraction
+        var fraction = (parts % 10_000).digits(4)
         while fraction.count > 1, fraction.last == "0" { fraction.removeLast() }
         return "\(parts / 10_000).\(fraction)"
     }

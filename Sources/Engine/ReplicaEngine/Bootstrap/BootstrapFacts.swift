@@ -27,20 +27,20 @@ package struct BootstrapFacts: Hashable, Sendable {
 
     private static let version: UInt8 = 1
     private static let versionWithBase: UInt8 = 2
-    private static let baseByteCount = 24
+}
 
-    package init(configuredVoters: [ReplicaID], founding: BootstrapRecord?, base: RestoredBase? = nil) {
-        self.configuredVoters = configuredVoters
-        self.founding = founding
-        self.base = base
-    }
-
+extension BootstrapFacts {
     /// The bytes that `init(_:)` reads.
     package var bytes: [UInt8] {
         invariant(configuredVoters.count <= UInt8.max, "\(configuredVoters.count) voters")
-        let version = base == nil ? BootstrapFacts.version : BootstrapFacts.versionWithBase
-        return [version, UInt8(configuredVoters.count)] + configuredVoters.map(\.rawValue)
-            + (base.map { BootstrapFacts.bytes(BootstrapFacts.masked($0)) } ?? []) + (founding?.bytes ?? [])
+        let builder = ByteBuilder()
+        builder.append(littleEndian: base == nil ? Self.version : Self.versionWithBase)
+        builder.append(littleEndian: UInt8(configuredVoters.count))
+        for voter in configuredVoters { builder.append(littleEndian: voter.rawValue) }
+        if let base = base.map(Self.masked) {
+            for field in [base.slot.rawValue, base.zxid.rawValue, base.digest] { builder.append(littleEndian: field) }
+        }
+        return [UInt8](copying: builder.bytes) + (founding?.bytes ?? [])
     }
 
     /// Inverts the digest of a base that needs a `RestoreEpoch`, for sending and again after receiving. Releases 0.1 and
@@ -49,39 +49,24 @@ package struct BootstrapFacts: Hashable, Sendable {
         RestoredBase(slot: base.slot, zxid: base.zxid, digest: base.needsEpoch ? ~base.digest : base.digest)
     }
 
-    private static func bytes(_ base: RestoredBase) -> [UInt8] {
-        let builder = ByteBuilder()
-        for field in [base.slot.rawValue, base.zxid.rawValue, base.digest] { builder.append(littleEndian: field) }
-        return [UInt8](copying: builder.bytes)
-    }
-
     /// Decodes the output of `bytes`.
     ///
     /// - Throws: `BootstrapDecodingError` for any other bytes.
     package init(_ bytes: [UInt8]) throws(BootstrapDecodingError) {
-        guard bytes.count >= 2, (BootstrapFacts.version...BootstrapFacts.versionWithBase).contains(bytes[0]) else {
-            throw BootstrapDecodingError()
-        }
-        let count = Int(bytes[1])
-        let baseByteCount = bytes[0] == BootstrapFacts.versionWithBase ? BootstrapFacts.baseByteCount : 0
-        guard bytes.count >= 2 + count + baseByteCount else { throw BootstrapDecodingError() }
-        let voters = bytes[2..<(2 + count)].map { ReplicaID(rawValue: $0) }
-        guard zip(voters, voters.dropFirst()).allSatisfy({ $0 < $1 }) else { throw BootstrapDecodingError() }
-        let rest = Array(bytes[(2 + count + baseByteCount)...])
-        let base =
-            baseByteCount == 0 ? nil : BootstrapFacts.masked(try BootstrapFacts.base(Array(bytes[(2 + count)...])))
-        self.init(configuredVoters: voters, founding: rest.isEmpty ? nil : try BootstrapRecord(rest), base: base)
-    }
-
-    private static func base(_ bytes: [UInt8]) throws(BootstrapDecodingError) -> RestoredBase {
         var reader = unsafe ByteReader(bytes.span.bytes)
-        do throws(ByteReader.EndOfBytes) {
-            return RestoredBase(
-                slot: Slot(rawValue: try reader.integer()), zxid: Zxid(rawValue: try reader.integer()),
-                digest: try reader.integer())
-        } catch {
-            throw BootstrapDecodingError()
+        guard let version = try? reader.integer(UInt8.self), (Self.version...Self.versionWithBase).contains(version),
+            let count = try? reader.integer(UInt8.self), let voters = try? [UInt8](copying: reader.bytes(Int(count))),
+            zip(voters, voters.dropFirst()).allSatisfy({ $0 < $1 })
+        else { throw BootstrapDecodingError() }
+        configuredVoters = voters.map { ReplicaID(rawValue: $0) }
+        if version == Self.versionWithBase {
+            let sent = try? RestoredBase(
+                slot: Slot(rawValue: reader.integer()), zxid: Zxid(rawValue: reader.integer()), digest: reader.integer()
+            )
+            guard let sent else { throw BootstrapDecodingError() }
+            base = Self.masked(sent)
         }
+        if reader.remaining > 0 { founding = try BootstrapRecord(Array(bytes.suffix(reader.remaining))) }
     }
 }
 

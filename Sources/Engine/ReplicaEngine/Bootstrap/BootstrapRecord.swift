@@ -37,8 +37,7 @@ package struct BootstrapRecord: Hashable, Sendable {
         let builder = ByteBuilder()
         let ids = serverIDs.extended
         builder.append(littleEndian: ids.isEmpty ? BootstrapRecord.version : BootstrapRecord.versionWithServerIDs)
-        builder.append(littleEndian: cluster.value.high)
-        builder.append(littleEndian: cluster.value.low)
+        builder.append(identifier: cluster.value)
         if !ids.isEmpty { builder.append(littleEndian: UInt8(ids.count)) }
         for id in ids { builder.append(littleEndian: UInt64(id.rawValue)) }
         return unsafe builder.bytes.withUnsafeBytes { unsafe [UInt8]($0) } + MembershipCodec.encode(membership)
@@ -88,6 +87,4 @@ package struct BootstrapRecord: Hashable, Sendable {
 }
 
 /// The bytes of a bootstrap record or of a peer's facts are truncated, corrupt, or of an unknown version.
-package struct BootstrapDecodingError: Error, Equatable, Sendable {
-    package init() {}
-}
+package struct BootstrapDecodingError: Error, Equatable, Sendable {}

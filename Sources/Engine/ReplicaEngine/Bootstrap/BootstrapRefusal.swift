@@ -28,14 +28,7 @@ package enum BootstrapRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     case otherServerID(configured: ServerID, founded: ServerID)
 
     /// True if this replica must stop. False if it should close the connection to the peer and reconnect later.
-    package var isFatal: Bool {
-        switch self {
-        case .votersMismatch, .restoredOutsideCluster, .standaloneOutsideCluster, .bothStandalone, .soleVoterIsEmpty:
-            true
-        case .otherServerID: true
-        case .peerVotersMismatch, .otherCluster, .otherBase, .sameReplica, .notConfigured: false
-        }
-    }
+    package var isFatal: Bool { peer == nil }
 
     /// The mismatched peer; nil if the problem is with this replica.
     package var peer: ReplicaID? {

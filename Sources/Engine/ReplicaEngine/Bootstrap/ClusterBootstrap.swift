@@ -212,6 +212,8 @@ package struct ClusterBootstrap: Hashable, Sendable {
     private mutating func validate(_ index: Int, _ effects: inout [BootstrapEffect]) {
         guard let facts = peers[index].facts else { return }
         let peer = peers[index].identity.replica
+        let otherVoters = BootstrapRefusal.peerVotersMismatch(
+            peer: peer, own: configured.voters, theirs: facts.configuredVoters)
         switch phase {
         case .refused, .persisting: break
         case .founded(let record):
@@ -220,7 +222,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
             } else if facts.founding == nil, facts.configuredVoters != configured.voters, !isListed,
                 record.membership.index(of: peer) != nil
             {
-                rejectVoters(index, facts.configuredVoters, &effects)
+                reject(index, otherVoters, &effects)
             }
         case .waiting, .alone:
             if let record = facts.founding {
@@ -228,7 +230,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
                 guard configured.voters.contains(peer) else { break }
                 take(record, toldWith: facts.configuredVoters, &effects)
             } else if facts.configuredVoters != configured.voters {
-                rejectVoters(index, facts.configuredVoters, &effects)
+                reject(index, otherVoters, &effects)
             } else if facts.base != base {
                 reject(index, .otherBase(peer: peer, own: base, theirs: facts.base), &effects)
             }
@@ -326,13 +328,6 @@ package struct ClusterBootstrap: Hashable, Sendable {
     private mutating func reject(_ index: Int, _ refusal: BootstrapRefusal, _ effects: inout [BootstrapEffect]) {
         peers[index].facts = nil
         effects.append(.refuse(refusal))
-    }
-
-    private mutating func rejectVoters(
-        _ index: Int, _ theirs: [ReplicaID], _ effects: inout [BootstrapEffect]
-    ) {
-        let peer = peers[index].identity.replica
-        reject(index, .peerVotersMismatch(peer: peer, own: configured.voters, theirs: theirs), &effects)
     }
 }
 

@@ -82,14 +82,13 @@ package final class DataDirectory: Sendable {
         switch try readState() {
         case nil: return nil
         case .founded(let identity): return identity
-        case .awaitingBootstrap(let identity):
+        case .restored(_, nil): throw unfinished
+        case .restored(let identity, _) where identity.replica == .none: return nil
+        case .awaitingBootstrap(let identity), .restored(let identity, _):
             throw EngineError(
                 .directoryNotUsable,
                 "\(path): the directory was prepared for server \(identity.replica.rawValue) of a cluster that is not "
                     + "bootstrapped yet; start the server with the configuration that lists the cluster's members")
-        case .restored(let identity, let base):
-            try checkRestored(identity, base)
-            return nil
         }
     }
 

@@ -37,7 +37,7 @@ package enum DirectoryState: Equatable, Sendable {
     package var identity: ReplicaIdentity {
         switch self {
         case .awaitingBootstrap(let identity), .restored(let identity, _): identity
-        case .founded(let identity): ReplicaIdentity(replica: identity.replica, incarnation: identity.incarnation)
+        case .founded(let identity): identity.own
         }
     }
 
@@ -217,8 +217,7 @@ package enum DirectoryState: Equatable, Sendable {
 
     static func checksum(_ text: String) -> String {
         let bytes = Array(text.utf8)
-        let digits = unsafe String(crc32c(bytes.span.bytes), radix: 16)
-        return String(repeating: "0", count: 8 - digits.count) + digits
+        return unsafe crc32c(bytes.span.bytes).digits(8, radix: 16)
     }
 }
 
@@ -254,6 +253,7 @@ package struct DirectoryIdentity: Equatable, Sendable {
 
     /// Whether this identity was written by a standalone server.
     var isStandalone: Bool { initialMembers == nil }
+    var own: ReplicaIdentity { ReplicaIdentity(replica: replica, incarnation: incarnation) }
 
     /// How startup treats a torn record at the end of the log. A standalone server truncates it. A cluster member's log
     /// is never truncated, even a sole voter's, because its last group may hold a slot that was acknowledged under an

@@ -23,7 +23,7 @@ final class IncomingSnapshot: @unchecked Sendable {
     }
 
     private let snapshots: SnapshotDirectory
-    private let fileSystem: any FileSystem
+    private var fileSystem: any FileSystem { snapshots.fileSystem }
     private let identity: DirectoryIdentity
     private let commandVersionMax: UInt16
     private var transfer: Transfer?
@@ -36,12 +36,8 @@ final class IncomingSnapshot: @unchecked Sendable {
     /// The build stays this many pieces behind the transfer, so that its transactions are not small.
     private static let leadPieceCount: UInt64 = 10
 
-    init(
-        _ snapshots: SnapshotDirectory, _ fileSystem: any FileSystem, _ identity: DirectoryIdentity,
-        commandVersionMax: UInt16
-    ) {
+    init(_ snapshots: SnapshotDirectory, _ identity: DirectoryIdentity, commandVersionMax: UInt16) {
         self.snapshots = snapshots
-        self.fileSystem = fileSystem
         self.identity = identity
         self.commandVersionMax = commandVersionMax
     }

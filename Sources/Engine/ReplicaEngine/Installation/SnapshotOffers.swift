@@ -49,7 +49,6 @@ final class SnapshotOffers: Sendable {
     }
 
     private let snapshots: SnapshotDirectory
-    private let fileSystem: any FileSystem
     private let pieceByteCount: Int
     private let state = Mutex(State())
 
@@ -59,10 +58,9 @@ final class SnapshotOffers: Sendable {
     /// How much of a snapshot file one verification step reads, as a multiple of the size of a piece sent to a peer.
     private static let piecesPerPortion = 4
 
-    init(_ snapshots: SnapshotDirectory, _ fileSystem: any FileSystem, pieceByteCount: Int) {
+    init(_ snapshots: SnapshotDirectory, pieceByteCount: Int) {
         self.pieceByteCount = pieceByteCount
         self.snapshots = snapshots
-        self.fileSystem = fileSystem
     }
 
     /// Reads the requested piece, or verifies the next portion of the file if it is not verified yet.
@@ -100,8 +98,8 @@ final class SnapshotOffers: Sendable {
 
     private func open(_ slot: Slot) throws -> (SnapshotReader, any File) {
         let path = snapshots.path(of: slot)
-        let file = try fileSystem.open(path, [])
-        let reader = try SnapshotReader(path, fileSystem: fileSystem)
+        let file = try snapshots.fileSystem.open(path, [])
+        let reader = try SnapshotReader(path, fileSystem: snapshots.fileSystem)
         guard reader.header.slot == slot else { throw SnapshotError(.damaged, path, field: "slot") }
         return (reader, file)
     }
@@ -128,8 +126,7 @@ final class SnapshotOffers: Sendable {
         let leftByteCount = offer.name.byteCount - request.offset
         let count = Int(min(leftByteCount, UInt64(pieceByteCount)))
         let buffer = AlignedBuffer(byteCount: count)
-        var target = buffer.mutableBytes(0..<count)
-        guard (try? offer.file.read(into: &target, at: request.offset)) == count else {
+        guard (try? offer.file.read(0..<count, of: buffer, at: request.offset)) == count else {
             offer.isDoubted = true
             return .none
         }

@@ -50,8 +50,7 @@ final class SnapshotReceiver {
         (self.log, self.store, self.shared, self.maintenance, self.links) = (log, store, shared, maintenance, links)
         (self.consensus, self.slots, self.cluster, self.gateways) = (consensus, slots, cluster, gateways)
         self.scrubber = scrubber
-        incoming = IncomingSnapshot(
-            directory.snapshots, directory.fileSystem, cluster.identity, commandVersionMax: commandVersionMax)
+        incoming = IncomingSnapshot(directory.snapshots, cluster.identity, commandVersionMax: commandVersionMax)
     }
 
     var isInstalling: Bool { installation != nil }

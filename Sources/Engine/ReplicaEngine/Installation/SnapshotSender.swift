@@ -23,8 +23,7 @@ final class SnapshotSender {
         (self.slots, self.cluster) = (slots, cluster)
         let options = cluster.options
         offers = SnapshotOffers(
-            directory.snapshots, directory.fileSystem,
-            pieceByteCount: options?.snapshotPieceByteCount ?? Limits.snapshotPieceByteCountMax)
+            directory.snapshots, pieceByteCount: options?.snapshotPieceByteCount ?? Limits.snapshotPieceByteCountMax)
         requests = SnapshotRequestQueue(
             bytesPerSecond: options?.snapshotBytesPerSecond ?? ReplicationOptions.defaultSnapshotBytesPerSecond)
     }

@@ -25,8 +25,7 @@ enum MembershipCodec {
         for member in membership.members {
             bytes.append(littleEndian: member.identity.replica.rawValue)
             bytes.append(littleEndian: UInt8(member.isVoter ? 1 : 0))
-            bytes.append(littleEndian: member.identity.incarnation.value.high)
-            bytes.append(littleEndian: member.identity.incarnation.value.low)
+            bytes.append(identifier: member.identity.incarnation.value)
         }
         if membership.leaseMilliseconds > 0 { bytes.append(littleEndian: membership.leaseMilliseconds) }
         return unsafe bytes.bytes.withUnsafeBytes { unsafe [UInt8]($0) }

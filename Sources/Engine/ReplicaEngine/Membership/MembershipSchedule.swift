@@ -32,7 +32,6 @@ extension DirectoryIdentity {
     /// reuse the predecessor's attachment IDs. It therefore starts at a pseudo-random number in the upper half of the
     /// range. For an initial member the result is 0, and its run numbers start at 1.
     var firstRunNumber: UInt64 {
-        let own = ReplicaIdentity(replica: replica, incarnation: incarnation)
         if firstMembership.members.contains(where: { $0.identity == own }) { return 0 }
         let half = RunNumber.countInAttachments / 2
         return half + (incarnation.value.high ^ incarnation.value.low) % half
@@ -40,15 +39,13 @@ extension DirectoryIdentity {
 
     /// Whether this replica is the sole voter of a membership.
     func isOnlyVoter(of membership: Membership) -> Bool {
-        let own = ReplicaIdentity(replica: replica, incarnation: incarnation)
-        return membership.quorumCount == 1 && membership.voterIndex(of: own) != nil
+        membership.quorumCount == 1 && membership.voterIndex(of: own) != nil
     }
 
     /// The initial membership: the one in the bootstrap record, or only this replica if it is standalone.
     package var firstMembership: Membership {
         if let initialMembers { return initialMembers }
-        let own = Member(identity: ReplicaIdentity(replica: replica, incarnation: incarnation), isVoter: true)
-        guard let membership = Membership([own]) else {
+        guard let membership = Membership([Member(identity: own, isVoter: true)]) else {
             invariantBroken("replica \(replica.rawValue) cannot be a member", #fileID, #line)
         }
         return membership

@@ -164,10 +164,6 @@ package struct ConfiguredServer: Equatable, Sendable {
 
     package var replica: ReplicaID { id.replica }
 
-    package init(replica: ReplicaID, host: String, peerPort: Int, isObserver: Bool) {
-        self.init(id: ServerID(replica), host: host, peerPort: peerPort, isObserver: isObserver)
-    }
-
     package init(id: ServerID, host: String, peerPort: Int, isObserver: Bool) {
         self.id = id
         self.host = host

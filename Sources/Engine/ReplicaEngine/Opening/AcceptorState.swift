@@ -5,17 +5,10 @@ internal import ZnodeTree
 
 /// Translates the result of log recovery into the state that consensus starts from.
 struct AcceptorState {
-    private let recovered: RecoveredLog
-    private let memberships: [ScheduledMembership]
-    private let appliedSlot: Slot
-    private let log: DurableLog
-
-    init(_ recovered: RecoveredLog, _ memberships: [ScheduledMembership], _ appliedSlot: Slot, _ log: DurableLog) {
-        self.recovered = recovered
-        self.memberships = memberships
-        self.appliedSlot = appliedSlot
-        self.log = log
-    }
+    let recovered: RecoveredLog
+    let memberships: [ScheduledMembership]
+    let appliedSlot: Slot
+    let log: DurableLog
 
     func state() throws(EngineError) -> RecoveredState {
         var state = RecoveredState(memberships: memberships)
@@ -26,12 +19,16 @@ struct AcceptorState {
         for entry in recovered.accepted where entry.slot > state.chosenThrough {
             state.accepted.append(try describe(entry))
         }
-        state.damaged = damaged(through: state.chosenThrough)
+        // If recovery may have missed records, even an intact one may have been superseded by a missing one.
+        state.damaged = gaps(after: appliedSlot, through: state.chosenThrough) {
+            $0.state == .whole && !recovered.mayMissRecords
+        }
         state.damagedSlots = try damagedSlots(through: state.chosenThrough)
         if recovered.mayMissRecords, recovered.highestSlot > state.chosenThrough {
             state.unknown = [SlotRange(first: state.chosenThrough.next, last: recovered.highestSlot)]
         }
-        state.unknown += gone(before: state.firstRetainedSlot, after: state.chosenThrough)
+        // The segments of these slots were deleted, or recycled after a checkpoint that the store has since lost.
+        state.unknown += gaps(after: state.chosenThrough, through: state.firstRetainedSlot.previous) { _ in true }
         return state
     }
 
@@ -72,16 +69,15 @@ struct AcceptorState {
         return batch.descriptor
     }
 
-    /// Returns the slots after `chosen` and before `end`, the log's first retained slot, for which the log has no
-    /// record. Their segments were either deleted, or recycled after a checkpoint that the store has since lost.
-    private func gone(before end: Slot, after chosen: Slot) -> [SlotRange] {
+    /// The ranges of slots after `start` and through `last` for which the log has no record that `counts`.
+    private func gaps(after start: Slot, through last: Slot, counts: (AcceptedEntry) -> Bool) -> [SlotRange] {
         var ranges: [SlotRange] = []
-        var next = chosen.next
-        for entry in recovered.accepted where entry.slot >= next && entry.slot < end {
+        var next = start.next
+        for entry in recovered.accepted where entry.slot >= next && entry.slot <= last && counts(entry) {
             if next < entry.slot { ranges.append(SlotRange(first: next, last: entry.slot.previous)) }
             next = entry.slot.next
         }
-        if next < end { ranges.append(SlotRange(first: next, last: end.previous)) }
+        if next <= last { ranges.append(SlotRange(first: next, last: last)) }
         return ranges
     }
 
@@ -104,24 +100,5 @@ struct AcceptorState {
             }
         }
         return slots
-    }
-
-    /// The chosen slots whose records are corrupt or missing.
-    private func damaged(through last: Slot) -> [SlotRange] {
-        var ranges: [SlotRange] = []
-        var next = appliedSlot.next
-        // If recovery may have missed records, treat all these slots as damaged. Even an intact record may have been
-        // superseded by a missing one.
-        if recovered.mayMissRecords { return next <= last ? [SlotRange(first: next, last: last)] : [] }
-        func miss(_ first: Slot, _ end: Slot) {
-            if first <= end { ranges.append(SlotRange(first: first, last: end)) }
-        }
-        for entry in recovered.accepted where entry.slot > appliedSlot && entry.slot <= last {
-            guard entry.state == .whole else { continue }
-            miss(next, entry.slot.previous)
-            next = entry.slot.next
-        }
-        miss(next, last)
-        return ranges
     }
 }

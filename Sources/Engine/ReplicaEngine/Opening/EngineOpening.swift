@@ -29,20 +29,12 @@ struct EngineOpening {
     private let progress = WakeSignal()
     private let startNanoseconds = MonotonicClock.nanoseconds
 
-    init(
-        path: FilePath, options: EngineOptions, fileSystem: any FileSystem,
-        openStore: @escaping (DataDirectory) throws(EngineError) -> any EngineStore,
-        closedStore: (any ClosedStore)?, observer: (any ApplyObserver)?,
-        wallClock: @escaping @Sendable () -> WallClockTime, wake: @escaping @Sendable () -> Void
-    ) {
-        self.path = path
-        self.options = options
-        self.fileSystem = fileSystem
-        self.openStore = openStore
-        self.closedStore = closedStore
-        self.observer = observer
-        self.wallClock = wallClock
-        self.wake = wake
+    /// Reports a background thread's progress, both during opening and afterwards.
+    private var onOutcome: @Sendable () -> Void {
+        { [progress, wake] in
+            progress.signal()
+            wake()
+        }
     }
 
     func open() throws(EngineError) -> ReplicaEngine {
@@ -216,15 +208,10 @@ struct EngineOpening {
             logOptions.policy = known?.policy ?? .cluster
             logOptions.retainedTailByteCount = options.logByteCountForPeers
         }
-        let (progress, wake) = (progress, wake)
         do throws(LogError) {
             return try DurableLog.open(
                 fileSystem: fileSystem, directory: directory.logPath, options: logOptions, identity: expected,
-                firstSlotNeeded: checkpoint.next
-            ) {
-                progress.signal()
-                wake()
-            }
+                firstSlotNeeded: checkpoint.next, onProgress: onOutcome)
         } catch {
             if case .missing = error, let known {
                 let rest =
@@ -306,14 +293,11 @@ struct EngineOpening {
         _ log: DurableLog, _ recovered: RecoveredLog, _ report: ReplayReport, _ runNumber: UInt64, _ journal: Journal?
     ) throws(EngineError) -> ReplicaEngine {
         let now = options.clock()
-        let state = try AcceptorState(recovered, try memberships(of: tree, identity), tree.appliedSlot, log).state()
-        let own = ReplicaIdentity(replica: identity.replica, incarnation: identity.incarnation)
-        let consensus = ConsensusReplica(configuration: consensusConfiguration(own), recovered: state)
-        let (progress, wake) = (progress, wake)
-        let onOutcome: @Sendable () -> Void = {
-            progress.signal()
-            wake()
-        }
+        let memberships = try memberships(of: tree, identity)
+        let state = try AcceptorState(
+            recovered: recovered, memberships: memberships, appliedSlot: tree.appliedSlot, log: log
+        ).state()
+        let consensus = ConsensusReplica(configuration: consensusConfiguration(identity.own), recovered: state)
         let maintenance = Maintenance(onOutcome: onOutcome)
         let (appliedSlot, appliedZxid, treeTime) = (tree.appliedSlot, tree.lastZxid, tree.lastTime)
         let time = max(treeTime, wallClock())

@@ -95,7 +95,7 @@ final class ConsensusSender {
         // the fetch later.
         if case .fetch = message, records.isDiskBehind { return }
         var bytes = noBytes
-        if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
+        if let (slot, value) = message.carriedValue, value.kind != .noOp {
             if cluster.withholds(slot, from: receiver) { return }
             guard let batch = slots.bytes(of: value, in: slot) else { return stopIfAwaited(message, slot) }
             bytes = batch.bytes
@@ -169,17 +169,5 @@ final class ConsensusSender {
         guard byteCount >= Self.largeByteCountMin else { return }
         let until = time.read().adding(milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
         largeResponses[receiver] = (request.slots.first, until)
-    }
-}
-
-extension Message {
-    /// The slot, ballot and value whose bytes are the message's payload.
-    var carriedValue: (Slot, Ballot, ValueDescriptor)? {
-        switch self {
-        case .accept(let accept): (accept.slot, accept.ballot, accept.value)
-        case .learn(let learn): (learn.slot, learn.ballot, learn.value)
-        case .held(let slot, let ballot, let value): (slot, ballot, value)
-        default: nil
-        }
     }
 }

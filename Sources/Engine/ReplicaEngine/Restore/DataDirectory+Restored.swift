@@ -7,17 +7,6 @@ internal import ZnodeTree
 
 /// The first start of a restored directory. The article *Restore* gives the order of the steps.
 extension DataDirectory {
-    /// Checks that a standalone server may start from this restored directory.
-    func checkRestored(_ identity: ReplicaIdentity, _ base: RestoredBase?) throws(EngineError) {
-        guard base != nil else { throw unfinished }
-        guard identity.replica == .none else {
-            throw EngineError(
-                .directoryNotUsable,
-                "\(path): the directory was prepared for server \(identity.replica.rawValue) of a cluster that is not "
-                    + "bootstrapped yet; start the server with the configuration that lists the cluster's members")
-        }
-    }
-
     /// Assigns a server ID to a restored directory. Durable on return. The incarnation is kept, because it was
     /// generated together with the restored state (the base), and peers rely on one incarnation always having the same
     /// base.
@@ -31,7 +20,7 @@ extension DataDirectory {
         return state
     }
 
-    private var unfinished: EngineError {
+    var unfinished: EngineError {
         EngineError(
             .directoryNotUsable,
             "\(path): incomplete restore; run aviaryctl restore again, or aviaryctl repair if a repair was interrupted")

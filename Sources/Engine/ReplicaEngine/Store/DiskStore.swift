@@ -194,7 +194,7 @@ package final class DiskStore: EngineStore {
             .gauge(
                 "store_oldest_reader_ms", status.oldestReaderNanoseconds / 1_000_000,
                 "Age of the oldest read transaction in milliseconds."),
-            .gauge("store_checkpoint_rows", status.last?.counts.rowCount ?? 0, "Rows written by the last checkpoint."),
+            .gauge("store_checkpoint_rows", status.last?.rowCount ?? 0, "Rows written by the last checkpoint."),
         ]
     }
 

@@ -24,7 +24,7 @@ package struct StoreRebuild {
     private let identity: DirectoryIdentity
     /// Whether the cluster has other voters, from which this replica can fetch slots that its directory lacks.
     private var hasOtherVoters: Bool { !identity.isStandaloneOrSoleVoter }
-    private let snapshots: SnapshotDirectory
+    private var snapshots: SnapshotDirectory { directory.snapshots }
     private let store: any ClosedStore
     /// Only checks whether a rebuild is possible.
     private let isTrial: Bool
@@ -42,7 +42,6 @@ package struct StoreRebuild {
         self.isTrial = isTrial
         self.directory = directory
         self.identity = identity
-        snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: directory.fileSystem)
     }
 
     /// Rebuilds the store of a directory that is not in use, whether the store is corrupt or not.
@@ -87,7 +86,10 @@ package struct StoreRebuild {
             return "\(cause); "
                 + notice("the log, which has every slot and is replayed from the first one", log, aside)
         }
-        if hasOtherVoters { return try beginEmpty(cause) }
+        if hasOtherVoters {
+            let aside = try beginStore(cause)
+            return "\(cause); the store is now empty, and will be filled from the other servers\(kept(aside))"
+        }
         throw EngineError(
             .damagedStore,
             "\(cause); the store cannot be rebuilt from this directory: \(obstacles.joined(separator: "; ")); "
@@ -96,11 +98,7 @@ package struct StoreRebuild {
 
     /// Starts a cluster member with an empty store. That is safe because its promises and accepted values are in the
     /// log, and its peers have the store's data.
-    private func beginEmpty(_ cause: EngineError) throws(EngineError) -> String {
-        let aside = try beginStore(cause)
-        let kept = aside.map { "; the old file is kept as \($0)" } ?? ""
-        return "\(cause); the store is now empty, and will be filled from the other servers\(kept)"
-    }
+    private func kept(_ aside: FilePath?) -> String { aside.map { "; the old file is kept as \($0)" } ?? "" }
 
     /// Replaces the old store with an empty one, so that the directory no longer appears corrupt.
     private func beginStore(_ cause: EngineError) throws(EngineError) -> FilePath? {
@@ -160,13 +158,10 @@ package struct StoreRebuild {
     }
 
     private func notice(_ source: String, _ log: RecoveredLog, _ aside: FilePath?) -> String {
-        if hasOtherVoters {
-            return "the store was rebuilt from \(source)\(aside.map { "; the old file is kept as \($0)" } ?? "")"
-        }
+        if hasOtherVoters { return "the store was rebuilt from \(source)\(kept(aside))" }
         let isDoubtful = log.mayHaveLostLastGroup || log.report.wasUnsafeNoSync
         let verdict = isDoubtful ? "the log's last writes cannot be verified" : "nothing is missing"
-        let kept = aside.map { "; the old file is kept as \($0)" } ?? ""
-        return "the store was rebuilt from \(source), and \(verdict)\(kept)"
+        return "the store was rebuilt from \(source), and \(verdict)\(kept(aside))"
     }
 
     /// Returns the log if it belongs to this directory and holds every slot after `slot` intact, at least through

@@ -25,8 +25,7 @@ struct ArchiveSource {
         let buffer = AlignedBuffer(byteCount: Self.pieceByteCount)
         for piece in try pieces() where !piece.isUnused {
             guard shouldContinue() else { return false }
-            var span = buffer.mutableBytes(0..<piece.count)
-            let count = try file.read(into: &span, at: piece.offset)
+            let count = try file.read(0..<piece.count, of: buffer, at: piece.offset)
             try target.write(buffer.bytes(0..<count), at: piece.offset)
             try target.sync()
         }
@@ -45,10 +44,10 @@ struct ArchiveSource {
         for piece in try pieces() {
             guard shouldContinue() else { return nil }
             own.fillWithZeros(0..<piece.count)
-            var span = own.mutableBytes(0..<piece.count)
-            if !piece.isUnused { _ = try file.read(into: &span, at: piece.offset) }
-            span = archived.mutableBytes(0..<piece.count)
-            guard (try? copy.read(into: &span, at: piece.offset)) == piece.count else { return .different }
+            if !piece.isUnused { _ = try file.read(0..<piece.count, of: own, at: piece.offset) }
+            guard (try? copy.read(0..<piece.count, of: archived, at: piece.offset)) == piece.count else {
+                return .different
+            }
             let holdsGroups = piece.offset < unused?.upperBound ?? 0
             for start in stride(from: 0, to: piece.count, by: Layout.blockByteCount) {
                 let block = start..<min(start + Layout.blockByteCount, piece.count)

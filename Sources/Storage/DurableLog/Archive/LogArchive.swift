@@ -127,15 +127,13 @@ package struct LogArchive: Sendable {
     private func path(of ordinal: UInt64) -> FilePath { folder.appending(SegmentName.log(ordinal).string) }
 
     private func ordinals() throws(LogError) -> [UInt64] {
-        let names = try LogError.mapping { () throws(FileError) in try fileSystem.list(folder) }
-        return names.compactMap { if case .log(let ordinal) = SegmentName($0) { ordinal } else { nil } }
+        SegmentName.ordinals(in: try LogError.mapping { () throws(FileError) in try fileSystem.list(folder) })
     }
 
     /// An upper bound on the slots before a segment; nil if its beginning is corrupt.
     private func highestSlot(before ordinal: UInt64) throws(LogError) -> Slot? {
         let file = try LogError.mapping { () throws(FileError) in try fileSystem.open(path(of: ordinal), []) }
-        guard let segment = try? LogFiles.read(file, file.path, ordinal) else { return nil }
-        var scan = SegmentScan(file, file.path, segment.header)
-        return try LogError.mapping { () throws(FileError) in try scan.scanFirstGroup() }?.header.highestSlot
+        guard let segment = try? LogFiles.read(file, ordinal) else { return nil }
+        return try SegmentScan.firstGroup(of: file, segment.header)?.header.highestSlot
     }
 }

@@ -13,7 +13,7 @@ struct GroupHeader: Equatable, Sendable {
     var payloadByteCount: UInt32
     /// The number of entries in the record table, which follows the payloads.
     var recordCount: UInt32
-    var tableChecksum: UInt32
+    var tableChecksum: UInt32 = 0
     /// A hash of the previous group's header (see `chainValue`), which links each group to its predecessor.
     var chain: UInt64
     /// The number of the last group that was known to be durable when this one was written. Recovery uses it to tell
@@ -31,7 +31,9 @@ struct GroupHeader: Equatable, Sendable {
     /// The summary of the group before it.
     var previous: GroupSummary
     var flags: GroupFlags
+}
 
+extension GroupHeader {
     /// Bytes on disk, padding included.
     var byteCount: Int {
         Layout.groupByteCount(payloadByteCount: Int(payloadByteCount), recordCount: Int(recordCount))
@@ -105,27 +107,6 @@ struct GroupHeader: Equatable, Sendable {
             summary.lowestSlot <= summary.highestSlot, previous.lowestSlot <= previous.highestSlot,
             GroupFlags.known.isSuperset(of: flags)
         else { return nil }
-    }
-
-    init(
-        generation: Identifier128, ordinal: UInt64, offset: UInt64, payloadByteCount: Int, recordCount: Int,
-        summary: GroupSummary, flags: GroupFlags
-    ) {
-        self.generation = generation
-        self.ordinal = ordinal
-        self.offset = offset
-        self.payloadByteCount = UInt32(payloadByteCount)
-        self.recordCount = UInt32(recordCount)
-        self.summary = summary
-        self.flags = flags
-        tableChecksum = 0
-        chain = 0
-        durableThrough = 0
-        promised = .none
-        chosenThrough = .none
-        highestSlot = .none
-        baseSlot = .none
-        previous = GroupSummary()
     }
 }
 

@@ -22,15 +22,9 @@ struct RecordEntry: Equatable, Sendable {
         buffer.store(littleEndian: kind.rawValue, at: offset + 29)
         buffer.store(littleEndian: UInt16(0), at: offset + 30)
     }
+}
 
-    init(slot: Slot, ballot: Ballot, kind: RecordKind, payloadOffset: Int, byteCount: Int) {
-        self.slot = slot
-        self.ballot = ballot
-        self.kind = kind
-        self.payloadOffset = UInt32(payloadOffset)
-        self.byteCount = UInt32(byteCount)
-    }
-
+extension RecordEntry {
     /// Decodes an entry from untrusted bytes. Returns nil if its kind is unknown or its payload is out of bounds.
     init?(decoding bytes: RawSpan, at offset: Int, header: GroupHeader) {
         guard let kind = RecordKind(rawValue: bytes.byte(at: offset + 29)) else { return nil }

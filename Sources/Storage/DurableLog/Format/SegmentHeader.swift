@@ -10,8 +10,7 @@ struct SegmentHeader: Equatable, Sendable {
     var generation: Identifier128
     /// The file size.
     var segmentByteCount: UInt64
-    var clusterID: ClusterID
-    var incarnation: Incarnation
+    var identity: LogIdentity
 
     /// The reason why a segment header cannot be decoded.
     enum Flaw: Error, Equatable {
@@ -28,20 +27,14 @@ struct SegmentHeader: Equatable, Sendable {
         buffer.store(littleEndian: ordinal, at: 16)
         buffer.store(identifier: generation, at: 24)
         buffer.store(littleEndian: segmentByteCount, at: 40)
-        buffer.store(identifier: clusterID.value, at: 48)
-        buffer.store(identifier: incarnation.value, at: 64)
+        buffer.store(identifier: identity.clusterID.value, at: 48)
+        buffer.store(identifier: identity.incarnation.value, at: 64)
         let checksum = crc32c(buffer.bytes(12..<Layout.segmentHeaderByteCount))
         buffer.store(littleEndian: checksum, at: 8)
     }
+}
 
-    init(ordinal: UInt64, generation: Identifier128, segmentByteCount: UInt64, identity: LogIdentity) {
-        self.ordinal = ordinal
-        self.generation = generation
-        self.segmentByteCount = segmentByteCount
-        self.clusterID = identity.clusterID
-        self.incarnation = identity.incarnation
-    }
-
+extension SegmentHeader {
     /// Decodes a header from the start of untrusted bytes.
     init(decoding bytes: RawSpan) throws(Flaw) {
         guard bytes.byteCount >= Layout.segmentHeaderByteCount,
@@ -53,8 +46,8 @@ struct SegmentHeader: Equatable, Sendable {
         ordinal = bytes.integer(at: 16, UInt64.self)
         generation = bytes.identifier(at: 24)
         segmentByteCount = bytes.integer(at: 40, UInt64.self)
-        clusterID = ClusterID(bytes.identifier(at: 48))
-        incarnation = Incarnation(bytes.identifier(at: 64))
+        identity = LogIdentity(
+            clusterID: ClusterID(bytes.identifier(at: 48)), incarnation: Incarnation(bytes.identifier(at: 64)))
     }
 }
 
@@ -62,12 +55,6 @@ extension AlignedBuffer {
     func store(identifier: Identifier128, at offset: Int) {
         store(littleEndian: identifier.high, at: offset)
         store(littleEndian: identifier.low, at: offset + 8)
-    }
-}
-
-extension RawSpan {
-    func identifier(at offset: Int) -> Identifier128 {
-        Identifier128(high: integer(at: offset, UInt64.self), low: integer(at: offset + 8, UInt64.self))
     }
 }
 
@@ -85,10 +72,10 @@ enum SegmentName: Equatable {
 
     var string: String {
         switch self {
-        case .log(let ordinal): "log-" + Self.digits(ordinal)
-        case .spare(let ordinal): "spare-" + Self.digits(ordinal)
-        case .new(let ordinal): "spare-" + Self.digits(ordinal) + ".new"
-        case .cut(let ordinal): "cut-" + Self.digits(ordinal)
+        case .log(let ordinal): "log-" + ordinal.digits(16, radix: 16)
+        case .spare(let ordinal): "spare-" + ordinal.digits(16, radix: 16)
+        case .new(let ordinal): "spare-" + ordinal.digits(16, radix: 16) + ".new"
+        case .cut(let ordinal): "cut-" + ordinal.digits(16, radix: 16)
         }
     }
 
@@ -102,9 +89,9 @@ enum SegmentName: Equatable {
         self = match
     }
 
-    private static func digits(_ ordinal: UInt64) -> String {
-        let text = String(ordinal, radix: 16)
-        return String(repeating: "0", count: 16 - text.count) + text
+    /// The ordinals of the segments among the files of a directory.
+    static func ordinals(in names: [String]) -> [UInt64] {
+        names.compactMap { if case .log(let ordinal) = SegmentName($0) { ordinal } else { nil } }
     }
 }
 

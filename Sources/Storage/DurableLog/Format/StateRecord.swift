@@ -23,14 +23,9 @@ struct StateRecord: Equatable, Sendable {
         builder.append(littleEndian: UInt32(description.count))
         builder.append(unsafe description.span.bytes)
     }
+}
 
-    init(previousLowestSlot: Slot, previousHighestSlot: Slot, membership: [UInt8], base: LogBase?) {
-        self.previousLowestSlot = previousLowestSlot
-        self.previousHighestSlot = previousHighestSlot
-        self.membership = membership
-        self.base = base
-    }
-
+extension StateRecord {
     /// Decodes a state record from untrusted bytes. Returns nil if they are malformed.
     init?(decoding bytes: RawSpan) {
         var reader = ByteReader(bytes)

@@ -111,15 +111,12 @@ package final class LogReader {
 
     /// Builds the index of an old segment by scanning its file.
     private func loadIndex(_ segment: LiveSegment) throws(LogError) -> SegmentIndex {
-        var scan = SegmentScan(segment.file, segment.path, segment.header)
-        try LogError.mapping { () throws(FileError) in try scan.scan() }
+        let scan = try SegmentScan.of(segment.file, segment.header)
         // If an earlier recovery truncated groups at the end of this segment, they are still in the file, and the next
         // segment reuses their numbers. So index only the groups numbered below the next segment's first group.
         let next = shared.locked { shared.catalog.live.first { $0.ordinal == segment.ordinal + 1 } }
         guard let next, let end = next.firstGroup else { return SegmentIndex(scan, before: .max, next: nil) }
-        var nextScan = SegmentScan(next.file, next.path, next.header)
-        let first = try LogError.mapping { () throws(FileError) in try nextScan.scanFirstGroup() }
-        return SegmentIndex(scan, before: end, next: first?.header)
+        return SegmentIndex(scan, before: end, next: try SegmentScan.firstGroup(of: next.file, next.header)?.header)
     }
 
     /// Brings a record's payload into the buffer and verifies it.
@@ -146,9 +143,7 @@ package final class LogReader {
     /// - Returns: the number of bytes read, or 0 after an I/O error. A smaller read may then still succeed.
     private func fill(_ count: Int) throws(LogError) -> Int {
         do throws(FileError) {
-            let buffer = self.buffer
-            var span = buffer.mutableBytes(0..<count)
-            return try bufferedSegment?.file.read(into: &span, at: bufferedOffset) ?? 0
+            return try bufferedSegment?.file.read(0..<count, of: buffer, at: bufferedOffset) ?? 0
         } catch {
             guard error.errno == .ioError else { throw .file(error) }
             return 0

@@ -33,18 +33,14 @@ package final class LogScrub {
         lastOrdinal = segment.ordinal
         var finding = Finding(segmentOrdinal: segment.ordinal, byteCount: 0, damages: [])
         do throws(LogError) {
-            let header = try LogFiles.read(segment.file, segment.path, segment.ordinal)
+            let header = try LogFiles.read(segment.file, segment.ordinal)
             if let damage = header.wrongSize { finding.damages.append(damage) }
-            if let offset = header.damagedHeaderOffset {
-                let part = LogDamage.Part.oneSegmentHeader
-                finding.damages.append(LogDamage(path: segment.path, offset: offset, part: part, wasDurable: true))
-            }
+            if let damage = header.damagedHeader { finding.damages.append(damage) }
         } catch {
             guard case .damaged(let damage) = error else { throw error }
             finding.damages.append(damage)
         }
-        var scan = SegmentScan(segment.file, segment.path, segment.header)
-        try LogError.mapping { () throws(FileError) in try scan.scan() }
+        let scan = try SegmentScan.of(segment.file, segment.header)
         finding.byteCount = scan.scannedByteCount
         finding.damages += damages(in: scan, of: segment, before: end)
         // If the segment was retired during the scan, its file may have been recycled and overwritten. That looks like

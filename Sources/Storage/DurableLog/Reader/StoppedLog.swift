@@ -76,8 +76,7 @@ package final class StoppedLog {
         in segment: Int, _ body: (WrittenRecord, RawSpan) -> Bool
     ) throws(LogError) -> Bool {
         let live = files[segment]
-        var scan = SegmentScan(live.file, live.path, live.header)
-        try LogError.mapping { () throws(FileError) in try scan.scan() }
+        let scan = try SegmentScan.of(live.file, live.header)
         // If an earlier recovery truncated groups at the end of this segment, they are still in the file, and the next
         // segment reuses their numbers. So visit only the groups numbered below the next segment's first group.
         let end = files.dropFirst(segment + 1).lazy.compactMap(\.firstGroup).first ?? endGroup
@@ -86,15 +85,12 @@ package final class StoppedLog {
             let count = group.header.byteCount
             if count > buffer.byteCount { buffer = AlignedBuffer(byteCount: count) }
             let held = buffer
-            let read = try LogError.mapping { () throws(FileError) in
-                do throws(FileError) {
-                    var span = held.mutableBytes(0..<count)
-                    return try live.file.read(into: &span, at: group.header.offset)
-                } catch {
-                    // Treat unreadable records as corrupt.
-                    guard error.errno == .ioError else { throw error }
-                    return 0
-                }
+            var read = 0
+            do throws(FileError) {
+                read = try live.file.read(0..<count, of: held, at: group.header.offset)
+            } catch {
+                // Treat unreadable records as corrupt.
+                guard error.errno == .ioError else { throw .file(error) }
             }
             for located in scan.records[group.records] {
                 let from = Int(located.offset - group.header.offset)

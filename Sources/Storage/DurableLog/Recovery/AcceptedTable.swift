@@ -82,13 +82,7 @@ struct AcceptedTable {
     /// Returns the index or insertion point of a slot. Checks the end first, because slots mostly ascend.
     private func place(of slot: Slot) -> Int {
         guard let last = entries.last, slot <= last.slot else { return entries.count }
-        var low = 0
-        var high = entries.count - 1
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].slot < slot { low = middle + 1 } else { high = middle }
-        }
-        return low
+        return entries.sortedSuffix { $0.slot >= slot }.startIndex
     }
 }
 

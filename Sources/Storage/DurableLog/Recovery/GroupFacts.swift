@@ -15,9 +15,6 @@ struct GroupFacts: Hashable, Sendable {
     var areRecordsIntact: Bool
     /// Whether the header of a later group or mark records that this group had been synced.
     var wasDurable: Bool
-    /// Whether the next segment begins with this group's number, which means that an earlier recovery truncated this
-    /// group.
-    var isSuperseded: Bool
     var policy: RecoveryPolicy
 }
 
@@ -25,8 +22,6 @@ struct GroupFacts: Hashable, Sendable {
 enum GroupVerdict: Hashable, Sendable, CaseIterable {
     /// Keep the group's records.
     case take
-    /// Continue in the next segment.
-    case endOfSegment
     /// Truncate the log before the group, which was never acknowledged.
     case cut
     /// Truncate the log before the group, and report that it may have been acknowledged.
@@ -41,7 +36,6 @@ enum GroupVerdict: Hashable, Sendable, CaseIterable {
 extension GroupFacts {
     /// The decision table. The article *CrashSafety* gives the reason for every row.
     var verdict: GroupVerdict {
-        if isSuperseded { return .endOfSegment }
         switch (header, wasDurable, policy) {
         case (.whole, _, _) where areRecordsIntact: return .take
         case (.whole, false, .alone): return .cutPossiblyAcknowledged

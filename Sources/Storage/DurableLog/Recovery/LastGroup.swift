@@ -38,18 +38,13 @@ struct LastGroup: Sendable {
         var file: (any File)?
         for offset in stride(from: bytes.lowerBound, to: end, by: Layout.blockByteCount) {
             guard try known.load(offset, Layout.blockByteCount), try onDisk.load(offset, Layout.blockByteCount),
-                !known.isUnreadable(offset), onDisk.isUnreadable(offset) || !isSame(known, onDisk, offset)
+                !known.isUnreadable(offset),
+                onDisk.isUnreadable(offset)
+                    || !known.bytes(offset, Layout.blockByteCount).equals(onDisk.bytes(offset, Layout.blockByteCount))
             else { continue }
             if file == nil { file = try fileSystem.open(path, .write) }
             try file?.write(known.bytes(offset, Layout.blockByteCount), at: offset)
         }
         try file?.sync()
-    }
-
-    private func isSame(_ one: SegmentWindow, _ other: SegmentWindow, _ offset: UInt64) -> Bool {
-        let (left, right) = (one.bytes(offset, Layout.blockByteCount), other.bytes(offset, Layout.blockByteCount))
-        return stride(from: 0, to: Layout.blockByteCount, by: 8).allSatisfy {
-            left.integer(at: $0, UInt64.self) == right.integer(at: $0, UInt64.self)
-        }
     }
 }

@@ -20,8 +20,8 @@ struct LogFiles {
         var header: SegmentHeader
         var path: FilePath
         var file: any File
-        /// The offset of a corrupt copy of the header, if the other copy is intact.
-        var damagedHeaderOffset: UInt64?
+        /// The corrupt copy of the header, if the other copy is intact.
+        var damagedHeader: LogDamage?
         /// Set if the size of the file differs from the size in its header.
         var wrongSize: LogDamage?
     }
@@ -71,12 +71,10 @@ struct LogFiles {
     private static func archived(
         _ fileSystem: any FileSystem, _ archive: FilePath, before names: [String]
     ) throws(LogError) -> [(FilePath, ordinal: UInt64)] {
-        func ordinals(_ names: [String]) -> [UInt64] {
-            names.compactMap { if case .log(let ordinal) = SegmentName($0) { ordinal } else { nil } }
-        }
-        let kept = ordinals(try LogError.mapping { () throws(FileError) in try fileSystem.list(archive) })
+        let kept = SegmentName.ordinals(
+            in: try LogError.mapping { () throws(FileError) in try fileSystem.list(archive) })
         var found: [(FilePath, ordinal: UInt64)] = []
-        var next = ordinals(names).first ?? (kept.last ?? 0) + 1
+        var next = SegmentName.ordinals(in: names).first ?? (kept.last ?? 0) + 1
         for ordinal in kept.reversed() where ordinal < next {
             guard ordinal == next - 1 else { break }
             found.append((archive.appending(SegmentName.log(ordinal).string), ordinal))
@@ -100,7 +98,7 @@ struct LogFiles {
         }
         let segment: Segment
         do throws(LogError) {
-            segment = try Self.read(file, path, ordinal)
+            segment = try Self.read(file, ordinal)
         } catch {
             guard case .damaged(let damage) = error else { throw error }
             return try tolerate(damage, ordinal)
@@ -120,30 +118,31 @@ struct LogFiles {
     }
 
     /// Reads both copies of a segment header. One intact copy is enough.
-    static func read(_ file: any File, _ path: FilePath, _ ordinal: UInt64) throws(LogError) -> Segment {
+    static func read(_ file: any File, _ ordinal: UInt64) throws(LogError) -> Segment {
+        let path = file.path
         let byteCount = try LogError.mapping { () throws(FileError) in try file.byteCount() }
         let copies = [0, Layout.groupsEnd(segmentByteCount: max(byteCount, UInt64(Layout.blockByteCount)))]
         var found: SegmentHeader?
-        var damagedOffset: UInt64?
+        var damaged: LogDamage?
         for offset in copies {
             if let header = try header(file, path, ordinal, byteCount, at: offset) {
                 found = found ?? header
             } else {
-                damagedOffset = offset
+                damaged = LogDamage(path: path, offset: offset, part: .oneSegmentHeader, wasDurable: true)
             }
         }
         guard let header = found else {
             throw .damaged(LogDamage(path: path, offset: 0, part: .segmentHeader, wasDurable: true))
         }
         guard header.segmentByteCount == byteCount else {
-            var scan = SegmentScan(file, path, header)
+            var scan = SegmentScan(file, header)
             let isHarmless = try LogError.mapping { () throws(FileError) in try scan.endsBefore(truncationAt: byteCount)
             }
             let damage = LogDamage(
                 path: path, offset: byteCount, part: isHarmless ? .unusedSpace : .fileSize, wasDurable: !isHarmless)
             return Segment(header: header, path: path, file: file, wrongSize: damage)
         }
-        return Segment(header: header, path: path, file: file, damagedHeaderOffset: damagedOffset)
+        return Segment(header: header, path: path, file: file, damagedHeader: damaged)
     }
 
     private static func header(

@@ -24,7 +24,7 @@ struct LogOpening {
     func open(_ identity: LogIdentity?) throws(LogError) -> Parts {
         if let flaw = options.flaw { throw .options(flaw) }
         let start = MonotonicClock.nanoseconds
-        var random = LogRandom(seed: options.randomSeed)
+        var random = options.makeGenerator()
         let files = try LogFiles(
             fileSystem, directory, isSyncing: options.syncMode != .unsafeNoSync, tolerance: .strict)
         let owner = try Self.owner(of: files, expected: identity) ?? LogIdentity(using: &random)
@@ -38,8 +38,7 @@ struct LogOpening {
         do throws(FileError) {
             if options.syncMode != .unsafeNoSync { try recovery.lastGroup?.settle(fileSystem) }
             log.report.cut = try cutTail(recovery.position) ?? log.report.cut
-            let parts = try act(recovery, log, files, random)
-            var finished = parts
+            var finished = try act(recovery, log, files, random)
             finished.recovered.report.durationNanoseconds = MonotonicClock.nanoseconds - start
             return finished
         } catch {
@@ -69,23 +68,13 @@ struct LogOpening {
             let shared = LogShared(
                 fileSystem: fileSystem, directory: directory, options: options, syncMode: .syncCall, recovered: log,
                 catalog: catalog, onProgress: onProgress)
-            let preparer = SegmentPreparer(shared, random: LogRandom(seed: options.randomSeed))
+            let preparer = SegmentPreparer(shared, random: options.makeGenerator())
             try begin(LogWriter(shared, position: position), preparer, shared, isMarked: false)
             guard let started = shared.catalog.live.last, started.ordinal > last else {
                 throw shared.shortage ?? FileError(.allocate, directory, errno: .noSpace)
             }
             return started.path
         }
-    }
-
-    /// Returns the recovered state of a log without changing its files.
-    static func inspect(
-        _ fileSystem: any FileSystem, _ directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot
-    ) throws(LogError) -> RecoveredLog {
-        let start = MonotonicClock.nanoseconds
-        var log = try recover(fileSystem, directory, policy: policy, firstSlotNeeded: firstSlotNeeded).log
-        log.report.durationNanoseconds = MonotonicClock.nanoseconds - start
-        return log
     }
 
     /// Runs the analysis phase of recovery, without changing any file.
@@ -108,7 +97,7 @@ struct LogOpening {
     private static func owner(of files: LogFiles, expected: LogIdentity?) throws(LogError) -> LogIdentity? {
         var owner = expected
         for segment in files.segments {
-            let found = LogIdentity(clusterID: segment.header.clusterID, incarnation: segment.header.incarnation)
+            let found = segment.header.identity
             if let owner, owner != found {
                 throw .identityMismatch(path: segment.path, expected: owner, found: found)
             }
@@ -138,8 +127,7 @@ struct LogOpening {
         guard position.offset + UInt64(Layout.blockByteCount) <= end else { return nil }
         let block = AlignedBuffer(byteCount: Layout.blockByteCount)
         let file = try fileSystem.open(segment.path, .write)
-        var span = block.mutableBytes(0..<Layout.blockByteCount)
-        _ = try file.read(into: &span, at: position.offset)
+        _ = try file.read(0..<Layout.blockByteCount, of: block, at: position.offset)
         let bytes = block.bytes(0..<Layout.blockByteCount)
         let isZero = stride(from: 0, to: Layout.blockByteCount, by: 8).allSatisfy {
             bytes.integer(at: $0, UInt64.self) == 0
@@ -161,7 +149,7 @@ struct LogOpening {
     }
 
     private func act(
-        _ recovery: LogRecovery, _ log: RecoveredLog, _ files: LogFiles, _ random: LogRandom
+        _ recovery: LogRecovery, _ log: RecoveredLog, _ files: LogFiles, _ random: any RandomNumberGenerator
     ) throws(FileError) -> Parts {
         for segment in recovery.cutSegments.reversed() {
             try rename(segment.path, .cut(segment.header.ordinal))

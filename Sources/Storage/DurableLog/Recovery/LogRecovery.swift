@@ -49,23 +49,13 @@ struct LogRecovery {
 
     mutating func run(_ files: LogFiles) throws(LogError) {
         guard let lowest = files.segments.first?.header.ordinal else { return }
-        log.report.damages = files.faults.map(\.damage)
-        for segment in files.segments {
-            guard let offset = segment.damagedHeaderOffset else { continue }
-            log.report.damages.append(
-                LogDamage(path: segment.path, offset: offset, part: .oneSegmentHeader, wasDurable: true))
-        }
+        log.report.damages = files.faults.map(\.damage) + files.segments.compactMap(\.damagedHeader)
         let start = try choose(files.segments)
         let count = files.segments.count - start
         hasMore = count > segmentCountMax
         let segments = Array(files.segments.dropLast(max(0, count - segmentCountMax)))
         live.removeLast(files.segments.count - segments.count)
-        var scans: [SegmentScan] = []
-        for segment in segments[start...] {
-            var scan = SegmentScan(segment.file, segment.path, segment.header)
-            try LogError.mapping { () throws(FileError) in try scan.scan() }
-            scans.append(scan)
-        }
+        let scans = try segments[start...].map { one throws(LogError) in try SegmentScan.of(one.file, one.header) }
         boundEarlierSlots(start, scans)
         if segments[start].header.ordinal == 1 { expected = 1 }
         try walk(scans)
@@ -91,11 +81,10 @@ struct LogRecovery {
     private mutating func choose(_ segments: [LogFiles.Segment]) throws(LogError) -> Int {
         var start = 0
         for place in segments.indices {
-            var scan = SegmentScan(segments[place].file, segments[place].path, segments[place].header)
-            let first = try LogError.mapping { () throws(FileError) in try scan.scanFirstGroup() }
+            let first = try SegmentScan.firstGroup(of: segments[place].file, segments[place].header)
             live.append(
                 LiveSegment(
-                    header: segments[place].header, path: segments[place].path, file: segments[place].file,
+                    header: segments[place].header, file: segments[place].file,
                     highestSlotBefore: first?.header.highestSlot ?? .none, firstGroup: first?.header.ordinal,
                     index: nil))
             guard let first, first.header.flags.contains(.first), first.areRecordsIntact else { continue }
@@ -168,8 +157,7 @@ struct LogRecovery {
         let first = expected ?? (isFirst ? ordinal : ordinal - 1)
         guard first < ordinal else { return }
         let facts = GroupFacts(
-            header: .bad, areRecordsIntact: false, wasDurable: durableThrough >= ordinal - 1, isSuperseded: false,
-            policy: policy)
+            header: .bad, areRecordsIntact: false, wasDurable: durableThrough >= ordinal - 1, policy: policy)
         let damage = LogDamage(
             path: position.segment?.path ?? scan.path,
             offset: position.segment == nil ? Layout.firstGroupOffset : position.offset,
@@ -181,7 +169,7 @@ struct LogRecovery {
             lose(group.header.previous)
         case .cut:
             cut(before: first, damage.path, damage.offset, nil)
-        case .take, .endOfSegment, .cutPossiblyAcknowledged, .refuse:
+        case .take, .cutPossiblyAcknowledged, .refuse:
             throw .damaged(damage)
         }
     }
@@ -216,8 +204,7 @@ struct LogRecovery {
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
         let facts = GroupFacts(
-            header: .whole, areRecordsIntact: group.areRecordsIntact, wasDurable: wasDurable, isSuperseded: false,
-            policy: policy)
+            header: .whole, areRecordsIntact: group.areRecordsIntact, wasDurable: wasDurable, policy: policy)
         switch facts.verdict {
         case .take:
             take(group, scan, isTorn: isTorn)
@@ -227,7 +214,7 @@ struct LogRecovery {
         case .cutPossiblyAcknowledged:
             log.report.damages.append(damage(of: group, scan, facts))
             cut(before: group.header.ordinal, scan.path, group.header.offset, group.header)
-        case .endOfSegment, .cut, .refuse:
+        case .cut, .refuse:
             throw .damaged(damage(of: group, scan, facts))
         }
     }
@@ -235,8 +222,7 @@ struct LogRecovery {
     /// Handles an unreadable block that no intact group follows. The block may have held a promise that is recorded
     /// nowhere else, so `GroupFacts.verdict` refuses to open the log.
     private func decideUnreadableEnd(_ scan: SegmentScan, _ offset: UInt64) throws(LogError) {
-        let facts = GroupFacts(
-            header: .unreadable, areRecordsIntact: false, wasDurable: false, isSuperseded: false, policy: policy)
+        let facts = GroupFacts(header: .unreadable, areRecordsIntact: false, wasDurable: false, policy: policy)
         guard facts.verdict == .refuse else { return }
         let ordinal = expected ?? 1
         throw .damaged(

@@ -9,7 +9,7 @@ internal import SystemPackage
 /// its own file offset, and the segment's generation, a random value that changes whenever the file is recycled.
 struct SegmentScan {
     let header: SegmentHeader
-    let path: FilePath
+    var path: FilePath { file.path }
     let file: any File
     private(set) var groups: [ScannedGroup] = []
     private(set) var records: [LocatedRecord] = []
@@ -21,14 +21,22 @@ struct SegmentScan {
     /// first group, which holds only the membership and the base, and one following group of normal size.
     private static let searchByteCount: UInt64 = 2 * 1_048_576
 
-    init(_ file: any File, _ path: FilePath, _ header: SegmentHeader) {
-        self.file = file
-        self.path = path
-        self.header = header
+    init(_ file: any File, _ header: SegmentHeader) { (self.file, self.header) = (file, header) }
+
+    /// Scans a whole segment.
+    static func of(_ file: any File, _ header: SegmentHeader) throws(LogError) -> SegmentScan {
+        var scan = SegmentScan(file, header)
+        try LogError.mapping { () throws(FileError) in try scan.scan() }
+        return scan
+    }
+
+    static func firstGroup(of file: any File, _ header: SegmentHeader) throws(LogError) -> ScannedGroup? {
+        var scan = SegmentScan(file, header)
+        return try LogError.mapping { () throws(FileError) in try scan.scanFirstGroup() }
     }
 
     /// Reads the whole segment.
-    mutating func scan() throws(FileError) {
+    private mutating func scan() throws(FileError) {
         let window = SegmentWindow(file, byteCount: header.segmentByteCount)
         let end = Layout.groupsEnd(segmentByteCount: header.segmentByteCount)
         let block = UInt64(Layout.blockByteCount)
@@ -82,7 +90,7 @@ struct SegmentScan {
     }
 
     /// Reads only the first group and its records. Returns nil if its header is not intact.
-    mutating func scanFirstGroup() throws(FileError) -> ScannedGroup? {
+    private mutating func scanFirstGroup() throws(FileError) -> ScannedGroup? {
         let window = SegmentWindow(file, byteCount: min(header.segmentByteCount, 2 * UInt64(Layout.blockByteCount)))
         guard try window.load(Layout.firstGroupOffset, Layout.blockByteCount) else { return nil }
         let end = Layout.groupsEnd(segmentByteCount: header.segmentByteCount)

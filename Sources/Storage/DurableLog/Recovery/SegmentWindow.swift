@@ -54,9 +54,7 @@ final class SegmentWindow {
     }
 
     private func read(_ range: Range<Int>) throws(FileError) {
-        let buffer = self.buffer
-        var span = buffer.mutableBytes(range)
-        let got = try file.read(into: &span, at: start + UInt64(range.lowerBound))
+        let got = try file.read(range, of: buffer, at: start + UInt64(range.lowerBound))
         // A file that became shorter since it was measured reads as zeros from there on.
         if got < range.count { buffer.fillWithZeros((range.lowerBound + got)..<range.upperBound) }
     }

@@ -61,7 +61,7 @@ final class LiveSegment: @unchecked Sendable {
     // Guarded by `LogShared.lock`.
 
     let header: SegmentHeader
-    let path: FilePath
+    var path: FilePath { file.path }
     /// For reading, from any thread.
     let file: any File
     /// An upper bound on the slots in all earlier segments.
@@ -75,12 +75,8 @@ final class LiveSegment: @unchecked Sendable {
     /// The positions of the segment's proposals; nil if they are not in memory and must be read from the file.
     var index: SegmentIndex?
 
-    init(
-        header: SegmentHeader, path: FilePath, file: any File, highestSlotBefore: Slot, firstGroup: UInt64?,
-        index: SegmentIndex?
-    ) {
+    init(header: SegmentHeader, file: any File, highestSlotBefore: Slot, firstGroup: UInt64?, index: SegmentIndex?) {
         self.header = header
-        self.path = path
         self.file = file
         self.highestSlotBefore = highestSlotBefore
         self.firstGroup = firstGroup

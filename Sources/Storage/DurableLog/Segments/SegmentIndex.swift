@@ -7,7 +7,9 @@ struct SegmentIndex: Sendable {
     private(set) var highestSlot = Slot.none
     /// Whether the slots ascend strictly, which allows binary search.
     private var isAscending = true
-    private var lost: [LostRecords] = []
+    /// The slot ranges and highest possible ballots of proposals that corruption destroyed.
+    /// Each was stored before the file offset `end`.
+    private var lost: [(records: GroupSummary, end: UInt64)] = []
 
     init() {}
 
@@ -25,10 +27,11 @@ struct SegmentIndex: Sendable {
             let header = group.header
             let isTorn = group.isTorn(before: place + 1 < groups.count ? groups[place + 1].header : next)
             for record in scan.records[group.records] {
-                if isTorn, record.isDamaged { note(LostRecords(record)) } else { append(record) }
+                let summary = GroupSummary(lowestSlot: record.slot, highestSlot: record.slot, ballot: record.ballot)
+                if isTorn, record.isDamaged { lose(summary, before: record.offset) } else { append(record) }
             }
             if header.offset > Layout.firstGroupOffset { noteGap(after: last, before: header) }
-            if !group.isTableIntact { note(LostRecords(header.summary, before: header.offset + 1)) }
+            if !group.isTableIntact { lose(header.summary, before: header.offset + 1) }
             last = header
         }
         if let next, next.ordinal == end { noteGap(after: last, before: next, offset: .max) }
@@ -46,12 +49,12 @@ struct SegmentIndex: Sendable {
             summary.highestSlot = header.highestSlot
             summary.ballot = header.promised
         }
-        note(LostRecords(summary, before: offset ?? header.offset))
+        lose(summary, before: offset ?? header.offset)
     }
 
-    private mutating func note(_ records: LostRecords) {
+    private mutating func lose(_ records: GroupSummary, before end: UInt64) {
         guard records.lowestSlot <= records.highestSlot, records.highestSlot > .none else { return }
-        lost.append(records)
+        lost.append((records, end))
         lowestSlot = min(lowestSlot, records.lowestSlot)
         highestSlot = max(highestSlot, records.highestSlot)
     }
@@ -59,19 +62,12 @@ struct SegmentIndex: Sendable {
     /// Returns an upper bound on the ballots of the slot's records that were written after file offset `offset` and
     /// then lost to corruption. Returns `none` if no such record can have been lost.
     func lostBallot(of slot: Slot, behind offset: UInt64) -> Ballot {
-        lost.reduce(.none) { highest, records in
-            let isConcerned =
-                records.end > offset && slot >= records.lowestSlot && slot <= records.highestSlot
-            return isConcerned ? max(highest, records.ballot) : highest
-        }
+        lost.lazy.filter { $0.end > offset && slot >= $0.records.lowestSlot && slot <= $0.records.highestSlot }
+            .reduce(.none) { max($0, $1.records.ballot) }
     }
 
     mutating func append(_ record: LocatedRecord) {
-        note(record)
         records.append(record)
-    }
-
-    private mutating func note(_ record: LocatedRecord) {
         if record.slot <= highestSlot { isAscending = false }
         lowestSlot = min(lowestSlot, record.slot)
         highestSlot = max(highestSlot, record.slot)
@@ -83,43 +79,12 @@ struct SegmentIndex: Sendable {
     /// - Complexity: O(log n) if the slots ascend, as they usually do; otherwise O(n).
     func record(of slot: Slot) -> LocatedRecord? {
         guard slot >= lowestSlot, slot <= highestSlot else { return nil }
-        if isAscending { return ascendingRecord(of: slot) }
+        if isAscending { return records.sortedSuffix { $0.slot >= slot }.prefix(1).first { $0.slot == slot } }
         var best: LocatedRecord?
         for record in records where record.slot == slot {
             if let best, !record.claim.replaces(best.claim) { continue }
             best = record
         }
         return best
-    }
-
-    private func ascendingRecord(of slot: Slot) -> LocatedRecord? {
-        var low = 0
-        var high = records.count
-        while low < high {
-            let middle = (low + high) / 2
-            if records[middle].slot < slot { low = middle + 1 } else { high = middle }
-        }
-        return low < records.count && records[low].slot == slot ? records[low] : nil
-    }
-}
-
-/// The slot range and highest ballot of proposals that corruption destroyed in a segment.
-private struct LostRecords: Sendable {
-    var lowestSlot: Slot
-    var highestSlot: Slot
-    /// The highest ballot that the lost proposals can have had.
-    var ballot: Ballot
-    /// The lost proposals were before this file offset.
-    var end: UInt64
-
-    init(_ record: LocatedRecord) {
-        (lowestSlot, highestSlot, ballot, end) = (record.slot, record.slot, record.ballot, record.offset)
-    }
-
-    init(_ summary: GroupSummary, before end: UInt64) {
-        lowestSlot = summary.lowestSlot
-        highestSlot = summary.highestSlot
-        ballot = summary.ballot
-        self.end = end
     }
 }

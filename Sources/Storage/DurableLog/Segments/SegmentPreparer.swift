@@ -40,14 +40,14 @@ final class SegmentPreparer: @unchecked Sendable {
 
     private let shared: LogShared
     private let isSyncing: Bool
-    private var random: LogRandom
+    private var random: any RandomNumberGenerator
     /// A segment that has been renamed, but whose directory entry is not yet synced.
     private var named: (segment: PreparedSegment, isRecycled: Bool)?
     /// Whether a prepared segment was removed to free space, and none has been prepared since.
     private var hasFreedSegment = false
     private var zeroFill = ZeroFillPolicy()
 
-    init(_ shared: LogShared, random: LogRandom) {
+    init(_ shared: LogShared, random: any RandomNumberGenerator) {
         self.shared = shared
         self.isSyncing = !shared.syncMode.isUnsafe
         self.random = random
@@ -106,11 +106,7 @@ final class SegmentPreparer: @unchecked Sendable {
             shared.fail(error)
             return .failed
         }
-        let wasKnown = shared.locked {
-            defer { shared.preparerShortage = error }
-            return shared.preparerShortage != nil
-        }
-        if !wasKnown {
+        if shared.locked({ exchange(&shared.preparerShortage, with: error) }) == nil {
             shared.writerWake.signal()
             shared.onProgress()
         }
@@ -119,11 +115,7 @@ final class SegmentPreparer: @unchecked Sendable {
 
     /// Clears the preparer's shortage, and reports that it has ended.
     private func clearShortage() {
-        let wasShort = shared.locked {
-            defer { shared.preparerShortage = nil }
-            return shared.preparerShortage != nil
-        }
-        if wasShort { shared.onProgress() }
+        if shared.locked({ shared.preparerShortage.take() }) != nil { shared.onProgress() }
     }
 
     /// Picks a file to remove in order to free space. Requires the lock.

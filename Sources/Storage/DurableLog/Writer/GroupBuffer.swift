@@ -47,7 +47,8 @@ final class GroupBuffer {
         memory.copy(payload, at: payloadEnd)
         entries.append(
             RecordEntry(
-                slot: slot, ballot: ballot, kind: kind, payloadOffset: payloadEnd, byteCount: payload.byteCount))
+                slot: slot, ballot: ballot, kind: kind, payloadOffset: UInt32(payloadEnd),
+                byteCount: UInt32(payload.byteCount)))
         payloadEnd += payload.byteCount
         if kind.isProposal { summary.add(slot, ballot) } else { summary.holdsState = true }
         if kind == .base { baseSlot = max(baseSlot, slot) }

@@ -183,7 +183,7 @@ final class LogWriter: @unchecked Sendable {
             shared.counters.writtenByteCount += UInt64(buffer.byteCount)
             shared.catalog.live.append(
                 LiveSegment(
-                    header: segment.header, path: segment.path, file: reading,
+                    header: segment.header, file: reading,
                     highestSlotBefore: position.highestSlot, firstGroup: position.groupOrdinal - 1,
                     index: SegmentIndex()))
         }
@@ -194,21 +194,18 @@ final class LogWriter: @unchecked Sendable {
     /// Closes a group and makes it durable at the writer's position.
     private func write(_ group: GroupBuffer, _ flags: GroupFlags) throws(FileError) {
         guard let segment = position.segment else { return }
+        // Use the group's value, not the latest `shared.chosenThrough`. A header must not declare a slot chosen whose
+        // record is in a later group, because a crash could lose that record.
+        let (promised, chosenThrough) = shared.locked { (shared.promised, group.chosenThrough) }
+        let durableThrough = mode.isUnsafe ? 0 : position.groupOrdinal - (position.followsTornGroup ? 2 : 1)
         var header = GroupHeader(
             generation: segment.header.generation, ordinal: position.groupOrdinal, offset: position.offset,
-            payloadByteCount: group.payloadByteCount, recordCount: group.entries.count,
-            summary: group.summary, flags: mode.isUnsafe ? flags.union(.unsafeNoSync) : flags)
-        shared.locked {
-            header.promised = shared.promised
-            // Use the group's value, not the latest `shared.chosenThrough`. A header must not declare a slot chosen
-            // whose record is in a later group, because a crash could lose that record.
-            header.chosenThrough = max(chosenThroughWritten, group.chosenThrough)
-        }
-        header.chain = position.chain
-        header.durableThrough = mode.isUnsafe ? 0 : position.groupOrdinal - (position.followsTornGroup ? 2 : 1)
-        header.highestSlot = max(position.highestSlot, group.summary.highestSlot)
-        header.baseSlot = max(position.baseSlot, group.baseSlot)
-        header.previous = position.previous
+            payloadByteCount: UInt32(group.payloadByteCount), recordCount: UInt32(group.entries.count),
+            chain: position.chain, durableThrough: durableThrough, promised: promised,
+            chosenThrough: max(chosenThroughWritten, chosenThrough),
+            highestSlot: max(position.highestSlot, group.summary.highestSlot),
+            baseSlot: max(position.baseSlot, group.baseSlot), summary: group.summary, previous: position.previous,
+            flags: mode.isUnsafe ? flags.union(.unsafeNoSync) : flags)
         let chain = group.close(&header)
 
         let start = MonotonicClock.nanoseconds
@@ -269,7 +266,6 @@ final class LogWriter: @unchecked Sendable {
             }
             shared.counters.groupCount += 1
             shared.counters.recordCount += UInt64(group.entries.count)
-            shared.counters.payloadByteCount += UInt64(group.payloadByteCount)
             shared.counters.writtenByteCount += UInt64(group.byteCount)
             shared.controller.released(group.writerCount, at: lastWriteNanoseconds)
             shared.durableSequence.store(group.lastSequence.rawValue, ordering: .releasing)

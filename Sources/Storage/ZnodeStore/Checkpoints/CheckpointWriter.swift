@@ -40,7 +40,7 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     static func write(
         _ delta: Delta, to file: StoreFile, allowsRuns: Bool, upTo position: CopyPosition,
         progress: (_ rowCount: Int) -> Bool
-    ) throws(StoreError) -> StoreWriter.Written {
+    ) throws(StoreError) -> CheckpointCounts {
         let defers = allowsRuns && file.usedByteCount > file.tuning.pageCreditByteCount
         if defers { try file.makeRunDatabases() }
         while try file.runSet(file.beginReading()).map({ $0.table.freeSlot == nil }) == true {
@@ -71,9 +71,8 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
                 counts.writtenByteCount += combined.byteCount - run.byteCount
             }
             try (combined ?? run).write(after: table, &transaction, file)
-            let start = MonotonicClock.nanoseconds
             try transaction.commit()
-            return (counts, MonotonicClock.nanoseconds - start)
+            return counts
         } catch {
             throw StoreError(error)
         }
@@ -193,7 +192,6 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
             } else {
                 try system.put(key, value)
             }
-            counts.systemRowCount += 1
             counts.writtenByteCount += key.byteCount + value.byteCount
         } catch {
             throw StoreError(error)
@@ -219,7 +217,6 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
         var isAtRow = try chunks.move(toOrAfter: key.bytes)
         while isAtRow, chunks.key.begins(with: prefix) {
             try chunks.removeCurrent()
-            counts.removedChunkCount += 1
             isAtRow = try chunks.moveToNext()
         }
     }
@@ -255,13 +252,8 @@ package struct CheckpointCounts: Equatable, Sendable {
     /// The number of znode deletions, including those of rows that were never in the store.
     package var removedRowCount = 0
     package var chunkCount = 0
-    package var removedChunkCount = 0
-    /// System rows written or removed.
-    package var systemRowCount = 0
     /// The rows and deletions that went to a run.
     package var deferredRowCount = 0
     /// The approximate size of the pages written.
     package var writtenByteCount = 0
-
-    package init() {}
 }

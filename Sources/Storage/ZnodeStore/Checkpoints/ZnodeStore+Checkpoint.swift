@@ -19,17 +19,13 @@ extension ZnodeStore {
     package func writeCheckpoint(
         _ delta: Delta, allowsRuns: Bool = false, progress: (_ rowCount: Int) -> Bool = { _ in true }
     ) throws(StoreError) -> StoreWork {
-        let (start, usedBefore) = (MonotonicClock.nanoseconds, usedByteCount)
-        let (counts, commitNanoseconds) = try withWriter { writer throws(StoreError) in
+        let counts = try withWriter { writer throws(StoreError) in
             try writer.write(delta, allowsRuns: allowsRuns) { rowCount in
                 writer.file.residency.releaseIfNeeded()
                 return progress(rowCount)
             }
         }
-        let written = WrittenCheckpoint(
-            slot: delta.meta.appliedSlot, counts: counts, nanoseconds: MonotonicClock.nanoseconds - start,
-            commitNanoseconds: commitNanoseconds, grownByteCount: usedByteCount - usedBefore)
-        state.withLock { $0.last = written }
+        state.withLock { $0.last = counts }
         var work = StoreWork(byteCount: counts.writtenByteCount)
         work.addsRun = counts.deferredRowCount > 0
         work.isMassDeletion = counts.removedRowCount > 2 * counts.rowCount
@@ -100,19 +96,12 @@ extension ZnodeStore {
 
     /// The store's current state and counters. Costs a few microseconds. Thread-safe.
     package var status: StoreStatus {
-        var status = StoreStatus()
-        let file = file
-        let information = file.environment.information
-        status.path = path
-        status.usedByteCount = information.usedByteCount
-        status.mapByteCount = information.mapByteCount
-        status.residentByteCount = file.residency.byteCount
-        (status.readerCount, status.oldestReaderNanoseconds) = readers.ages
-        state.withLock { state in
-            status.last = state.last
-            (status.liveByteCount, status.runCount) = (state.shape.liveByteCount, state.shape.backlog.runs.count)
-            (status.mergeStepCount, status.compactionCount) = (state.mergeStepCount, state.compactionCount)
-        }
-        return status
+        let (state, ages) = (state.withLock { $0 }, readers.ages)
+        return StoreStatus(
+            usedByteCount: state.file.usedByteCount, mapByteCount: state.file.environment.mapByteCount,
+            residentByteCount: state.file.residency.byteCount, liveByteCount: state.shape.liveByteCount,
+            runCount: state.shape.backlog.runs.count, mergeStepCount: state.mergeStepCount,
+            compactionCount: state.compactionCount, readerCount: ages.count,
+            oldestReaderNanoseconds: ages.oldestNanoseconds, last: state.last)
     }
 }

@@ -342,8 +342,7 @@ extension PageAudit {
     /// Reads bytes from the start of a page on.
     private func read(_ number: UInt64, _ byteCount: Int, into buffer: AlignedBuffer) throws(StoreError) {
         let count = try StoreError.ofFiles { () throws(FileError) in
-            var target = buffer.mutableBytes(0..<byteCount)
-            return try file.read(into: &target, at: number * UInt64(pageByteCount))
+            try file.read(0..<byteCount, of: buffer, at: number * UInt64(pageByteCount))
         }
         guard count == byteCount else { throw damage(number, "file", "the page is truncated") }
     }

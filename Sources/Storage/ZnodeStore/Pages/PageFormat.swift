@@ -97,11 +97,11 @@ struct PageNode {
     /// In a leaf page: the byte range of the value or, if `isBig`, of the reference to the overflow pages that hold it.
     var valueRange: Range<Int>
     /// The size of the value, whether it is inline or in overflow pages.
-    var valueByteCount: Int
-    var isBig: Bool
-    var isDatabase: Bool
+    var valueByteCount = 0
+    var isBig = false
+    var isDatabase = false
     /// In a branch page: the number of the child page.
-    var child: UInt64
+    var child: UInt64 = 0
 
     /// The space that the entry takes in its page, rounded up to an even size as LMDB does.
     var byteCount: Int {
@@ -129,11 +129,7 @@ struct PageNode {
             let valueStart = start + format.paddedKeyByteCount(keyCount)
             guard inPage <= page.byteCount - valueStart else { return nil }
             valueRange = valueStart..<(valueStart + inPage)
-            child = 0
         } else {
-            isBig = false
-            isDatabase = false
-            valueByteCount = 0
             valueRange = keyRange.upperBound..<keyRange.upperBound
             child = UInt64(low) | UInt64(high) << 16 | UInt64(flags) << 32
         }
@@ -196,8 +192,7 @@ struct MetaPage: Equatable {
     private static func read(_ file: any File, at offset: UInt64) throws(StoreError) -> MetaPage? {
         let buffer = AlignedBuffer(byteCount: byteCount)
         let count = try StoreError.ofFiles { () throws(FileError) in
-            var target = buffer.mutableBytes(0..<byteCount)
-            return try file.read(into: &target, at: offset)
+            try file.read(0..<byteCount, of: buffer, at: offset)
         }
         guard count == byteCount else { return nil }
         for format in FileFormat.allCases {

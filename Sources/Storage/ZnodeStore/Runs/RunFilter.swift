@@ -73,15 +73,10 @@ internal import ZnodeTree
         let key = ByteBuilder(capacity: 4)
         for (index, words) in Self.rows(blockCount: blocks.count).enumerated() {
             Self.replace(key, slot: run.slot, index: index)
-            let value: RawSpan?
-            do throws(LMDBError) {
-                value = try transaction.value(file.databases.system, key.bytes)
-            } catch {
-                throw StoreError(error)
-            }
-            guard let value, let payload = SystemRow.payload(key: key.bytes, value: value),
+            guard let value = try file.systemValue(key.bytes, transaction),
+                let payload = SystemRow.payload(key: key.bytes, value: value),
                 payload.byteCount == words.count * 8
-            else { throw StoreError(.damaged, file.path, "system, key \(hexadecimal(key.bytes)): corrupt run filter") }
+            else { throw StoreError(.damaged, file.path, "system, key \(key.bytes.hexadecimal): corrupt run filter") }
             for word in words {
                 unsafe blocks.words[word] = payload.integer(at: (word - words.lowerBound) * 8, UInt64.self)
             }

@@ -30,7 +30,7 @@ struct RunMerge {
         guard isIntact else {
             let key = merge.table.position
             throw unsafe StoreError(
-                .damaged, file.path, "merge, key \(hexadecimal(key.span.bytes)): a row is corrupt or missing")
+                .damaged, file.path, "merge, key \(key.span.bytes.hexadecimal): a row is corrupt or missing")
         }
         // Runs are dropped oldest first. A newer run must outlive an older one, whose rows it hides.
         let keptCount = merge.table.runs.lastIndex { !$0.isMerged }.map { $0 + 1 } ?? 0

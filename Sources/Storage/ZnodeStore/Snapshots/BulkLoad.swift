@@ -40,13 +40,27 @@ struct BulkLoad: ~Copyable {
     }
 
     private mutating func fill(_ transaction: borrowing WriteTransaction) throws(StoreError) {
-        var cursors = try BulkCursors(transaction, databases)
+        var nodes = try Self.cursor(databases.nodes, transaction)
+        var chunks = try Self.cursor(databases.chunks, transaction)
+        var system = try Self.cursor(databases.system, transaction)
         let reader = reader
         stepByteCount = 0
         while stepByteCount < Self.transactionByteCount, let section = try Self.next(reader) {
-            try take(section, reader.key, reader.value)
-            try cursors.append(section, reader.key, reader.value, pageByteCount: environment.pageByteCount)
-            stepByteCount += reader.key.byteCount + reader.value.byteCount
+            let key = reader.key
+            let value = reader.value
+            try take(section, key, value)
+            do throws(LMDBError) {
+                switch section {
+                case StoreSection.nodes:
+                    let room = NodeWriter.room(after: key, value, pageByteCount: environment.pageByteCount)
+                    try nodes.append(key, value, leaving: room)
+                case StoreSection.chunks: try chunks.append(key, value)
+                default: try system.append(key, value)
+                }
+            } catch {
+                throw StoreError(error, key: key)
+            }
+            stepByteCount += key.byteCount + value.byteCount
             yields.noteRow()
         }
     }
@@ -58,6 +72,13 @@ struct BulkLoad: ~Copyable {
         } catch {
             throw StoreError(error)
         }
+    }
+
+    @_lifetime(borrow transaction)
+    private static func cursor(_ database: Database, _ transaction: borrowing WriteTransaction) throws(StoreError)
+        -> WriteCursor
+    {
+        do throws(LMDBError) { return try transaction.cursor(database) } catch { throw StoreError(error) }
     }
 
     /// Checks one row, and adds it to the totals that are compared at the end.
@@ -107,46 +128,6 @@ struct BulkLoad: ~Copyable {
     }
 
     private func refusal(_ what: String, _ key: RawSpan) -> StoreError {
-        refusal("\(what), key \(hexadecimal(key))")
-    }
-}
-
-/// The cursors of one transaction of a bulk load.
-private struct BulkCursors: ~Copyable, ~Escapable {
-    private var nodes: WriteCursor
-    private var chunks: WriteCursor
-    private var system: WriteCursor
-
-    @_lifetime(borrow transaction)
-    init(_ transaction: borrowing WriteTransaction, _ databases: StoreDatabases) throws(StoreError) {
-        let nodes = try transaction.storeCursor(databases.nodes)
-        let chunks = try transaction.storeCursor(databases.chunks)
-        let system = try transaction.storeCursor(databases.system)
-        self.nodes = nodes
-        self.chunks = chunks
-        self.system = system
-    }
-
-    @_lifetime(self: copy self)
-    mutating func append(_ section: SnapshotSection, _ key: RawSpan, _ value: RawSpan, pageByteCount: Int)
-        throws(StoreError)
-    {
-        do throws(LMDBError) {
-            switch section {
-            case StoreSection.nodes:
-                try nodes.append(key, value, leaving: NodeWriter.room(after: key, value, pageByteCount: pageByteCount))
-            case StoreSection.chunks: try chunks.append(key, value)
-            default: try system.append(key, value)
-            }
-        } catch {
-            throw StoreError(error, key: key)
-        }
-    }
-}
-
-extension WriteTransaction {
-    @_lifetime(borrow self)
-    fileprivate func storeCursor(_ database: Database) throws(StoreError) -> WriteCursor {
-        do throws(LMDBError) { return try cursor(database) } catch { throw StoreError(error) }
+        refusal("\(what), key \(key.hexadecimal)")
     }
 }

@@ -5,19 +5,11 @@ internal import SnapshotFile
 internal import ZnodeTree
 
 /// Copies one state of a store into a snapshot. Verifies the rows as it goes, so that corruption never spreads.
-final class SnapshotExport {
-    private let writer: SnapshotWriter
-    private let path: String
-    private let meta: MetaRow
-    private let progress: (_ byteCount: Int) -> Void
-
-    /// - Parameter progress: called periodically with the bytes copied since the last call.
-    init(_ writer: SnapshotWriter, meta: MetaRow, path: String, progress: @escaping (_ byteCount: Int) -> Void) {
-        self.progress = progress
-        self.writer = writer
-        self.meta = meta
-        self.path = path
-    }
+struct SnapshotExport {
+    let writer: SnapshotWriter
+    let meta: MetaRow
+    /// Called periodically with the bytes copied since the last call.
+    let progress: (_ byteCount: Int) -> Void
 
     func run(_ view: borrowing StoreView) throws(StoreError) {
         var totals = RowTotals()
@@ -30,7 +22,7 @@ final class SnapshotExport {
             try totals.addSystem(key, value, view)
             return StoreMarker.isReplicated(key)
         }
-        try totals.check(against: meta, "snapshot", path: path)
+        try totals.check(against: meta, "snapshot", path: view.path)
     }
 
     /// Copies the rows of a database for which `check` returns true.
@@ -57,7 +49,7 @@ final class SnapshotExport {
                 }
             }
         } catch {
-            throw StoreError(error, path: path)
+            throw StoreError(error, path: view.path)
         }
         if let failure { throw failure }
     }
@@ -95,10 +87,7 @@ package struct SnapshotOrigin: Sendable {
 package struct WrittenSnapshot: Equatable, Sendable {
     package var slot: Slot
     package var zxid: Zxid
-    package var rowCount: UInt64
     /// Bytes of the file.
     package var byteCount: UInt64
-    /// Bytes of the rows before compression.
-    package var rowByteCount: UInt64
     package var nanoseconds: UInt64
 }

@@ -4,16 +4,6 @@ internal import PosixIO
 package import SnapshotFile
 package import SystemPackage
 
-/// The result of restoring a store from a snapshot.
-package struct RestoredStore: Equatable, Sendable {
-    package var slot: Slot
-    package var zxid: Zxid
-    package var nodeCount: UInt64
-    /// The path to which the old data file was renamed; nil if it was not kept.
-    package var aside: FilePath?
-    package var nanoseconds: UInt64
-}
-
 extension ZnodeStore {
     /// Builds a new store file from a snapshot, and then replaces the directory's old file with it.
     ///
@@ -23,28 +13,26 @@ extension ZnodeStore {
     /// - Parameters:
     ///   - keepsOld: whether to set the old file aside instead of replacing it, once the new one is complete.
     ///   - afterStep: called every few megabytes with the bytes loaded; may block. Returning false cancels the restore.
+    /// - Returns: `aside` is the new path of the old file, if it was kept.
     /// - Throws: `.inUse` while the store is open; `.damagedSnapshot` if the rows are not a complete, consistent state.
     @discardableResult
     package static func restore(
         in directory: FilePath, from reader: SnapshotReader, keepsOld: Bool = false,
         afterStep: ((_ byteCount: Int) -> Bool)? = nil
-    ) throws(StoreError) -> RestoredStore {
-        let start = MonotonicClock.nanoseconds
+    ) throws(StoreError) -> (slot: Slot, nodeCount: UInt64, aside: FilePath?) {
         try checkNotOpen(directory, "restore")
         let preparation = try StorePreparation(in: directory, from: reader)
         // An unfinished file may have filled the disk.
         defer { try? preparation.discard() }
         while true {
             let byteCount = try preparation.step()
-            guard let (slot, zxid, nodeCount) = preparation.result else {
+            guard let (slot, _, nodeCount) = preparation.result else {
                 if afterStep?(byteCount) == false { throw StoreError(.cancelled, reader.path.string, "restore") }
                 continue
             }
             let aside = keepsOld ? try setAside(in: directory) : nil
             try switchToPrepared(in: directory)
-            return RestoredStore(
-                slot: slot, zxid: zxid, nodeCount: nodeCount, aside: aside,
-                nanoseconds: MonotonicClock.nanoseconds - start)
+            return (slot, nodeCount, aside)
         }
     }
 
@@ -72,16 +60,10 @@ extension ZnodeStore {
     package static func move(from source: FilePath, to directory: FilePath) throws(StoreError) {
         try checkNotOpen(source, "move")
         let (fileSystem, data) = (RealFileSystem(), StoreFiles.data(in: directory))
-        let isRenamed = try StoreError.ofFiles { () throws(FileError) in
-            do throws(FileError) {
-                try fileSystem.rename(StoreFiles.data(in: source), to: data)
-                return true
-            } catch {
-                guard error.errno == .improperLink else { throw error }
-                return false
-            }
-        }
-        if !isRenamed {
+        do throws(FileError) {
+            try fileSystem.rename(StoreFiles.data(in: source), to: data)
+        } catch {
+            guard error.errno == .improperLink else { throw StoreError(error) }
             var options = ZnodeStoreOptions()
             options.isReadOnly = true
             try open(source, options: options).copy(to: directory) { _ in true }

@@ -25,12 +25,10 @@ extension ZnodeStore {
     ) throws(StoreError) -> WrittenSnapshot {
         let start = MonotonicClock.nanoseconds
         let (writer, meta) = try exportRows(path, origin, fileSystem, pace, afterRows)
-        let footer = try StoreError.ofSnapshots { () throws(SnapshotError) in
-            try writer.finish(digest: meta.snapshotDigest)
-        }
+        _ = try StoreError.ofSnapshots { () throws(SnapshotError) in try writer.finish(digest: meta.snapshotDigest) }
         return WrittenSnapshot(
-            slot: meta.appliedSlot, zxid: meta.lastZxid, rowCount: footer.rowCount, byteCount: writer.byteCount,
-            rowByteCount: footer.rowByteCount, nanoseconds: MonotonicClock.nanoseconds - start)
+            slot: meta.appliedSlot, zxid: meta.lastZxid, byteCount: writer.byteCount,
+            nanoseconds: MonotonicClock.nanoseconds - start)
     }
 
     /// Holds the read transaction only until it returns.
@@ -50,7 +48,7 @@ extension ZnodeStore {
         let writer = try StoreError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotWriter(path(meta.appliedSlot), header: header, fileSystem: fileSystem, pace: releasing(pace))
         }
-        try SnapshotExport(writer, meta: meta, path: self.path, progress: afterRows).run(view)
+        try SnapshotExport(writer: writer, meta: meta, progress: afterRows).run(view)
         return (writer, meta)
     }
 
@@ -66,8 +64,7 @@ extension ZnodeStore {
             let piece = AlignedBuffer(byteCount: 1 << 20)
             var offset: UInt64 = 0
             while offset < UInt64(usedByteCount) {
-                var span = piece.mutableBytes(0..<piece.byteCount)
-                let count = try source.read(into: &span, at: offset)
+                let count = try source.read(0..<piece.byteCount, of: piece, at: offset)
                 if count == 0 { break }
                 try target.write(piece.bytes(0..<count), at: offset)
                 offset += UInt64(count)

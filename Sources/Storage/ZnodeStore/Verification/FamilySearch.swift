@@ -77,7 +77,8 @@ struct FamilySearch {
             try decode(key, value)
             let node = buffer.node
             guard node.id >= first, end.map({ node.id < $0 }) ?? true else { return true }
-            let index = index(of: node.id)
+            let later = families.sortedSuffix { $0.family.parent >= node.id }.indices
+            let index = later.prefix(1).first { families[$0].family.parent == node.id }
             let found = index.map { families[$0].family } ?? FamilySums.Family(parent: node.id)
             if let index { families[index].isClaimed = true }
             if found.count != UInt64(node.childCount) {
@@ -95,16 +96,6 @@ struct FamilySearch {
             findings.append(StorageFault(what, at: "\(path), nodes", remedy: StoreError.rebuildRemedy))
         }
         return findings
-    }
-
-    private func index(of parent: NodeID) -> Int? {
-        var low = 0
-        var high = families.count
-        while low < high {
-            let middle = (low + high) / 2
-            if families[middle].family.parent < parent { low = middle + 1 } else { high = middle }
-        }
-        return low < families.count && families[low].family.parent == parent ? low : nil
     }
 }
 
@@ -126,42 +117,28 @@ struct FamilySums {
 
         /// A hash of the three fields, using the SplitMix64 finalizer.
         var mixture: UInt64 {
-            var mixed = parent.rawValue &* 0x9E37_79B9_7F4A_7C15 ^ count &* 0xD1B5_4A32_D192_ED03 &+ namesDigest
-            mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-            mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-            return mixed ^ (mixed >> 31)
+            mixedBits(parent.rawValue &* 0x9E37_79B9_7F4A_7C15 ^ count &* 0xD1B5_4A32_D192_ED03 &+ namesDigest)
         }
     }
 
     /// Adds the next row in key order: a child of `parent`, which may itself have children. Siblings are adjacent in
     /// that order.
-    ///
-    /// - Returns: if this row is the first child of a new parent, the totals of the previous parent's children;
-    ///   otherwise nil.
-    mutating func add(_ node: Znode, parent: NodeID, nameHash: UInt64) -> Family? {
+    mutating func add(_ node: Znode, parent: NodeID, nameHash: UInt64) {
         if node.childCount > 0 {
             let family = Family(
                 parent: node.id, count: UInt64(node.childCount), namesDigest: node.childNamesDigest)
             claimed &+= family.mixture
         }
-        var ended: Family?
         if parent != current.parent {
-            ended = end()
+            end()
             current = Family(parent: parent)
         }
         current.count += 1
         current.namesDigest &+= nameHash
-        return ended
     }
 
     /// Adds the totals of the current parent's children to the sum of the children found.
-    ///
-    /// - Returns: those totals, or nil if no row was added yet or only the root, which has no parent.
-    mutating func end() -> Family? {
-        guard current.parent != .none, current.count > 0 else { return nil }
-        found &+= current.mixture
-        return current
-    }
+    mutating func end() { if current.parent != .none, current.count > 0 { found &+= current.mixture } }
 
     /// Whether the children that the parents' rows record match the children that were found. Valid after `end`.
     var agree: Bool { claimed == found }

@@ -8,7 +8,7 @@ final class RowVerifier {
     private let pace: VerifyPace
     private let buffer = ZnodeBuffer()
     private let scratch = ByteBuilder(capacity: 1_024)
-    private(set) var report: VerifyReport
+    private(set) var report = VerifyReport()
     private var progress = VerifyProgress()
     private var meta: MetaRow?
     private var digest = TreeDigest()
@@ -24,22 +24,16 @@ final class RowVerifier {
 
     private static let rowsPerCall = 1_024
 
-    /// - Parameter report: the results of the page audit.
-    init(path: String, pace: VerifyPace, report: VerifyReport) {
+    init(path: String, pace: VerifyPace) {
         self.path = path
         self.pace = pace
-        self.report = report
-        progress.pageCount = report.usedPageCount
     }
 
     /// Checks all rows, and adds any corruption to `report`.
     ///
     /// - Throws: `.cancelled`.
     func run(_ view: borrowing StoreView) throws(StoreError) {
-        try scan(view, view.databases.system, "system") { key, value in
-            report.systemRowCount += 1
-            checkSystemRow(key, value)
-        }
+        try scan(view, view.databases.system, "system") { key, value in checkSystemRow(key, value) }
         report.slot = meta?.appliedSlot ?? .none
         progress.rowCountTotal = meta?.nodeCount ?? 0
         do throws(StorageFault) {
@@ -55,7 +49,7 @@ final class RowVerifier {
             progress.rowCount += 1
             checkNode(key, value, view)
         }
-        _ = families.end()
+        families.end()
         // Once corruption has been found, skip the remaining checks, because they would only report its consequences.
         if report.isWhole { try checkChunks(view) }
         if report.isWhole { checkTotals() }
@@ -76,7 +70,6 @@ final class RowVerifier {
         do throws(StorageFault) {
             try view.scan(database, name) { key, value throws(StorageFault) in
                 body(key, value)
-                report.byteCount += UInt64(key.byteCount + value.byteCount)
                 progress.byteCount += key.byteCount + value.byteCount
                 return step()
             }
@@ -141,15 +134,14 @@ extension RowVerifier {
         if ZnodeKey.isHashedForm(keyName) || longName.byteCount > 0 {
             scratch.removeAll()
             if ZnodeKey.isHashed(nameByteCount: longName.byteCount) {
-                ZnodeKey.appendHashedForm(of: longName, to: scratch)
+                KeyName.appendHashedForm(of: longName, to: scratch)
             }
             let scratch = scratch
             guard scratch.bytes.equals(keyName) else {
                 return add("the long name does not match the hash in the key", "nodes", key)
             }
         }
-        _ = families.add(
-            buffer.node, parent: parent, nameHash: hash64(longName.byteCount > 0 ? longName : keyName))
+        families.add(buffer.node, parent: parent, nameHash: hash64(longName.byteCount > 0 ? longName : keyName))
         if let meta, buffer.node.id >= meta.nextNodeID { add("the node ID has not been assigned yet", "nodes", key) }
         if buffer.isDataLeftOut { checkLargeData(key, view) }
     }
@@ -161,7 +153,6 @@ extension RowVerifier {
         } catch {
             return add(error)
         }
-        report.byteCount += UInt64(buffer.node.dataByteCount)
         progress.byteCount += Int(buffer.node.dataByteCount)
     }
 }
@@ -173,25 +164,16 @@ extension RowVerifier {
         largeNodes.sort()
         var last: UInt64 = 0
         try scan(view, view.databases.chunks, "chunks") { key, _ in
-            report.chunkCount += 1
             guard let node = ChunkKey.parse(key)?.node.rawValue else {
                 return add("the key is not a valid chunk key", "chunks", key)
             }
             if node != last {
                 last = node
-                if !contains(node) { add("the chunk belongs to no znode", "chunks", key) }
+                if largeNodes.sortedSuffix(where: { $0 >= node }).first != node {
+                    add("the chunk belongs to no znode", "chunks", key)
+                }
             }
         }
-    }
-
-    private func contains(_ node: UInt64) -> Bool {
-        var low = 0
-        var high = largeNodes.count
-        while low < high {
-            let middle = (low + high) / 2
-            if largeNodes[middle] < node { low = middle + 1 } else { high = middle }
-        }
-        return low < largeNodes.count && largeNodes[low] == node
     }
 
     private func checkTotals() {

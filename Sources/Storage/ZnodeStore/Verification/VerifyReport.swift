@@ -5,17 +5,8 @@ package struct VerifyReport: Equatable, Sendable {
     /// The slot of the verified checkpoint; 0 if the store has no checkpoint.
     package var slot = Slot.none
     package var rowCount: UInt64 = 0
-    package var chunkCount: UInt64 = 0
-    package var systemRowCount: UInt64 = 0
-    /// Bytes of keys and values.
-    package var byteCount: UInt64 = 0
-    package var usedPageCount = 0
-    package var freePageCount = 0
-    package var nanoseconds: UInt64 = 0
     /// The corruption found, with file, key and remedy. By default limited to the first 100 findings.
     package var findings: [StoreError] = []
-
-    package init() {}
 
     /// Whether no corruption was found.
     package var isWhole: Bool { findings.isEmpty }
@@ -35,12 +26,9 @@ package struct VerifyPace: Sendable {
 
 /// The progress of a verification.
 package struct VerifyProgress: Equatable, Sendable {
-    package var pageCount = 0
     package var rowCount: UInt64 = 0
     /// The expected number of znode rows.
     package var rowCountTotal: UInt64 = 0
     /// Bytes of rows and large data since the last call.
     package var byteCount = 0
-
-    package init() {}
 }
