@@ -9,16 +9,13 @@ struct AddressRange: Equatable {
     /// Parses forms such as `127.0.0.1`, `10.0.0.0/8`, `::1` and `fe80::/10`. Returns nil for invalid text.
     init?(_ text: RawSpan) {
         guard text.byteCount <= 64 else { return nil }
-        let string = unsafe text.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
-        let parts = string.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.count <= 2, let address = AddressRange.address(String(parts[0])) else { return nil }
-        self.address = address
-        if parts.count == 1 {
-            bitCount = address.count * 8
-            return
-        }
-        guard let bits = Int(parts[1]), parts[1].allSatisfy(\.isNumber), bits <= address.count * 8 else { return nil }
-        bitCount = bits
+        var end = 0
+        while end < text.byteCount, text.byte(at: end) != UInt8(ascii: "/") { end += 1 }
+        guard let address = Self.address(text.extracting(first: end)),
+            let bits = end == text.byteCount ? address.count * 8 : Self.number(text.extracting(droppingFirst: end + 1)),
+            bits <= address.count * 8
+        else { return nil }
+        (self.address, bitCount) = (address, bits)
     }
 
     /// Whether the range contains an address of 4 or 16 bytes.
@@ -32,16 +29,29 @@ struct AddressRange: Equatable {
         return true
     }
 
-    private static func address(_ text: String) -> [UInt8]? {
-        text.contains(":") ? version6(text) : version4(text)
+    private static func address(_ text: RawSpan) -> [UInt8]? {
+        version4(text) ?? version6(String(decoding: [UInt8](copying: text), as: UTF8.self))
     }
 
-    private static func version4(_ text: String) -> [UInt8]? {
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-        guard parts.count == 4, parts.allSatisfy({ !$0.isEmpty && $0.count <= 3 && $0.allSatisfy(\.isNumber) }) else {
-            return nil
+    /// A decimal number up to 255.
+    private static func number(_ text: RawSpan) -> Int? {
+        var value = 0
+        for offset in 0..<text.byteCount {
+            let digit = Int(text.byte(at: offset) &- UInt8(ascii: "0"))
+            value = value * 10 + digit
+            guard digit < 10, value < 256 else { return nil }
         }
-        let bytes = parts.compactMap { UInt8($0) }
+        return text.isEmpty ? nil : value
+    }
+
+    /// Avoids `String`, because every access check parses each `ip` entry.
+    private static func version4(_ text: RawSpan) -> [UInt8]? {
+        var (bytes, start) = ([UInt8](), 0)
+        for end in 0...text.byteCount where end == text.byteCount || text.byte(at: end) == UInt8(ascii: ".") {
+            guard end - start <= 3, let value = number(text.extracting(start..<end)) else { return nil }
+            bytes.append(UInt8(value))
+            start = end + 1
+        }
         return bytes.count == 4 ? bytes : nil
     }
 
