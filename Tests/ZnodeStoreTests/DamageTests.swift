@@ -108,7 +108,7 @@ struct StoreDamageTests {
         let buffer = ZnodeBuffer()
         let parent = NodeID(rawValue: row.key.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
         let name = Array("z77".utf8)
-        let key = hexadecimal(row.key.span.bytes)
+        let key = row.key.span.bytes.hexadecimal
         let isThere = try reader.read(parent: parent, keyName: name.span.bytes, includingLargeData: true, into: buffer)
         #expect(isThere)
         try flip(directory, finding: row.value, at: row.value.count - 1)
@@ -190,7 +190,7 @@ struct StoreDamageTests {
         try transaction.commit()
         let view = try StoreView(store.file)
         let faults = try FamilySearch.run(view)
-        let key = hexadecimal(parent.key.span.bytes)
+        let key = parent.key.span.bytes.hexadecimal
         #expect(faults.count == 1)
         #expect(faults.first?.location.contains(key) == true)
         #expect(faults.first?.what.contains("202 children") == true || faults.first?.what.contains("201") == true)

@@ -185,7 +185,7 @@ struct StoreSnapshotTests {
             try driver.store.writeSnapshot(to: path, origin: sampleOrigin, fileSystem: fileSystem)
         }
         #expect(error?.kind == .damaged)
-        let key = hexadecimal(row.key.span.bytes)
+        let key = row.key.span.bytes.hexadecimal
         #expect(error?.what.contains(key) == true)
         #expect(try fileSystem.exists(path) == false)
     }
