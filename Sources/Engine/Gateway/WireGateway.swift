@@ -350,8 +350,10 @@ extension WireGateway: ClientGateway {
         for watcher in watchers {
             guard let connection = connection(of: watcher) else { continue }
             // A client that may not read the znode gets no event for it (ZooKeeper's CVE-2024-23944).
-            let identities = connection.reads.identities
-            guard AccessCheck.allows(.read, acl, identities.bytes) else { continue }
+            if !acl.isEmpty {
+                let identities = connection.reads.identities
+                guard AccessCheck.allows(.read, acl, identities.bytes) else { continue }
+            }
             connection.sendEvent(event.type, path: path, zxid: event.zxid.wireValue)
         }
     }

@@ -159,7 +159,8 @@ package final class RunningServer: Sendable {
                     try channel.pipeline.syncOperations.addHandler(AcceptPause(logger: opening.value.logger))
                 }
             }
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            // Accepted sockets inherit this option.
+            .serverChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // A client may half-close right after it sends a four-letter word: see `ClientChannel`.
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             // Read each socket only once per event-loop iteration. The input is then processed immediately, and no

@@ -160,7 +160,9 @@ package final class Connection {
     /// Whether the connection must not take more input.
     package var mustWait: Bool {
         guard phase == .served else { return phase != .awaitingConnect }
-        if wait?.holdsReading == true || outbox.isClientBehind || throttle?.isFull == true { return true }
+        // Pausing and resuming thousands of sockets would cost more than buffering their short inputs.
+        let holdsReading = wait == .herd ? input.byteCount > 4_096 : wait?.holdsReading == true
+        if holdsReading || outbox.isClientBehind || throttle?.isFull == true { return true }
         let count = outstandingCount
         guard count > 0 else { return false }
         return count >= gateway.settings.outstandingRequestsPerConnectionMax || gateway.isCongested

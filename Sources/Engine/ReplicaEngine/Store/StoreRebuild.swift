@@ -87,6 +87,7 @@ package struct StoreRebuild {
                 + notice("the log, which has every slot and is replayed from the first one", log, aside)
         }
         if hasOtherVoters {
+            // An empty store is safe: the member's promises and accepted values are in the log, and its peers have the data.
             let aside = try beginStore(cause)
             return "\(cause); the store is now empty, and will be filled from the other servers\(kept(aside))"
         }
@@ -96,8 +97,6 @@ package struct StoreRebuild {
                 + "restore a backup of the directory, or restore a snapshot with aviaryctl restore")
     }
 
-    /// Starts a cluster member with an empty store. That is safe because its promises and accepted values are in the
-    /// log, and its peers have the store's data.
     private func kept(_ aside: FilePath?) -> String { aside.map { "; the old file is kept as \($0)" } ?? "" }
 
     /// Replaces the old store with an empty one, so that the directory no longer appears corrupt.
