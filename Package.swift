@@ -199,6 +199,7 @@ let tools: [Target] = [
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ReplicaEngine", "DirectoryTools",
             "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", "ToolOutput", argumentParser, system,
+            "ZooKeeperServer", nioCore, nioPosix,
         ],
         path: "Tools/aviaryctl",
         swiftSettings: standard),
@@ -273,7 +274,7 @@ let verification: [Target] = [
         "DurableLog", "ZnodeStore", "SnapshotFile", "Simulation", system),
     tests(
         "DirectoryTools", "Aviary", "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "ZnodeTree", "ZooKeeperWire",
-        system),
+        system, data: "Golden"),
     tests(
         "PeerTransport", "CoreTypes", "Clustering", "Consensus", "PeerWire", "PosixIO", nioCore, nioPosix, logging),
     tests("ControlSocket", "PosixIO", system, nioCore, nioPosix),

@@ -16,6 +16,7 @@ def pytest_addoption(parser):
     parser.addoption("--writes", type=int, default=None, help="how many writes a replica misses that was away")
     parser.addoption("--damages", type=int, default=120, help="how many damaged directories the offline tools are tried on")
     parser.addoption("--znodes", type=int, default=5_000, help="the size of the tree on which recovery is timed")
+    parser.addoption("--drill-znodes", type=int, default=100_000, help="the size of the tree that moves from ZooKeeper")
     parser.addoption("--moments", type=int, default=10, help="how many moments of the past are brought back")
     parser.addoption("--sequences", type=int, default=4, help="how many random sequences are played to each server")
     parser.addoption("--seed", type=int, default=None, help="the seed of a workload, to play it again")

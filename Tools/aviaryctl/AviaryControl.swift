@@ -30,7 +30,8 @@ struct AviaryControl: AsyncParsableCommand {
             refuse a directory that is in use. Read-only commands also accept the directory of a running server, an \
             archive or a snapshot.
 
-            Exit status: 0 success; 1 the server refused the request, or the snapshots differ; 64 invalid command \
+            Exit status: 0 success; 1 the request or the cutover was refused, or differences were found; \
+            64 invalid command \
             line; 65 corrupt or invalid data; 66 the znode or session does not exist; 69 no server responded in time, or the \
             cluster is unavailable; 73 the directory is in use, or cannot be read or written; 74 repair would \
             lose data.
@@ -48,7 +49,11 @@ struct AviaryControl: AsyncParsableCommand {
             CommandGroup(
                 name: "Snapshot", subcommands: [SnapshotCommand.self, RestoreCommand.self, RestoreSubtreeCommand.self]),
             CommandGroup(
-                name: "ZooKeeper", subcommands: [ImportZooKeeperCommand.self, ExportZooKeeperCommand.self]),
+                name: "ZooKeeper",
+                subcommands: [
+                    ImportZooKeeperCommand.self, CheckZooKeeperCommand.self, TailZooKeeperCommand.self,
+                    CutoverCommand.self, ExportZooKeeperCommand.self,
+                ]),
             CommandGroup(
                 name: "Server",
                 subcommands: [

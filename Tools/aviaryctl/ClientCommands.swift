@@ -48,8 +48,12 @@ struct ServerOptions: ParsableArguments {
     /// Runs `body` with a new session. An `AviaryError` is printed and converted to an exit code.
     ///
     /// - Parameter readOnly: whether a server in read-only mode may serve the session.
-    func run(readOnly: Bool = false, _ body: (ZooKeeperClient) async throws -> Void) async throws {
-        let options = try clientOptions(readOnly: readOnly)
+    func run(
+        readOnly: Bool = false, requestByteCountMax: Int = Limits.frameByteCountDefault,
+        _ body: (ZooKeeperClient) async throws -> Void
+    ) async throws {
+        var options = try clientOptions(readOnly: readOnly)
+        options.requestByteCountMax = requestByteCountMax
         do {
             let client = try await MetadataStore.withTimeout(.seconds(timeout)) {
                 try await ZooKeeperClient.connect(servers, options: options)

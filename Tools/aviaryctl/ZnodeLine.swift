@@ -1,4 +1,5 @@
 import CoreTypes
+import DirectoryTools
 import FoundationEssentials
 import ReplicaEngine
 import ZnodeTree
@@ -74,6 +75,12 @@ struct ZnodeLine: Decodable {
     private var flaw: String? {
         if data != nil, dataBase64 != nil { return "it has both data and data_base64" }
         if ttlMs != nil, owner.ttlMilliseconds == nil { return "ttl_ms is out of range, or set for a container" }
+        if let acl, !(1...Limits.aclEntryCountMax).contains(acl.count) {
+            return "acl must have 1 to \(Limits.aclEntryCountMax) entries, or be left out to allow everyone"
+        }
+        if let entry = aclEntries.first(where: { !ZnodeTree.accepts($0) }) {
+            return "the ACL scheme \"\(shown(entry.scheme))\" is unknown, or its ID is invalid"
+        }
         let letters = (acl ?? []).flatMap(\.permissions)
         return letters.allSatisfy { "cdrwa".contains($0) } ? nil : "a permission is not one of the letters cdrwa"
     }
@@ -110,15 +117,18 @@ struct ZnodeLine: Decodable {
         }
     }
 
+    /// The sequence counter, if the line gives it. Without `children`, `cversion` is a safe upper bound.
+    var counter: Int32? {
+        guard let cversion else { return nil }
+        return SequenceCounter.of(cversion: cversion, childCount: Int(children ?? max(cversion, 0)))
+    }
+
     /// The imported Stat, or nil if the line has no zxids and the znode gets a new Stat.
     var stat: ImportedStat? {
         guard let czxid else { return nil }
-        // The store records the number of child creations. `cversion` is creations plus deletions, and the child count
-        // is creations minus deletions, so their sum is twice the number of creations.
-        let createCount = ((cversion ?? 0) &+ (children ?? 0)) / 2
         return ImportedStat(
             czxid: Zxid(rawValue: czxid), mzxid: Zxid(rawValue: mzxid ?? czxid), pzxid: Zxid(rawValue: pzxid ?? czxid),
             ctime: WallClockTime(rawValue: ctimeMs ?? 0), mtime: WallClockTime(rawValue: mtimeMs ?? ctimeMs ?? 0),
-            version: version ?? 0, createCount: createCount, aversion: aversion ?? 0, owner: owner)
+            version: version ?? 0, createCount: counter ?? 0, aversion: aversion ?? 0, owner: owner)
     }
 }

@@ -152,7 +152,7 @@ extension Settings {
     private static func myid(_ path: String) throws(StartFailure) -> String? {
         guard access(path, F_OK) == 0 else { return nil }
         do throws(TextFileError) {
-            return try TextFile.read(path)
+            return PropertiesText.characters(of: try TextFile.bytes(path))
         } catch {
             throw StartFailure(.configuration, "\(path): cannot read the file: \(error.reason)")
         }

@@ -71,6 +71,7 @@ struct Settings {
         engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / engine.log.segmentByteCount
         engine.enforcesQuotas = file?.enforcesQuotas ?? false
         engine.reservesDiskSpace = file?.reservesDiskSpace ?? true
+        engine.derivesSessionPasswords = file?.derivesSessionPasswords ?? false
         engine.aclSetting = server.security.aclSetting
         engine.isFirstStart = !hasServedBefore
         if isUnsafe { engine.log.syncMode = .unsafeNoSync }

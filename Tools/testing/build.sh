@@ -34,6 +34,7 @@ need_blackbox_tools() {
     need_packages krb5-kdc krb5-admin-server krb5-user libkrb5-dev python3-dev
     need_packages qemu-user libc6-dev-arm64-cross libgcc-12-dev-arm64-cross
     need_etcd
+    need_newer_peers
     need_unpacked promtool prometheus
     need_python .venv Tests/ConformanceTests/requirements.txt
 }

@@ -52,6 +52,8 @@ package struct EngineOptions: Sendable {
     package var snapshotCountKept = 3
     /// Whether writes that grow the tree are refused while deletes still have room; see `DiskSpace`.
     package var reservesDiskSpace = true
+    /// Whether new sessions get the password that ZooKeeper derives from their ID, so that an export can keep them.
+    package var derivesSessionPasswords = false
     /// If false, the caller runs checkpoints, snapshots and scrubs with `ReplicaEngine.stepMaintenance`.
     package var runsMaintenanceThreads = true
     /// Whether requests pass through a `Lookahead` even if the store is small enough for the page cache.

@@ -136,7 +136,8 @@ package final class ReplicaEngine {
         activity = ActivityReports(time, links, consensus, cluster, runNumber: parts.runNumber)
         expiry = SessionExpiry(options, time, shared, links, consensus, cluster, intake, activity)
         sessions = Sessions(
-            diagnostics, shared, cluster, gateways, intake, hosts, expiry, nextNumber: parts.nextSessionNumber)
+            diagnostics, shared, cluster, gateways, intake, hosts, expiry, nextNumber: parts.nextSessionNumber,
+            derivesPasswords: options.derivesSessionPasswords)
         handover = DeadlineHandover(time, shared, links, consensus, cluster, expiry)
         clock = ClusterClock(
             time, diagnostics, shared, links, consensus, slots, cluster, versions, lastStamp: parts.lastStamp,

@@ -35,6 +35,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
 
     private struct Totals {
         var (missing, same, changed, ephemeral): (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
+        /// The largest znode to be written, if it needs a request of its own.
+        var largest: SavedZnode?
         var conflicts: UInt64 { changed + ephemeral }
         var all: UInt64 { missing + same + conflicts }
 
@@ -62,11 +64,13 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     func run() async throws {
         do {
             let saved = try SavedSubtree(source.znodes, at: path, into: into ?? path)
-            try await server.run { client in
+            try await server.run(requestByteCountMax: Limits.frameByteCountCeiling) { client in
                 let plan = try await plan(saved, client)
                 if dryRun { report(plan) }
                 try refuseConflicts(plan, "nothing was changed")
-                if !dryRun { report(try await restore(saved, client, total: plan.all)) }
+                if dryRun { return }
+                if let largest = plan.largest { try await requireRoom(for: largest, client) }
+                report(try await restore(saved, client, total: plan.all))
             }
         } catch let error as EngineError {
             throw ExitCode(error).printing("\(error)")
@@ -85,6 +89,10 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         try await saved.forEachPage { page in
             let differences = try await comparison.differences(of: page)
             totals.add(differences)
+            if page[0].byteCount > totals.largest?.byteCount ?? SavedSubtree.pageByteCountMax {
+                if case .missing = differences[0] { totals.largest = page[0] }
+                if case .changed = differences[0], onConflict == .overwrite { totals.largest = page[0] }
+            }
             for case let line? in zip(page, differences).map(line) { _ = lines.add(line) }
             lines.flush()
             progress.note("comparing", totals.all, of: nil, "znodes")
@@ -96,18 +104,34 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         return totals
     }
 
+    /// Sends a request of a znode's size that cannot succeed, because a server does not reveal its limit.
+    private func requireRoom(for znode: SavedZnode, _ client: ZooKeeperClient) async throws {
+        let path = "/zookeeper/" + SubtreeCounters.placeholder
+        let data = [UInt8](repeating: 0, count: znode.byteCount - path.utf8.count)
+        do {
+            _ = try await server.timed { try await client.set(path, data, version: .max) }
+        } catch let error as AviaryError {
+            if error.code == .noNode { return }
+            throw ExitCode(1).printing(
+                "\(shown(znode.path.utf8)): the server did not accept a request of \(znode.byteCount) bytes "
+                    + "(\(error.code)); nothing was changed; raise jute.maxbuffer or --timeout")
+        }
+    }
+
     private func restore(_ saved: SavedSubtree, _ client: ZooKeeperClient, total: UInt64) async throws -> Totals {
         var (comparison, totals, progress) = (SubtreeComparison(client, server), Totals(), ProgressReporter())
-        var writer = SubtreeWriter(client, server, overwrites: onConflict == .overwrite)
+        let writer = SubtreeWriter(client, server, overwrites: onConflict == .overwrite)
+        var counters = SubtreeCounters(client, server)
         do {
             try await saved.forEachPage { page in
                 let differences = try await comparison.differences(of: page)
                 totals.add(differences)
                 try refuseConflicts(totals, "another client wrote them during the restore")
                 try await writer.write(page, differences)
+                counters.note(page, differences)
                 progress.note("restoring", totals.all, of: total, "znodes")
             }
-            if !skipCounters { try await writer.raiseSequenceCounters() }
+            if !skipCounters { try await counters.raise() }
         } catch {
             printError("aviaryctl: the restore is incomplete; remove the cause, and run it again to continue")
             throw error

@@ -14,10 +14,10 @@ struct SavedZnode: Sendable {
     let data: [UInt8]?
     let acl: [AccessRule]
     let mode: NodeMode
-    /// The suffix of its next sequential child.
-    let sequenceNumber: Int
+    /// The suffix of its next sequential child; nil if the source does not give it.
+    let counter: Int32?
 
-    init(_ path: String, _ data: [UInt8]?, _ acl: [ACLEntry], _ owner: ZnodeOwner, createCount: Int32) {
+    init(_ path: String, _ data: [UInt8]?, _ acl: [ACLEntry], _ owner: ZnodeOwner, counter: Int32?) {
         self.path = path
         self.data = data
         self.acl = acl.map { entry in
@@ -28,7 +28,7 @@ struct SavedZnode: Sendable {
         }
         mode =
             owner.isContainer ? .container : owner.ttlMilliseconds.map { .timeToLive(milliseconds: $0) } ?? .persistent
-        sequenceNumber = Int(createCount)
+        self.counter = counter
     }
 
     /// An upper bound on its size in a request.
@@ -48,12 +48,14 @@ struct SavedSubtree {
 
     /// The limits of a page, which becomes one transaction. A larger znode has a page of its own.
     private static let pageCountMax = 500
-    private static let pageByteCountMax = 131_072
+    static let pageByteCountMax = 131_072
 
     init(_ source: ZnodeSource, at root: String, into target: String) throws(EngineError) {
         (file, self.root, self.target) = (source.path, root, target)
         let path = FilePath(file).followingLink()
-        let isDump = !path.isStream && (try? RealFileSystem().readStream(path, byteCountMax: 1)) == [UInt8(ascii: "{")]
+        let start = path.isStream ? nil : try? RealFileSystem().readStream(path, byteCountMax: 4_096)
+        // Skip white space and the byte order mark of any encoding.
+        let isDump = start?.first { (0x21..<0x7F).contains($0) } == UInt8(ascii: "{")
         if isDump { try source.requireNoHistory() }
         tree = isDump ? nil : try source.open()
     }
@@ -81,24 +83,23 @@ struct SavedSubtree {
                 else { continue }
                 return SavedZnode(
                     path, try tree.contents(of: place.path).data, try tree.acl(of: place.path), place.node.owner,
-                    createCount: place.node.createCount)
+                    counter: place.node.createCount)
             }
             return nil
         }
     }
 
     private func dumpReader() throws -> () throws -> SavedZnode? {
-        var (lines, number) = (try LineReader(file), 0)
+        var lines = try LineReader(file)
         return {
             while let text = try lines.next() {
-                number += 1
                 if text.allSatisfy(\.isWhitespace) { continue }
-                let place = "\(file), line \(number)"
+                let place = lines.place
                 let line = try ZnodeLine.read(text, at: place)
                 guard line.session == nil, let path = moved(line.path) else { continue }
                 return SavedZnode(
                     path, try line.bytes(at: place), line.aclEntries, line.owner,
-                    createCount: line.stat?.createCount ?? 0)
+                    counter: line.counter)
             }
             return nil
         }

@@ -67,7 +67,7 @@ enum ACLFixup {
         return proven
     }
 
-    private static func isValid(_ entry: ACLEntry, _ version: UInt16) -> Bool {
+    static func isValid(_ entry: ACLEntry, _ version: UInt16) -> Bool {
         switch String(decoding: entry.scheme, as: UTF8.self) {
         case "world": entry.id == Array("anyone".utf8)
         case "digest": isDigest(entry.id)

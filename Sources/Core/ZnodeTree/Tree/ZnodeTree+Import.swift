@@ -29,21 +29,32 @@ package struct ImportedStat: Equatable, Sendable {
         self.aversion = aversion
         self.owner = owner
     }
+
+    package init(_ node: Znode) {
+        self.init(
+            czxid: node.czxid, mzxid: node.mzxid, pzxid: node.pzxid, ctime: node.ctime, mtime: node.mtime,
+            version: node.version, createCount: node.createCount, aversion: node.aversion, owner: node.owner)
+    }
+
+    /// The Stat of a new znode.
+    package init(zxid: Zxid, time: WallClockTime, owner: ZnodeOwner) {
+        self.init(Znode(id: .none, zxid: zxid, time: time, owner: owner, dataByteCount: 0))
+    }
 }
 
 /// Lets offline tools build a tree, znode by znode, from another system's data. These methods are not replicated
 /// commands, and a running replica never calls them. A new cluster starts from the resulting state.
 extension ZnodeTree {
-    /// Creates or replaces a znode. Its parent must exist, and the session of an ephemeral must be open.
+    /// Creates or replaces a znode. Its path must be well formed, and the session of an ephemeral must be open.
     ///
     /// - Parameters:
     ///   - acl: the encoded ACL, or empty for the open ACL.
     ///   - data: nil for null data.
-    /// - Returns: false if the parent does not exist or the path is invalid.
+    ///   - id: for a new znode, an unused ID from `reserveImportedIDs`; nil to assign the next one.
+    /// - Returns: false if the parent does not exist.
     package mutating func importZnode(
-        _ path: RawSpan, _ stat: ImportedStat, acl: RawSpan, data: [UInt8]?
+        _ path: RawSpan, _ stat: ImportedStat, acl: RawSpan, data: [UInt8]?, id: NodeID?
     ) throws(TreeFailure) -> Bool {
-        if !path.isRootPath, (try? PathRules.validate(path)) == nil { return false }
         var index = try node(at: path)
         if !index.isNone, active[index].node.owner != stat.owner {
             // The indexes of ephemeral, container and TTL znodes refer to the znode by its ID. To change its owner,
@@ -56,7 +67,8 @@ extension ZnodeTree {
         if index.isNone {
             guard let parts = PathParts(path), let parent = try existing(parts.parent) else { return false }
             let node = Znode(
-                id: meta.nextNodeID, zxid: stat.czxid, time: stat.ctime, owner: stat.owner, dataByteCount: byteCount)
+                id: id ?? meta.nextNodeID, zxid: stat.czxid, time: stat.ctime, owner: stat.owner,
+                dataByteCount: byteCount)
             let (createCount, pzxid) = (active[parent].node.createCount, active[parent].node.pzxid)
             index = unsafe add(
                 node, nameKey(parts.name), to: parent, acl: acl, data: bytes.span.bytes, path: path)
@@ -64,7 +76,7 @@ extension ZnodeTree {
             // determines them.
             active[parent].node.createCount = createCount
             active[parent].node.pzxid = pzxid
-            meta.nextNodeID = NodeID(rawValue: meta.nextNodeID.rawValue + 1)
+            if id == nil { meta.nextNodeID = NodeID(rawValue: meta.nextNodeID.rawValue + 1) }
             settleOwners()
         } else {
             willChange(index)
@@ -85,6 +97,25 @@ extension ZnodeTree {
         return true
     }
 
+    /// Leaves the unused node IDs below `end` to the caller of `importZnode`, who may use them in any order.
+    package mutating func reserveImportedIDs(below end: NodeID) {
+        meta.nextNodeID = max(meta.nextNodeID, end)
+        firstNodeNotInBase = meta.nextNodeID
+    }
+
+    /// Whether a client could store this ACL entry.
+    package static func accepts(_ entry: ACLEntry) -> Bool {
+        ACLFixup.isValid(entry, ProposalHeader.stateMachineVersion)
+    }
+
+    /// Sets the usage in a quota's `zookeeper_stats` znode. Call it for every quota or for none, because the first
+    /// start then counts no subtree.
+    package mutating func importUsage(_ path: RawSpan, nodeCount: Int64, byteCount: Int64) throws(TreeFailure) {
+        guard let index = try existing(path) else { return }
+        setUsage(QuotaUsage(nodeCount: nodeCount, byteCount: byteCount), in: index)
+        meta.commandVersion = max(meta.commandVersion, CommandVersion.second)
+    }
+
     /// Changes the Stat of an existing znode.
     ///
     /// - Returns: false if the znode does not exist.
@@ -92,10 +123,7 @@ extension ZnodeTree {
         _ path: RawSpan, _ change: (inout ImportedStat) -> Void
     ) throws(TreeFailure) -> Bool {
         guard let index = try existing(path) else { return false }
-        let node = active[index].node
-        var stat = ImportedStat(
-            czxid: node.czxid, mzxid: node.mzxid, pzxid: node.pzxid, ctime: node.ctime, mtime: node.mtime,
-            version: node.version, createCount: node.createCount, aversion: node.aversion, owner: node.owner)
+        var stat = ImportedStat(active[index].node)
         change(&stat)
         willChange(index)
         active[index].node.mzxid = stat.mzxid
@@ -151,7 +179,6 @@ extension ZnodeTree {
             id: id, password: password, timeoutMilliseconds: timeoutMilliseconds, replica: .none, attachment: .none)
         sessions.insert(SessionTable.Record(session: session))
         dirtySessions.append(id)
-        meta.highestSessions.note(id)
     }
 
     /// Opens the session of a command whose `openSession` was in a lost part of the log. The session ID must be higher
@@ -178,10 +205,14 @@ extension ZnodeTree {
         forget(sessions[index].session)
     }
 
-    /// Finishes the import by setting the slot, zxid and time from which the tree continues.
-    package mutating func endImport(slot: Slot, lastZxid: Zxid, lastTime: WallClockTime) {
-        meta.appliedSlot = slot
-        meta.lastZxid = max(meta.lastZxid, lastZxid)
-        meta.lastTime = max(meta.lastTime, lastTime)
+    /// Records that the tree is the source's exact state at `zxid`, so that an import can resume from the next
+    /// checkpoint.
+    package mutating func markImport(at zxid: Zxid) { (meta.appliedSlot, meta.lastZxid) = (Slot.none.next, zxid) }
+
+    /// Finishes the import in a slot of its own, and sets the zxid and time from which the tree continues.
+    package mutating func endImport(lastZxid: Zxid, lastTime: WallClockTime) {
+        (meta.appliedSlot, meta.lastZxid, meta.lastTime) = (meta.appliedSlot.next, lastZxid, lastTime)
+        // Closed sessions are left out, because two imports of one state may have seen different ones.
+        for session in sessions.open { meta.highestSessions.note(session.id) }
     }
 }

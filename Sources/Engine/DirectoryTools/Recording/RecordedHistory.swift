@@ -42,7 +42,7 @@ package struct RecordedHistory {
                 at: path, logDirectory: logDirectory, archive: nil, scratch: prefix)
             recording = try AviaryRecording(directory, from: base, in: try ScratchDirectory(prefix))
         } else {
-            let source = ZooKeeperImport(from: path, logSource: logDirectory, scratch: scratch)
+            let source = ZooKeeperDirectory(path, logSource: logDirectory)
             recording = try ZooKeeperRecording(source, from: base, in: try ScratchDirectory(prefix))
         }
     }

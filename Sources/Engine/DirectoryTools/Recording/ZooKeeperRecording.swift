@@ -9,18 +9,17 @@ internal import ZnodeTree
 /// may still lack znodes that are deleted later, so writes to those are omitted.
 final class ZooKeeperRecording: Recording {
     let tree: StoppedTree
-    private var builder: ZooKeeperTreeBuilder
+    private let builder: ZooKeeperTreeBuilder
     private let logs: [(path: FilePath, zxid: UInt64)]
     /// The last transaction that was applied.
     private var last = Zxid.zero
     /// Each session's ephemeral znodes. Logs from before ZooKeeper 3.6 do not list them when the session ends.
     private var ephemerals: [SessionID: Set<[UInt8]>] = [:]
 
-    init(_ source: ZooKeeperImport, from base: FilePath?, in scratch: ScratchDirectory) throws(EngineError) {
+    init(_ source: ZooKeeperDirectory, from base: FilePath?, in scratch: ScratchDirectory) throws(EngineError) {
         logs = try source.files("log.", in: source.logs)
-        let store = try StoppedTree.openStore(in: scratch.path, isReadOnly: false)
-        tree = try StoppedTree(nil, store, isScratch: true, in: scratch)
-        builder = ZooKeeperTreeBuilder(tree)
+        builder = try ZooKeeperTreeBuilder(try ImportedTree(in: scratch.path, keeping: scratch))
+        tree = builder.imported.stored
         guard let first = logs.first.map({ Zxid(rawValue: $0.zxid) }) else {
             throw EngineError(
                 .directoryNotUsable,
@@ -39,7 +38,7 @@ final class ZooKeeperRecording: Recording {
         last = Zxid(rawValue: snapshot.zxid)
         let path = try CompressedSnapshot(path: snapshot.path).unpack(into: scratch) ?? snapshot.path
         try builder.add(ZooKeeperSnapshot(path: path), lastZxid: last)
-        try apply(through: builder.lastZxid) { _, _ in }
+        try apply(through: builder.imported.lastZxid) { _, _ in }
     }
 
     func applyLog(_ body: (Int64, [RecordedHistory.Write]) -> Void) throws(EngineError) {
@@ -48,7 +47,7 @@ final class ZooKeeperRecording: Recording {
         while let place = try walk.next() {
             if place.node.owner.isEphemeral { ephemerals[place.node.owner.session, default: []].insert(place.path) }
         }
-        try apply(through: ZooKeeperImport.zxidMax, body)
+        try apply(through: ImportedTree.zxidMax, body)
     }
 
     private func apply(through end: Zxid, _ body: (Int64, [RecordedHistory.Write]) -> Void) throws(EngineError) {
@@ -93,6 +92,7 @@ final class ZooKeeperRecording: Recording {
         var single = transaction
         single.changes = [change]
         try builder.add(single)
+        try tree.writeCheckpointIfLarge()
         guard let created = writes.first, created.kind == .create else { return writes }
         guard let owner = try tree.znode(at: created.path)?.owner else { return [] }
         if owner.isEphemeral { ephemerals[owner.session, default: []].insert(created.path) }

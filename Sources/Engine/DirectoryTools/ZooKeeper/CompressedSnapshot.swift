@@ -30,9 +30,9 @@ struct CompressedSnapshot {
     /// bytes of the file take precedence over its actual extension, because a snapshot downloaded from ZooKeeper's
     /// admin server has no extension.
     private func compression() throws(EngineError) -> String? {
-        let start = try ZooKeeperStream(path).peek(from: 0, byteCountMax: Self.snappyMagic.count)
+        let start = try ZooKeeperStream(path).source(0)
         if start.starts(with: [0x1F, 0x8B]) { return "gz" }
-        return start == Self.snappyMagic ? "snappy" : path.extension
+        return start.starts(with: Self.snappyMagic) ? "snappy" : path.extension
     }
 
     private func unpackSnappy(to target: FilePath) throws(EngineError) {

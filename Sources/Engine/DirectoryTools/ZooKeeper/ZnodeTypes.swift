@@ -49,7 +49,7 @@ package struct ZnodeTypes {
             try add(ZooKeeperSnapshot(path: try CompressedSnapshot(path: path).unpack(into: unpacked) ?? path))
             return
         }
-        let files = try ZooKeeperImport(from: source, logSource: logSource, scratch: scratch)
+        let files = try ZooKeeperDirectory(source, logSource: logSource)
             .newestFiles(unpackingInto: unpacked, onStep)
         if let snapshot = files.snapshot { try add(ZooKeeperSnapshot(path: snapshot)) }
         for log in files.logs {

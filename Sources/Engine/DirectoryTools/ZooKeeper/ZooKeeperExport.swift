@@ -14,12 +14,20 @@ package struct ZooKeeperExport {
         package var lastZxid: Zxid
         /// The number of TTL znodes, which ZooKeeper deletes at startup unless `extendedTypesEnabled` is set.
         package var expiringCount: UInt64 = 0
+        package var sessionCount: Int
     }
 
     private let tree: StoppedTree
     private let fileSystem = RealFileSystem()
 
-    package init(_ tree: StoppedTree) { self.tree = tree }
+    /// The sessions whose password equals the one that ZooKeeper derives from the session ID. ZooKeeper does not store
+    /// passwords, so the client of any other session could not reconnect.
+    private let sessions: [Session]
+
+    package init(_ tree: StoppedTree) {
+        self.tree = tree
+        sessions = tree.tree.openSessions.filter { $0.password == SessionPassword(derivedFrom: $0.id) }
+    }
 
     /// - Parameter target: ZooKeeper's `dataDir`, which must not contain data.
     package func run(into target: String, onZnode: (UInt64) -> Void) throws(EngineError) -> Written {
@@ -37,12 +45,12 @@ package struct ZooKeeperExport {
             }
             let output = try ZooKeeperOutput(temporary)
             let count = try write(to: output, lists, onZnode)
-            try output.finish()
+            try output.sync()
             try fileSystem.rename(temporary, to: path)
             try fileSystem.syncDirectory(directory)
             return Written(
                 path: path, znodeCount: count.znodeCount, byteCount: output.byteCount,
-                lastZxid: tree.tree.lastZxid, expiringCount: count.expiringCount)
+                lastZxid: tree.tree.lastZxid, expiringCount: count.expiringCount, sessionCount: sessions.count)
         } catch let error as EngineError {
             throw error
         } catch let error as FileError {
@@ -55,12 +63,6 @@ package struct ZooKeeperExport {
     private func write(
         to output: ZooKeeperOutput, _ lists: [[UInt8]: Int64], _ onZnode: (UInt64) -> Void
     ) throws -> (znodeCount: UInt64, expiringCount: UInt64) {
-        output.bytes.append(bigEndian: Int32(0x5A4B_534E))
-        output.bytes.append(bigEndian: Int32(2))
-        output.bytes.append(bigEndian: Int64(-1))
-        // Export only the sessions whose password equals the one that ZooKeeper derives from the session ID. ZooKeeper
-        // does not store passwords, so the client of any other session could not reconnect.
-        let sessions = tree.tree.openSessions.filter { $0.password == ZooKeeperTreeBuilder.password(of: $0.id) }
         output.bytes.append(juteVectorCount: sessions.count)
         for session in sessions {
             output.bytes.append(bigEndian: session.id.wireValue)
@@ -117,45 +119,5 @@ package struct ZooKeeperExport {
             if !list.isEmpty, lists[list] == nil { lists[list] = Int64(lists.count + 1) }
         }
         return lists
-    }
-}
-
-/// A sequentially written file with a running checksum.
-private final class ZooKeeperOutput {
-    /// The bytes that have not been written yet.
-    let bytes = ByteBuilder(capacity: 2 << 20)
-    private(set) var byteCount: UInt64 = 0
-    private var checksum = Adler32()
-    private let file: any File
-
-    init(_ path: FilePath) throws(FileError) {
-        let fileSystem = RealFileSystem()
-        // Remove the leftover of an interrupted run.
-        if try fileSystem.exists(path) { try fileSystem.remove(path) }
-        file = try fileSystem.open(path, [.write, .create])
-    }
-
-    func writeIfLarge() throws(FileError) {
-        if bytes.count >= 1 << 20 { try write() }
-    }
-
-    private func write() throws(FileError) {
-        let bytes = bytes
-        checksum.add([UInt8](copying: bytes.bytes))
-        try file.write(bytes.bytes, at: byteCount)
-        byteCount += UInt64(bytes.count)
-        bytes.removeAll()
-    }
-
-    /// Appends the checksum of all preceding bytes.
-    func seal() throws(FileError) {
-        try write()
-        bytes.append(bigEndian: Int64(checksum.value))
-        bytes.append(juteString: "/")
-    }
-
-    func finish() throws(FileError) {
-        try write()
-        try file.syncAll()
     }
 }

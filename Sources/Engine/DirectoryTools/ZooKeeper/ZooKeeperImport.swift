@@ -1,10 +1,7 @@
 package import CoreTypes
-internal import PosixIO
 package import ReplicaEngine
 package import SystemPackage
-internal import ZnodeStore
 internal import ZnodeTree
-internal import ZooKeeperWire
 
 /// Creates a data directory from ZooKeeper's newest intact snapshot and the later transaction log.
 ///
@@ -13,8 +10,8 @@ internal import ZooKeeperWire
 package struct ZooKeeperImport {
     /// A summary of the import.
     package struct Report: Sendable {
-        package enum Digest: String, Sendable { case matches, differs, none }
-
+        /// The `dataDir` that was imported.
+        package var source: String
         /// The ZooKeeper snapshot that the import started from. Nil if there was none, and all data came from the
         /// transaction log.
         package var snapshot: FilePath?
@@ -26,95 +23,74 @@ package struct ZooKeeperImport {
         package var znodeCount: UInt64 = 0
         package var sessionCount = 0
         package var ephemeralCount = 0
-        /// Whether the tree matches ZooKeeper's digest, or `none` if the files have no digest of the final state.
-        package var digest = Digest.none
+        package var digest = ZooKeeperDigest.Verdict.none
         package var base: RestoredBase?
+        package var warnings: [String] = []
     }
 
-    /// The highest zxid that can be imported. Clients treat a zxid as a signed 64-bit number, so this limit leaves room
-    /// for later writes before zxids would turn negative.
-    static let zxidMax = Zxid(rawValue: 1 << 62)
-
-    let snapshots: FilePath
-    let logs: FilePath
-    private let isLogNamed: Bool
+    private let sources: [ZooKeeperDirectory]
     /// The directory in which compressed snapshots are decompressed.
     private let scratch: FilePath
-    private let fileSystem = RealFileSystem()
 
-    /// - Parameters:
-    ///   - source: ZooKeeper's `dataDir`.
-    ///   - logSource: ZooKeeper's `dataLogDir`, or nil if it is the same as `source`.
-    ///   - scratch: temporary space for decompressing snapshots.
-    package init(from source: String, logSource: String?, scratch: String) {
-        self.scratch = FilePath(scratch)
-        snapshots = Self.versioned(source)
-        logs = Self.versioned(logSource ?? source)
-        isLogNamed = logSource != nil
+    /// - Parameter sources: the directories of one or more servers of an ensemble. The most advanced is imported.
+    package init(_ sources: [ZooKeeperDirectory], scratch: String) {
+        (self.sources, self.scratch) = (sources, FilePath(scratch))
     }
 
-    /// ZooKeeper keeps its files in the subdirectory `version-2` of the configured directory.
-    private static func versioned(_ path: String) -> FilePath {
-        let below = FilePath(path).appending("version-2")
-        return ((try? RealFileSystem().exists(below)) ?? false) ? below : FilePath(path)
+    package init(from source: String, logSource: String?, scratch: String) {
+        self.init([ZooKeeperDirectory(source, logSource: logSource)], scratch: scratch)
     }
 
     /// - Parameter onStep: called with a description of each step.
     package func run(into directory: NewDirectory, onStep: (String) -> Void) throws(EngineError) -> Report {
         try directory.refuseContents()
-        var report = Report()
+        let source = try mostAdvanced(onStep)
+        var report = Report(source: source.name)
         let scratch = try ScratchDirectory(scratch.appending("aviaryctl-import"))
-        let snapshot = try newestSnapshot(scratch, onStep)
+        defer { extendLifetime(scratch) }
+        let snapshot = try source.newestSnapshot(scratch, onStep)
         report.snapshot = snapshot?.name
         let base = try directory.make { storePath throws(EngineError) in
-            let store = try StoppedTree.openStore(in: storePath, isReadOnly: false)
-            let tree = try StoppedTree(nil, store, isScratch: true)
-            var builder = ZooKeeperTreeBuilder(tree)
-            try read(snapshot, into: &builder, &report, onStep)
-            report.lastZxid = builder.lastZxid
-            try builder.end(lastZxid: highestVisibleZxid(after: builder.lastZxid))
-            try tree.writeCheckpoint()
-            if let expected = builder.digest {
-                onStep("comparing with ZooKeeper's digest")
-                report.digest = try ZooKeeperDigest.of(tree) == expected ? .matches : .differs
-            }
+            let builder = try ZooKeeperTreeBuilder(try ImportedTree(in: storePath))
+            try read(source, snapshot, into: builder, &report, onStep)
+            (report.lastZxid, report.digest) = (builder.imported.lastZxid, builder.digest.verdict)
+            let base = try builder.finish(acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0)
+            let tree = builder.imported.stored
             report.znodeCount = tree.tree.nodeCount
             report.sessionCount = tree.tree.sessionCount
             report.ephemeralCount = tree.tree.ephemeralCount
             report.lastTime = tree.tree.lastTime
-            return RestoredBase(of: &tree.tree)
+            if let quorum = builder.quorum, sources.count < quorum.size {
+                report.warnings.append(
+                    "acknowledged writes may be missing, because the ensemble has \(quorum.voters.count) voters; "
+                        + "import again with the directories of at least \(quorum.size)")
+            }
+            return base
         }
         report.base = base
         return report
     }
 
-    /// Returns an upper bound on the zxids that ZooKeeper's clients may have seen, given the zxid of the last write. In
-    /// an ensemble, each election exposes a higher zxid even without a write. A standalone ZooKeeper holds no
-    /// elections, so its clients have seen nothing later than `last`.
-    private func highestVisibleZxid(after last: Zxid) -> Zxid {
-        let text = (try? fileSystem.readFile(snapshots.appending("acceptedEpoch"), byteCountMax: 64)) ?? []
-        let accepted = UInt64(String(decoding: text, as: UTF8.self).filter { !$0.isWhitespace }) ?? 0
-        guard accepted > 0 || last.epoch > 0 else { return last }
-        return last.beyondElections(acceptedEpoch: min(accepted, Self.zxidMax.epoch))
+    private func mostAdvanced(_ onStep: (String) -> Void) throws(EngineError) -> ZooKeeperDirectory {
+        if sources.count == 1 { return sources[0] }
+        var best: (source: ZooKeeperDirectory, tail: ZooKeeperTail)?
+        // Sort, so that the order of the arguments cannot break a tie.
+        for source in sources.sorted(by: { $0.name < $1.name }) {
+            let tail = try ZooKeeperTail(of: source, isStandalone: false, byteCount: 1)
+            onStep("\(source.name): currentEpoch \(tail.currentEpoch), zxid \(tail.end.text)")
+            if best?.tail.isBehind(tail) != false { best = (source, tail) }
+        }
+        return best?.source ?? sources[0]
     }
 
     private func read(
-        _ snapshot: File?, into builder: inout ZooKeeperTreeBuilder, _ report: inout Report,
-        _ onStep: (String) -> Void
+        _ source: ZooKeeperDirectory, _ snapshot: ZooKeeperDirectory.File?, into builder: ZooKeeperTreeBuilder,
+        _ report: inout Report, _ onStep: (String) -> Void
     ) throws(EngineError) {
+        let (snapshots, files) = (source.snapshots, try source.requireLogs())
         if let snapshot {
             onStep("reading \(snapshot.name)")
             try builder.add(ZooKeeperSnapshot(path: snapshot.path), lastZxid: Zxid(rawValue: snapshot.zxid))
-        }
-        let files = try files("log.", in: logs)
-        if files.isEmpty, !isLogNamed, let snapshot, snapshot.zxid > 0 {
-            throw EngineError(
-                .directoryNotUsable,
-                """
-                \(logs): there is a snapshot but no log, so the newest writes would be missing; specify \
-                ZooKeeper's dataLogDir with 
-                """
-                    + "--zookeeper-log-dir, or this directory if there is none")
         }
         let first = files.lastIndex { $0.zxid <= snapshot?.zxid ?? 0 } ?? files.startIndex
         // Without a snapshot, the log must start with the first transaction of an epoch.
@@ -128,7 +104,7 @@ package struct ZooKeeperImport {
         // Newer snapshots were unreadable, but the zxid in each one's file name proves that a transaction with that
         // zxid existed. The log must contain these zxids, or writes are missing. A zxid with counter 0 marks the start
         // of an epoch and has no transaction.
-        var unmatched = try self.files("snapshot.", in: snapshots).filter {
+        var unmatched = try source.files("snapshot.", in: snapshots).filter {
             $0.zxid > start.rawValue && Zxid(rawValue: $0.zxid).counter > 0
         }
         for file in files[first...] {
@@ -147,6 +123,7 @@ package struct ZooKeeperImport {
                 unmatched.removeAll { $0.zxid == zxid.rawValue }
                 report.transactionCount += 1
                 try builder.add(transaction)
+                try builder.imported.stored.writeCheckpointIfLarge(after: transaction.changes.count)
             }
         }
         if let file = unmatched.last {
@@ -154,63 +131,6 @@ package struct ZooKeeperImport {
                 .damaged,
                 "\(file.path): writes are missing: this snapshot is corrupt, and the transaction log lacks its zxid; import "
                     + "the directory of another server, or move this file away to accept the loss")
-        }
-    }
-
-    /// The newest intact snapshot, and the transaction logs that continue it.
-    func newestFiles(
-        unpackingInto scratch: ScratchDirectory, _ onStep: (String) -> Void
-    ) throws(EngineError) -> (snapshot: FilePath?, logs: [FilePath]) {
-        let snapshot = try newestSnapshot(scratch, onStep)
-        let files = try files("log.", in: logs)
-        let first = files.lastIndex { $0.zxid <= snapshot?.zxid ?? 0 } ?? files.startIndex
-        return (snapshot?.path, files[first...].map(\.path))
-    }
-
-    private struct File {
-        /// The path in ZooKeeper's directory.
-        var name: FilePath
-        /// The path to read, which is a decompressed copy if the original is compressed.
-        var path: FilePath
-        var zxid: UInt64
-    }
-
-    /// Returns the newest intact snapshot.
-    private func newestSnapshot(
-        _ scratch: ScratchDirectory, _ onStep: (String) -> Void
-    ) throws(EngineError) -> File? {
-        let found = try files("snapshot.", in: snapshots)
-        var failure: EngineError?
-        for file in found.reversed() {
-            onStep("checking \(file.path)")
-            do throws(EngineError) {
-                let path = try CompressedSnapshot(path: file.path).unpack(into: scratch) ?? file.path
-                _ = try ZooKeeperSnapshot(path: path).read(onSession: { _, _ in }, onNode: { _ in })
-                return File(name: file.path, path: path, zxid: file.zxid)
-            } catch {
-                failure = failure ?? error
-                try scratch.empty()
-            }
-        }
-        if let failure { throw failure }
-        guard try files("log.", in: logs).first != nil else {
-            throw EngineError(
-                .directoryNotUsable, "\(snapshots): no ZooKeeper data found: there are no snapshot.* or log.* files")
-        }
-        return nil
-    }
-
-    /// Returns the files whose names are `prefix` followed by a zxid, sorted by zxid.
-    func files(_ prefix: String, in directory: FilePath) throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
-        try EngineError.ofFiles("ZooKeeper's files cannot be listed") { () throws(FileError) in
-            try fileSystem.list(directory).compactMap { name in
-                // Ignore the extension of a compressed file.
-                let number = name.dropFirst(prefix.count).prefix { $0 != "." }
-                guard name.hasPrefix(prefix), let zxid = UInt64(number, radix: 16),
-                    zxid <= Self.zxidMax.rawValue
-                else { return nil }
-                return (directory.appending(name), zxid)
-            }.sorted { $0.zxid < $1.zxid }
         }
     }
 }

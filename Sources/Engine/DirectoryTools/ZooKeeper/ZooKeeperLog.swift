@@ -16,6 +16,38 @@ struct ZooKeeperLog {
         var digest: UInt64?
     }
 
+    /// An encoded transaction, as a log stores it and a leader sends it.
+    struct Record: Equatable, Sendable {
+        let bytes: [UInt8]
+
+        init(_ bytes: [UInt8], from stream: ZooKeeperStream) throws(EngineError) {
+            self.bytes = bytes
+            guard bytes.count >= ZooKeeperLog.headerByteCount, zxid > .zero, zxid <= ImportedTree.zxidMax else {
+                throw stream.damaged("a transaction has no valid zxid")
+            }
+        }
+
+        var zxid: Zxid { Zxid(rawValue: bytes.bigEndian(at: 12)) }
+        var time: WallClockTime { WallClockTime(rawValue: bytes.bigEndian(at: 20)) }
+        var type: Int32 { bytes.bigEndian(at: 28) }
+
+        func decoded() throws(EngineError) -> Transaction {
+            do throws(any Error) {
+                let (bytes, session) = (bytes, SessionID(wireValue: bytes.bigEndian(at: 0)))
+                var reader = unsafe JuteReader(bytes.span.bytes)
+                _ = try reader.bytes(ZooKeeperLog.headerByteCount)
+                let changes = try ZooKeeperLog.changes(type, &reader, session)
+                var transaction = Transaction(session: session, zxid: zxid, time: time, changes: changes)
+                if reader.remaining == 12, try reader.int32() == ZooKeeperDigest.version {
+                    transaction.digest = UInt64(bitPattern: try reader.int64())
+                }
+                return transaction
+            } catch {
+                throw EngineError(.damaged, "ZooKeeper's transaction \(zxid.text) cannot be read: \(error)")
+            }
+        }
+    }
+
     enum Change {
         case openSession(timeoutMilliseconds: UInt32)
         /// `paths` lists the session's ephemeral znodes, if the record includes them.
@@ -29,6 +61,8 @@ struct ZooKeeperLog {
 
     private static let magic: Int32 = 0x5A4B_4C47
     private static let headerByteCount = 32
+    /// The checksum and the length before a record, and the marker after it.
+    static let framingByteCount = 13
     private static let endOfRecord = UInt8(ascii: "B")
 
     let path: FilePath
@@ -39,30 +73,57 @@ struct ZooKeeperLog {
     /// - Throws: an error if the file is corrupt, including a complete record with a wrong checksum. ZooKeeper also
     ///   refuses to start with such a file.
     func read(_ body: (Transaction) throws(EngineError) -> Void) throws(EngineError) {
+        guard let stream = try open() else { return }
+        while let record = try next(stream) { try body(try record.decoded()) }
+        try checkEnd(stream)
+    }
+
+    /// Like `read`, but returns only the last records, which have at least `byteCount` bytes if the file does. Earlier
+    /// records are skipped by their lengths.
+    func lastRecords(byteCount: Int) throws(EngineError) -> [Record] {
+        guard let stream = try open() else { return [] }
+        var offsets = [stream.offset]
+        while let count = try frame(stream)?.count {
+            stream.seek(to: stream.offset + UInt64(count))
+            guard try stream.byte() == Self.endOfRecord else { break }
+            offsets.append(stream.offset)
+        }
+        let end = offsets[offsets.count - 1]
+        stream.seek(to: offsets.last { end - $0 >= byteCount } ?? offsets[0])
+        var records: [Record] = []
+        while let record = try next(stream) { records.append(record) }
+        try checkEnd(stream)
+        return records
+    }
+
+    /// Returns a stream at the first record. Nil if ZooKeeper has created the file, but not written its header.
+    func open() throws(EngineError) -> ZooKeeperStream? {
         let stream = try ZooKeeperStream(path)
-        // An empty file is not corrupt: ZooKeeper created it, but stopped before it wrote the header.
-        if stream.remainingByteCount == 0 { return }
+        if stream.remainingByteCount == 0 { return nil }
         guard try stream.int32() == Self.magic, try stream.int32() == 2 else {
             throw stream.damaged("not a ZooKeeper transaction log")
         }
         _ = try stream.int64()
-        while let record = try next(stream) { try body(try Self.transaction(record, stream)) }
+        return stream
     }
 
-    private func next(_ stream: ZooKeeperStream) throws(EngineError) -> [UInt8]? {
+    /// Returns nil, and leaves the stream where it was, unless a complete record follows.
+    func next(_ stream: ZooKeeperStream) throws(EngineError) -> Record? {
         let start = stream.offset
+        guard let (checksum, count) = try frame(stream), case let bytes = try stream.bytes(count),
+            try stream.byte() == Self.endOfRecord
+        else {
+            stream.seek(to: start)
+            return nil
+        }
+        guard Self.checksum(bytes) == checksum else { throw stream.damaged("the checksum of a record does not match") }
+        return try Record(bytes, from: stream)
+    }
+
+    private func frame(_ stream: ZooKeeperStream) throws(EngineError) -> (checksum: Int64, count: Int)? {
         guard stream.remainingByteCount >= 12 else { return nil }
-        let checksum = try stream.int64()
-        let count = try stream.int32()
-        guard count >= Self.headerByteCount, stream.remainingByteCount > UInt64(count) else {
-            return try end(stream, start)
-        }
-        let record = try stream.bytes(Int(count))
-        guard try stream.byte() == Self.endOfRecord else { return try end(stream, start) }
-        guard Self.checksum(record) == checksum else {
-            throw stream.damaged("the checksum of a record does not match")
-        }
-        return record
+        let (checksum, count) = (try stream.int64(), Int(try stream.int32()))
+        return count >= Self.headerByteCount && stream.remainingByteCount > count ? (checksum, count) : nil
     }
 
     private static func checksum(_ record: some Collection<UInt8>) -> Int64 {
@@ -71,11 +132,18 @@ struct ZooKeeperLog {
         return Int64(sum.value)
     }
 
-    /// Handles an unreadable record at offset `start`. Returns nil if the record can be a write that a crash left
-    /// incomplete at the end of the log. ZooKeeper assumes this of every unreadable record. But an intact record never
-    /// follows an incomplete one, so this method searches for one and reports corruption if it finds it.
-    private func end(_ stream: ZooKeeperStream, _ start: UInt64) throws(EngineError) -> [UInt8]? {
-        let rest = try stream.peek(from: start, byteCountMax: 1 << 26)
+    /// Checks that the unreadable bytes at the stream's position can be padding, or a write that a crash left
+    /// incomplete. ZooKeeper assumes this of every unreadable record. But an intact record never follows an incomplete
+    /// one, so this method searches for one and reports corruption if it finds it.
+    private func checkEnd(_ stream: ZooKeeperStream) throws(EngineError) {
+        let (start, zeros) = (stream.offset, [UInt8](repeating: 0, count: ZooKeeperStream.pieceByteCount))
+        var (rest, count) = ([UInt8](), 0)
+        while count < 1 << 26, case let piece = try stream.source(start + UInt64(count)), !piece.isEmpty {
+            if unsafe !zeros.span.bytes.begins(with: piece.span.bytes) {
+                rest += repeatElement(0, count: count - rest.count) + piece
+            }
+            count += piece.count
+        }
         // Search for an end-of-record marker followed by the four zero bytes that start the next checksum.
         for place in rest.indices where rest[place] == Self.endOfRecord {
             let next = place + 1
@@ -89,27 +157,6 @@ struct ZooKeeperLog {
             else { continue }
             throw EngineError(
                 .damaged, "\(path), offset \(start): a record is corrupt, and intact records follow it")
-        }
-        return nil
-    }
-
-    private static func transaction(_ record: [UInt8], _ stream: ZooKeeperStream) throws(EngineError) -> Transaction {
-        do throws(any Error) {
-            var reader = unsafe JuteReader(record.span.bytes)
-            let session = SessionID(wireValue: try reader.int64())
-            _ = try reader.int32()
-            let zxid = Zxid(rawValue: UInt64(bitPattern: try reader.int64()))
-            let time = WallClockTime(rawValue: try reader.int64())
-            guard zxid <= ZooKeeperImport.zxidMax else { throw stream.damaged("zxid \(zxid.rawValue)") }
-            let type = try reader.int32()
-            let changes = try changes(type, &reader, session)
-            var transaction = Transaction(session: session, zxid: zxid, time: time, changes: changes)
-            if reader.remaining == 12, try reader.int32() == ZooKeeperDigest.version {
-                transaction.digest = UInt64(bitPattern: try reader.int64())
-            }
-            return transaction
-        } catch {
-            throw stream.damaged("a record cannot be read: \(error)")
         }
     }
 

@@ -24,8 +24,8 @@ struct ZooKeeperSnapshot {
         var value: UInt64
     }
 
-    private static let magic: Int32 = 0x5A4B_534E
-    private static let version: Int32 = 2
+    static let magic: Int32 = 0x5A4B_534E
+    static let version: Int32 = 2
 
     let path: FilePath
 
@@ -39,10 +39,29 @@ struct ZooKeeperSnapshot {
         onSession: (SessionID, UInt32) throws(EngineError) -> Void, onNode: (Node) throws(EngineError) -> Void
     ) throws(EngineError) -> Digest? {
         let stream = try ZooKeeperStream(path)
+        var checksum = Adler32()
+        let progress = WorkProgress.bytes("reading \(path.lastComponent?.string ?? "")", of: stream.remainingByteCount)
+        try stream.observe { bytes in
+            checksum.add(bytes)
+            _ = progress(bytes.count)
+        }
         guard try stream.int32() == Self.magic, try stream.int32() == Self.version else {
             throw stream.damaged("not a ZooKeeper snapshot")
         }
         _ = try stream.int64()
+        try Self.readContents(stream, onSession: onSession, onNode: onNode)
+        try stream.observe(nil)
+        guard try stream.int64() == Int64(checksum.value), try stream.field() == .rootPath else {
+            throw stream.damaged("the checksum does not match")
+        }
+        return try digest(stream)
+    }
+
+    /// Reads the part between the header and the checksum, which is what a leader sends.
+    static func readContents(
+        _ stream: ZooKeeperStream, onSession: (SessionID, UInt32) throws(EngineError) -> Void,
+        onNode: (Node) throws(EngineError) -> Void
+    ) throws(EngineError) {
         for _ in 0..<(try count(stream)) {
             let id = SessionID(wireValue: try stream.int64())
             try onSession(id, UInt32(clamping: try stream.int32()))
@@ -50,7 +69,7 @@ struct ZooKeeperSnapshot {
         let acls = try readACLs(stream)
         while true {
             guard let path = try stream.field() else { throw stream.damaged("a znode without a path") }
-            if path == [UInt8(ascii: "/")] { break }
+            if path == .rootPath { break }
             let data = try stream.field()
             let list = try stream.int64()
             let acl = list == -1 ? [] : acls[list]
@@ -58,17 +77,15 @@ struct ZooKeeperSnapshot {
             try onNode(
                 Node(path: path.isEmpty ? [UInt8(ascii: "/")] : path, data: data, acl: acl, stat: stat))
         }
-        try checkSeal(stream)
-        return try digest(stream)
     }
 
-    private func count(_ stream: ZooKeeperStream) throws(EngineError) -> Int32 {
+    private static func count(_ stream: ZooKeeperStream) throws(EngineError) -> Int32 {
         let count = try stream.int32()
         guard count >= 0 else { throw stream.damaged("invalid count \(count)") }
         return count
     }
 
-    private func readACLs(_ stream: ZooKeeperStream) throws(EngineError) -> [Int64: [UInt8]] {
+    private static func readACLs(_ stream: ZooKeeperStream) throws(EngineError) -> [Int64: [UInt8]] {
         var lists: [Int64: [UInt8]] = [:]
         for _ in 0..<(try count(stream)) {
             let id = try stream.int64()
@@ -93,14 +110,6 @@ struct ZooKeeperSnapshot {
             pzxid: Zxid(rawValue: UInt64(bitPattern: pzxid)), ctime: WallClockTime(rawValue: ctime),
             mtime: WallClockTime(rawValue: mtime), version: version, createCount: createCount, aversion: aversion,
             owner: ZnodeOwner(rawValue: UInt64(bitPattern: owner)))
-    }
-
-    /// Verifies the trailer: the checksum of all preceding bytes, followed by "/".
-    private func checkSeal(_ stream: ZooKeeperStream) throws(EngineError) {
-        let expected = stream.checksum.value
-        guard try stream.int64() == Int64(expected), try stream.field() == [UInt8(ascii: "/")] else {
-            throw stream.damaged("the checksum does not match")
-        }
     }
 
     /// Reads the digest, which is present since ZooKeeper 3.6.

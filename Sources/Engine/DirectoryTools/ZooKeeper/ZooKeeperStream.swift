@@ -3,29 +3,39 @@ internal import PosixIO
 internal import ReplicaEngine
 internal import SystemPackage
 
-/// A buffered sequential reader for a ZooKeeper file, with a running checksum.
+/// A buffered sequential reader for a ZooKeeper file or connection.
 final class ZooKeeperStream {
-    let path: FilePath
-    private let file: any File
-    private let buffer = AlignedBuffer(byteCount: 1 << 20)
-    private var position = 0
-    private var end = 0
-    /// The file offset of the start of the buffer.
-    private var bufferOffset: UInt64 = 0
-    private let byteCount: UInt64
-    /// The checksum of all bytes read so far.
-    private(set) var checksum = Adler32()
+    /// Returns some bytes from an offset on, or none at the end.
+    typealias Source = (UInt64) throws(EngineError) -> [UInt8]
+    typealias Observer = ([UInt8]) throws(EngineError) -> Void
 
+    private let name: String
+    let source: Source
+    private let byteCount: UInt64
+    private var buffer: [UInt8] = []
+    private var position = 0
+    /// The offset of the start of the buffer.
+    private var bufferOffset: UInt64 = 0
+    private var observer: Observer?
+    /// The position of the first byte that the observer has not seen.
+    private var observed = 0
+
+    static let pieceByteCount = 1 << 16
     /// A longer field is treated as corrupt.
     private static let fieldByteCountMax = 1 << 30
 
-    init(_ path: FilePath) throws(EngineError) {
-        self.path = path
-        do throws(FileError) {
-            file = try RealFileSystem().open(path, [])
-            byteCount = try file.byteCount()
-        } catch {
-            throw EngineError(file: error, purpose: "cannot read a ZooKeeper file")
+    init(name: String, byteCount: UInt64 = .max, source: @escaping Source) {
+        (self.name, self.byteCount, self.source) = (name, byteCount, source)
+    }
+
+    convenience init(_ path: FilePath) throws(EngineError) {
+        let purpose = "cannot read a ZooKeeper file"
+        let file = try EngineError.ofFiles(purpose) { () throws(FileError) in try RealFileSystem().open(path, []) }
+        let byteCount = try EngineError.ofFiles(purpose) { () throws(FileError) in try file.byteCount() }
+        self.init(name: path.string, byteCount: byteCount) { offset throws(EngineError) in
+            try EngineError.ofFiles(purpose) { () throws(FileError) in
+                try file.read(byteCountMax: ZooKeeperStream.pieceByteCount, at: offset)
+            }
         }
     }
 
@@ -33,14 +43,29 @@ final class ZooKeeperStream {
 
     var remainingByteCount: UInt64 { byteCount - min(offset, byteCount) }
 
-    func int32() throws(EngineError) -> Int32 { Int32(truncatingIfNeeded: try integer(byteCount: 4)) }
-    func int64() throws(EngineError) -> Int64 { Int64(bitPattern: try integer(byteCount: 8)) }
-    func byte() throws(EngineError) -> UInt8 { UInt8(truncatingIfNeeded: try integer(byteCount: 1)) }
+    /// Passes all bytes that are read from now until the next call to `next`, in large pieces.
+    func observe(_ next: Observer?) throws(EngineError) {
+        try observer?(Array(buffer[observed..<position]))
+        (observer, observed) = (next, position)
+    }
 
-    private func integer(byteCount: Int) throws(EngineError) -> UInt64 {
-        var value: UInt64 = 0
-        for byte in try bytes(byteCount) { value = value << 8 | UInt64(byte) }
-        return value
+    /// Moves within a file that has no observer.
+    func seek(to offset: UInt64) {
+        if offset < bufferOffset || offset > bufferOffset + UInt64(buffer.count) {
+            (buffer, bufferOffset) = ([], offset)
+        }
+        position = Int(offset - bufferOffset)
+    }
+
+    func int32() throws(EngineError) -> Int32 { try integer() }
+    func int64() throws(EngineError) -> Int64 { try integer() }
+    func byte() throws(EngineError) -> UInt8 { try integer() }
+
+    private func integer<Value: FixedWidthInteger & BitwiseCopyable>() throws(EngineError) -> Value {
+        let (start, count) = (position, Value.bitWidth / 8)
+        guard start + count <= buffer.count else { return try bytes(count).bigEndian(at: 0) }
+        position = start + count
+        return buffer.bigEndian(at: start)
     }
 
     /// Reads a length-prefixed field. Returns nil for null.
@@ -53,44 +78,28 @@ final class ZooKeeperStream {
 
     func bytes(_ count: Int) throws(EngineError) -> [UInt8] {
         var found: [UInt8] = []
-        found.reserveCapacity(min(count, buffer.byteCount))
         while found.count < count {
-            if position == end { try fill() }
-            guard position < end else { throw damaged("the file ends within a field") }
-            let next = min(end, position + count - found.count)
-            let buffer = buffer
-            unsafe buffer.bytes(position..<next).withUnsafeBytes { unsafe found.append(contentsOf: $0) }
+            if position == buffer.count { try fill() }
+            let next = min(buffer.count, position + count - found.count)
+            found += buffer[position..<next]
             position = next
         }
-        checksum.add(found)
         return found
     }
 
-    /// Reads bytes at an offset without moving the read position.
-    func peek(from offset: UInt64, byteCountMax: Int) throws(EngineError) -> [UInt8] {
-        let count = Int(min(UInt64(byteCountMax), byteCount - min(offset, byteCount)))
-        let buffer = AlignedBuffer(byteCount: max(count, 1))
-        do throws(FileError) {
-            var span = buffer.mutableBytes(0..<count)
-            let found = try file.read(into: &span, at: offset)
-            return [UInt8](copying: buffer.bytes(0..<found))
-        } catch {
-            throw EngineError(file: error, purpose: "cannot read a ZooKeeper file")
-        }
-    }
-
     private func fill() throws(EngineError) {
-        do throws(FileError) {
-            let (buffer, next) = (buffer, bufferOffset + UInt64(end))
-            var span = buffer.mutableBytes(0..<buffer.byteCount)
-            let count = try file.read(into: &span, at: next)
-            (bufferOffset, position, end) = (next, 0, count)
-        } catch {
-            throw EngineError(file: error, purpose: "cannot read a ZooKeeper file")
-        }
+        try observe(observer)
+        (buffer, bufferOffset, position, observed) = (try source(offset), offset, 0, 0)
+        if buffer.isEmpty { throw damaged("the file ends within a field") }
     }
 
-    func damaged(_ what: String) -> EngineError { EngineError(.damaged, "\(path), offset \(offset): \(what)") }
+    func damaged(_ what: String) -> EngineError { EngineError(.damaged, "\(name), offset \(offset): \(what)") }
+}
+
+extension [UInt8] {
+    func bigEndian<Value: FixedWidthInteger & BitwiseCopyable>(at offset: Int) -> Value {
+        unsafe span.bytes.integer(bigEndianAt: offset, Value.self)
+    }
 }
 
 /// The checksum of ZooKeeper's files.
@@ -125,16 +134,15 @@ struct CRC32 {
         (0..<8).reduce(UInt32(number)) { value, _ in value & 1 == 1 ? value >> 1 ^ 0xEDB8_8320 : value >> 1 }
     }
 
+    private let table = Self.table
     private var register: UInt32 = .max
     var value: UInt32 { ~register }
 
-    mutating func add(_ bytes: some Sequence<UInt8>) {
-        for byte in bytes { register = register >> 8 ^ Self.table[Int((register ^ UInt32(byte)) & 255)] }
-    }
+    private mutating func add(_ byte: UInt8) { register = register >> 8 ^ table[Int((register ^ UInt32(byte)) & 255)] }
+
+    mutating func add(_ bytes: [UInt8]) { for byte in bytes { add(byte) } }
 
     mutating func add(bigEndian number: some FixedWidthInteger) {
-        for shift in stride(from: number.bitWidth - 8, through: 0, by: -8) {
-            add(CollectionOfOne(UInt8(truncatingIfNeeded: number >> shift)))
-        }
+        for index in (0..<number.bitWidth / 8).reversed() { add(UInt8(truncatingIfNeeded: number >> (8 * index))) }
     }
 }

@@ -1,4 +1,4 @@
-package import CoreTypes
+internal import CoreTypes
 
 /// ZooKeeper's zxids: the leader's epoch in the high 32 bits, and a counter that starts at 1 in the low 32 bits.
 ///
@@ -9,6 +9,10 @@ extension Zxid {
     /// holds between its last write and its shutdown.
     private static let skippedEpochCount: UInt64 = 1_000
 
+    /// The zxid that precedes the first transaction of an epoch.
+    init(epoch: UInt64) { self.init(rawValue: epoch << 32) }
+
+    var text: String { "0x" + String(rawValue, radix: 16) }
     var epoch: UInt64 { rawValue >> 32 }
     var counter: UInt64 { rawValue & 0xFFFF_FFFF }
 
@@ -17,7 +21,7 @@ extension Zxid {
     ///
     /// - Parameter acceptedEpoch: the newest epoch that a server knows of. It matters only if it is beyond the skipped
     ///   epochs, so that servers with the same last write give the same result, whichever was stopped first.
-    package func beyondElections(acceptedEpoch: UInt64 = 0) -> Zxid {
+    func beyondElections(acceptedEpoch: UInt64) -> Zxid {
         Zxid(rawValue: Swift.max(epoch + Self.skippedEpochCount, acceptedEpoch + 1) << 32)
     }
 

@@ -160,9 +160,11 @@ package final class SessionAdmission {
                 requestedAt: Tick(nanoseconds: requestedAt))
             // The client cannot ping before it has this response, however long the command took.
             connection.heardFromClient(isTraffic: false)
-            answer(
-                connection,
-                connection.machine.connected(session: event.session, timeoutMilliseconds: event.timeoutMilliseconds))
+            var response = connection.machine.connected(
+                session: event.session, timeoutMilliseconds: event.timeoutMilliseconds)
+            // The engine may have replaced the proposed password.
+            response.password = event.password
+            answer(connection, response)
             if event.kind == .opened { connection.gateway.log.opened(connection) }
             connection.gateway.awaitSlotEnd(connection)
         case .refused: if connection.phase == .connecting { answer(connection, connection.machine.refused()) }

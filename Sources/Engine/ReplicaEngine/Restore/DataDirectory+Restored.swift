@@ -34,7 +34,8 @@ extension DataDirectory {
     private var unfinished: EngineError {
         EngineError(
             .directoryNotUsable,
-            "\(path): incomplete restore; run aviaryctl restore again, or aviaryctl repair if a repair was interrupted")
+            "\(path): incomplete restore; run aviaryctl restore again, or aviaryctl repair if a repair was interrupted"
+                + "; if the directory follows ZooKeeper, run aviaryctl cutover first")
     }
 
     /// Returns the base for the first start of a restored directory; nil for any other directory. Deletes the unused

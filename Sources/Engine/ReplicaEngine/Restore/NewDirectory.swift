@@ -25,27 +25,65 @@ package struct NewDirectory {
     ///
     /// - Parameter fill: builds and syncs a store in the given directory, and returns its base.
     package func make(_ fill: (FilePath) throws(EngineError) -> RestoredBase) throws(EngineError) -> RestoredBase {
-        let directory = try DataDirectory(path, logDirectory: logPath, fileSystem: fileSystem, access: .tool)
+        let directory = try begin()
         defer { directory.release() }
+        let base = try fill(directory.storePath)
+        try complete(directory, base)
+        return base
+    }
+
+    /// The folder whose presence marks the incomplete store as a copy of a running ZooKeeper.
+    package var followPath: FilePath { path.appending("following") }
+
+    /// Locks the directory, and marks it as incomplete. The caller builds the store, calls `complete`, and releases the
+    /// directory.
+    ///
+    /// - Parameter follows: whether to create `followPath`, or to keep the store if that exists.
+    package func begin(follows: Bool = false) throws(EngineError) -> DataDirectory {
+        let directory = try DataDirectory(path, logDirectory: logPath, fileSystem: fileSystem, access: .tool)
+        var isBegun = false
+        defer { if !isBegun { directory.release() } }
         // Check again under the lock, because another process may have written to the directory.
         try refuseContents()
-        var random = SystemRandomNumberGenerator()
-        let identity = ReplicaIdentity(replica: .none, incarnation: Incarnation(Identifier128(using: &random)))
-        try directory.write(.restored(identity, nil))
-        // Remove the files of an interrupted run, and no others: the folder may be a symbolic link to anywhere.
+        try directory.write(.restored(Self.newIdentity(), nil))
+        let wasFollowing = (try? fileSystem.exists(followPath)) == true
+        if !follows || !wasFollowing { try removeStore(of: directory) }
+        do throws(FileError) {
+            if wasFollowing {
+                try follows ? fileSystem.removeContents(of: followPath) : fileSystem.removeAll(followPath)
+            }
+            if follows { try fileSystem.createDirectory(followPath) }
+            if follows != wasFollowing { try fileSystem.syncDirectory(path) }
+        } catch {
+            throw EngineError(file: error, purpose: "cannot prepare the directory")
+        }
+        isBegun = true
+        return directory
+    }
+
+    /// Removes the files of an incomplete store, and no others: the folder may be a symbolic link to anywhere.
+    package func removeStore(of directory: DataDirectory) throws(EngineError) {
         let leftovers = try names(in: directory.storePath).filter { $0.hasPrefix("znodes.mdb") }
         do throws(FileError) {
             for name in leftovers { try fileSystem.remove(directory.storePath.appending(name)) }
+            if !leftovers.isEmpty { try fileSystem.syncDirectory(directory.storePath) }
         } catch {
             throw EngineError(file: error, purpose: "cannot remove the files of an interrupted restore")
         }
-        let base = try fill(directory.storePath)
-        try directory.write(.restored(identity, base))
+    }
+
+    /// Lets a server start from the directory, whose store must be synced. Durable on return.
+    package func complete(_ directory: DataDirectory, _ base: RestoredBase) throws(EngineError) {
+        try directory.write(.restored(Self.newIdentity(), base))
         // Remove the work folders, including those of a run that was killed.
-        for name in try names(in: path) where Self.isWork(name) {
+        for name in try names(in: path) where Self.isWork(name) || path.appending(name) == followPath {
             try? fileSystem.removeAll(path.appending(name))
         }
-        return base
+    }
+
+    private static func newIdentity() -> ReplicaIdentity {
+        var random = SystemRandomNumberGenerator()
+        return ReplicaIdentity(replica: .none, incarnation: Incarnation(Identifier128(using: &random)))
     }
 
     /// Files that hold no data, and may therefore exist in the target directory.
@@ -65,7 +103,7 @@ package struct NewDirectory {
     /// The path prefix of a work folder. The caller appends a unique identifier.
     package var workBeginning: FilePath { path.appending("restoring") }
     /// The entries that `make` creates, which an interrupted run may have left.
-    private static let own: Set<String> = ["identity", "store"]
+    private static let own: Set<String> = ["identity", "store", "following"]
 
     /// Rejects a directory that holds any data, so that nothing is ever overwritten.
     package func refuseContents() throws(EngineError) {

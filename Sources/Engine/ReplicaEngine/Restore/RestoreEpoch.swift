@@ -67,6 +67,6 @@ package struct RestoreEpoch: Equatable, Sendable {
 
 extension RestoredBase {
     /// Whether the first start moves the zxids to a `RestoreEpoch`. That is so after the gap that every restore leaves,
-    /// unless too few zxids remain. An import leaves no such gap, and continues the zxids of its source.
+    /// unless too few zxids remain. An import from ZooKeeper leaves no such gap.
     package var needsEpoch: Bool { (DirectoryRestore.skippedZxidCountMin..<1 << 61).contains(zxid.rawValue) }
 }

@@ -27,17 +27,19 @@ final class Sessions {
     private let intake: CommandIntake
     private let hosts: SessionHosts
     private let expiry: SessionExpiry
+    private let derivesPasswords: Bool
 
     private var nextNumber: UInt64
     private var requests: [AttachmentID: Request] = [:]
 
     init(
         _ diagnostics: Diagnostics, _ shared: SharedTree, _ cluster: ClusterView, _ gateways: Gateways,
-        _ intake: CommandIntake, _ hosts: SessionHosts, _ expiry: SessionExpiry, nextNumber: UInt64
+        _ intake: CommandIntake, _ hosts: SessionHosts, _ expiry: SessionExpiry, nextNumber: UInt64,
+        derivesPasswords: Bool
     ) {
         (self.diagnostics, self.shared, self.cluster, self.gateways) = (diagnostics, shared, cluster, gateways)
         (self.intake, self.hosts, self.expiry) = (intake, hosts, expiry)
-        self.nextNumber = nextNumber
+        (self.nextNumber, self.derivesPasswords) = (nextNumber, derivesPasswords)
     }
 
     /// Called after a snapshot has replaced the tree. All clients were disconnected before.
@@ -56,6 +58,7 @@ final class Sessions {
         _ attachment: AttachmentID, timeoutMilliseconds timeout: UInt32, password: SessionPassword, isHidden: Bool
     ) -> SubmitResult {
         let session = takeID()
+        let password = derivesPasswords && !isHidden ? SessionPassword(derivedFrom: session) : password
         let body = OpenSessionBody(
             replica: cluster.own, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
         let result = intake.submitInternal(.openSession, session: session, attachment: attachment) {

@@ -40,6 +40,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     package internal(set) var enforcesQuotas = false
     /// `aviary.reserveDiskSpace`
     package internal(set) var reservesDiskSpace = true
+    /// `aviary.zookeeperSessionPasswords`
+    package internal(set) var derivesSessionPasswords = false
     /// The `server.N` lines, in file order. `ClusterSettings` validates them as a cluster.
     package internal(set) var servers: [ServerEntry] = []
     /// `aviary.peerSecretFile`.

@@ -4,7 +4,7 @@
 /// on the next. `\t`, `\n`, `\r`, `\f` and `\uXXXX` are escapes, and a backslash before any other character yields that
 /// character. Java also accepts `key value`. Such entries are flagged, because a comment that lacks its `#` looks the
 /// same.
-struct PropertiesText {
+package struct PropertiesText {
     struct Entry: Equatable {
         /// The line on which the entry begins, from 1.
         var line: Int
@@ -47,7 +47,7 @@ struct PropertiesText {
 
     /// Decodes a file. A byte order mark selects UTF-8 or UTF-16, and the default is UTF-8. A file that is not valid
     /// UTF-8 is read as ISO 8859-1, as in Java.
-    static func characters(of bytes: [UInt8]) -> String {
+    package static func characters(of bytes: [UInt8]) -> String {
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { return String(decoding: bytes.dropFirst(3), as: UTF8.self) }
         let isBigEndian = bytes.starts(with: [0xFE, 0xFF])
         if isBigEndian || bytes.starts(with: [0xFF, 0xFE]) {

@@ -105,9 +105,14 @@ package struct ClusterSources: Equatable, Sendable {
     /// Whether the server has peers or can get some.
     package var isCluster: Bool { servers.count > (isClusterOfOne ? 0 : 1) }
 
+    /// The words of a `myid` file, separated by one space, without a byte order mark. A valid file has one word.
+    static func words(ofMyid text: String) -> String {
+        text.drop { $0 == "\u{FEFF}" }.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+    }
+
     /// This server's entry: the only one, or the one that `--replica` or `myid` names. Nothing is validated.
     package var ownEntry: ServerEntry? {
-        let number = replicaOption ?? myid.flatMap { Int($0.filter { !$0.isWhitespace }) }
+        let number = replicaOption ?? myid.flatMap { Int(Self.words(ofMyid: $0)) }
         return servers.first { servers.count == 1 || $0.member.id.rawValue == number }
     }
 }

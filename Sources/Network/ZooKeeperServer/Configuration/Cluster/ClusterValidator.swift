@@ -147,7 +147,7 @@ struct ClusterValidator {
     }
 
     private mutating func numberInFile() -> Int? {
-        let text = (sources.myid ?? "").filter { !$0.isWhitespace }
+        let text = ClusterSources.words(ofMyid: sources.myid ?? "")
         if let number = Int(text) { return number }
         refuse(
             sources.myidPath, 1,

@@ -75,6 +75,16 @@ enum GeneralSettings {
         .honored("enforceQuota", .flag { $0.enforcesQuotas = $1 }.orProperty),
         .own("aviary.reserveDiskSpace", .flag { $0.reservesDiskSpace = $1 }),
         .own(
+            "aviary.zookeeperSessionPasswords",
+            .flag { file, isEnabled in
+                file.derivesSessionPasswords = isEnabled
+                guard isEnabled else { return }
+                file.warn(
+                    0,
+                    "aviary.zookeeperSessionPasswords lets anyone who knows a session's ID take it over, as in "
+                        + "ZooKeeper; remove the setting when you no longer need to roll back")
+            }),
+        .own(
             "aviary.groupWaitMicroseconds",
             .number(0...5_000_000, "a number of microseconds") { $0.groupWaitMicroseconds = $1 }),
         .own(

@@ -24,11 +24,6 @@ struct LiveImport {
         /// The first few changed paths.
         private(set) var examples: [String] = []
         var ephemeralCount = 0
-        /// The `mzxid` and `mtime` of the znode with the highest `mzxid`. The time comes from this znode and is not the
-        /// maximum of all timestamps, because one timestamp from a wrong clock would then distort the new cluster's
-        /// time.
-        var lastZxid = Zxid.zero
-        var lastTime = WallClockTime.zero
 
         mutating func changed(_ path: String) {
             changeCount += 1
@@ -130,13 +125,7 @@ struct LiveImport {
     /// every creation or deletion of a child changes `pzxid` and `cversion`.
     private static func hasSameChildren(_ node: MirroredTree.Node?, _ stat: NodeStat) -> Bool {
         guard let node else { return false }
-        return node.pzxid.rawValue == UInt64(bitPattern: stat.childrenZxid) && node.createCount == createCount(stat)
-    }
-
-    /// Returns the number of child creations, which is the counter that ZooKeeper stores. A Stat's `cversion` is
-    /// creations plus deletions, and its child count is creations minus deletions.
-    private static func createCount(_ stat: NodeStat) -> Int32 {
-        Int32(truncatingIfNeeded: (Int64(stat.childrenVersion) + Int64(stat.childCount)) / 2)
+        return node.pzxid.rawValue == UInt64(bitPattern: stat.childrenZxid) && node.createCount == stat.sequenceCounter
     }
 
     /// Applies a fetched znode to the copy.
@@ -168,8 +157,7 @@ struct LiveImport {
             pzxid: Zxid(rawValue: UInt64(bitPattern: stat.childrenZxid)),
             ctime: WallClockTime(rawValue: stat.createdMilliseconds),
             mtime: WallClockTime(rawValue: stat.modifiedMilliseconds), version: stat.version,
-            createCount: Self.createCount(stat), aversion: stat.accessVersion, owner: owner)
-        if imported.mzxid > pass.lastZxid { (pass.lastZxid, pass.lastTime) = (imported.mzxid, imported.mtime) }
+            createCount: stat.sequenceCounter, aversion: stat.accessVersion, owner: owner)
         if let known, !Self.isSame(known, stat), answer.path != "/", !isKept { try mirror.delete(path) }
         if answer.data != nil || answer.access != nil {
             pass.changed(answer.path)
@@ -208,6 +196,10 @@ struct LiveImport {
         }
         return new.map { prefix + $0 }.filter { !Self.skipped.contains($0) }
     }
+}
+
+extension NodeStat {
+    var sequenceCounter: Int32 { SequenceCounter.of(cversion: childrenVersion, childCount: childCount) }
 }
 
 extension LiveImport {

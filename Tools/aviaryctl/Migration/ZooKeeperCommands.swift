@@ -7,6 +7,7 @@ import ReplicaEngine
 import SystemPackage
 import ToolOutput
 import ZnodeTree
+import ZooKeeperServer
 
 /// Migrates data from ZooKeeper.
 struct ImportZooKeeperCommand: AsyncParsableCommand {
@@ -14,10 +15,14 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         commandName: "import-zookeeper",
         abstract: "Create a data directory from the files of Apache ZooKeeper 3.4 to 3.9, or from a running ensemble.",
         discussion: """
-            Stop ZooKeeper first. The command reads the newest intact snapshot and the later transaction log, and \
-            does not change them. Data, ACLs, Stats, zxids and sessions are preserved, so clients that reconnect \
-            in time keep their sessions and ephemeral znodes. For an ensemble, use the files of the server with \
-            the highest zxid, and import those same files for every server of the new cluster.
+            With --follow, the command keeps the directory current with a running ZooKeeper and prints its lag, until \
+            "aviaryctl cutover" completes the directory. Run it on every new server. After a restart, it resumes.
+
+            Without a flag, stop ZooKeeper first. The command reads the newest intact snapshot and the later \
+            transaction log, and does not change them. For an ensemble, give the directories of at least a quorum; \
+            the most advanced is imported. Import the same directories on every new server.
+
+            Both ways preserve data, ACLs, Stats, zxids, sessions and ephemeral znodes.
 
             With --live, the command copies znodes and their Stats from a running ensemble, and follows its \
             changes. To cut over, stop all writers and press return. The command exits after a pass that finds no \
@@ -28,13 +33,23 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             to clients as ordinary znodes. An import of its files always keeps their types.
 
             Examples:
+              aviaryctl import-zookeeper --follow /etc/zookeeper/conf/zoo.cfg /var/lib/aviary
               aviaryctl import-zookeeper /var/lib/zookeeper /var/lib/aviary
               aviaryctl import-zookeeper --live 10.0.0.1:2181,10.0.0.2:2181 /var/lib/aviary
             """)
 
-    @Argument(help: "ZooKeeper's dataDir, or with --live a comma-separated list of its servers.")
-    var source: String
-    @Flag(help: "Copy from running servers.")
+    @Argument(
+        help: """
+            The source, then the data directory to create, which must be empty or absent. The source is the dataDir \
+            of one or more servers; with --follow, ZooKeeper's zoo.cfg; with --live, a comma-separated list of servers.
+            """)
+    var paths: [String]
+    @Flag(help: "Follow a running ZooKeeper until the cutover, with its sessions.")
+    var follow = false
+    @Option(help: "With --follow: disconnect while this many MiB of transactions wait in memory.")
+    var maxLagMegabytes = 256
+    @OptionGroup var properties: PropertyOptions
+    @Flag(help: "Copy from running servers as a client, without sessions.")
     var live = false
     @Option(
         name: .customLong("auth-file"),
@@ -49,18 +64,36 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             ZooKeeper 3.9 (http://HOST:8080), from ZooKeeper's dataDir, or from a snapshot file.
             """)
     var typeSource: String?
-    @Argument(help: "The data directory to create. It must be empty or absent.")
-    var directory: String
-    @Option(name: .customLong("zookeeper-log-dir"), help: "ZooKeeper's dataLogDir, if it has one.")
-    var logSource: String?
+    @Option(
+        name: .customLong("zookeeper-log-dir"),
+        help: "ZooKeeper's dataLogDir, if it has one. Repeat it for each dataDir.")
+    var logSources: [String] = []
     @Option(
         name: .customLong("log-dir"), help: "A separate directory for the new transaction log (dataLogDir).")
     var logDirectory: String?
     @OptionGroup var scratch: ScratchOptions
-    @Flag(help: "Print one JSON object.")
+    @Flag(help: "Print one JSON object; with --follow, one every second.")
     var json = false
 
+    private var source: String { paths[0] }
+    private var directory: String { paths[paths.count - 1] }
+
     func validate() throws {
+        if follow, live || !logSources.isEmpty || authFile != nil {
+            throw ValidationError(
+                "--follow reads zoo.cfg, and cannot be used with --live, --zookeeper-log-dir or --auth-file")
+        }
+        guard paths.count == 2 || paths.count > 2 && !live && !follow else {
+            throw ValidationError(
+                "specify the source and the new directory; only an offline import takes several sources")
+        }
+        guard Set(paths.dropLast()).count == paths.count - 1, [0, paths.count - 1].contains(logSources.count) else {
+            throw ValidationError(
+                "specify each dataDir once, and --zookeeper-log-dir for each in the same order or for none")
+        }
+        guard (1...65_536).contains(maxLagMegabytes) else {
+            throw ValidationError("--max-lag-megabytes must be from 1 to 65536")
+        }
         if typeSource != nil, !live {
             throw ValidationError("--types-from needs --live; an import of ZooKeeper's files always keeps the types")
         }
@@ -68,14 +101,27 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
 
     func run() async throws {
         if live { return try await copyLive() }
+        if follow { return try await exitingOnMigrationError { try await keepCurrent() } }
         try exitingOnEngineError {
-            let report = try ZooKeeperImport(from: source, logSource: logSource, scratch: scratch.path)
+            let sources = paths.dropLast().enumerated().map { index, path in
+                ZooKeeperDirectory(path, logSource: logSources.isEmpty ? nil : logSources[index])
+            }
+            let report = try ZooKeeperImport(sources, scratch: scratch.path)
                 .run(into: NewDirectory(directory, logDirectory: logDirectory)) { printError($0) }
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
+            for warning in report.warnings { printError("warning: \(warning)") }
             if report.digest == .differs {
                 throw EngineError(.damaged, "the imported tree does not match ZooKeeper's digest; do not use it")
             }
         }
+    }
+
+    private func keepCurrent() async throws {
+        let (new, path, properties) = (NewDirectory(directory, logDirectory: logDirectory), paths[0], properties.all)
+        let source = FollowSource(
+            configuration: { try ZooKeeperConfiguration(path: path, properties: properties) },
+            feed: FollowFeed(byteCountMax: maxLagMegabytes << 20), folder: new.followPath)
+        try await FollowProcess(source).run(into: new, json: json)
     }
 
     private static let liveWarning =
@@ -93,24 +139,25 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             var options = ZooKeeperClient.Options()
             options.credentials = try credentials()
             let types = try typeSource.map {
-                try ZnodeTypeSource($0, logSource: logSource, scratch: scratch.path, credentials: options.credentials)
+                try ZnodeTypeSource(
+                    $0, logSource: logSources.first, scratch: scratch.path, credentials: options.credentials)
             }
             let client = try await MetadataStore.withTimeout(.seconds(10)) {
                 try await ZooKeeperClient.connect(source, options: options)
             }
             if types == nil { printError("warning: \(Self.liveWarning)") }
             let last = try await LiveImport(client: client, mirror: mirror).follow()
-            let zxid = Zxid(rawValue: UInt64(bitPattern: client.lastZxid)).beyondElections()
+            let zxid = Zxid(rawValue: UInt64(bitPattern: client.lastZxid))
             let restored = try types.map { try mirror.restore($0.read()) }
             let warning = restored == nil ? Self.liveWarning : restored?.warning
-            let base = try mirror.finish(new, lastZxid: zxid, lastTime: last.lastTime)
+            let base = try mirror.finish(new, lastZxid: zxid)
             try? await client.close()
             if json {
                 return print(
                     jsonObject([
                         ("znodes", .number(mirror.znodeCount)),
                         ("left_ephemerals", .number(UInt64(last.ephemeralCount))),
-                        ("last_zxid", .number(zxid.rawValue)), ("base", .text(base.text)),
+                        ("last_zxid", .number(base.zxid.rawValue)), ("base", .text(base.text)),
                         ("containers", .number(UInt64(restored?.containerCount ?? 0))),
                         ("ttl_znodes", .number(UInt64(restored?.ttlCount ?? 0))),
                         ("warnings", .list(warning.map { [.text($0)] } ?? [])),
@@ -175,6 +222,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             ("last_zxid", .number(report.lastZxid.rawValue)), ("last_write_ms", .signed(report.lastTime.rawValue)),
             ("digest", .text(report.digest.rawValue)), ("base", .text(report.base?.text ?? "")),
             ("first_zxid", report.base.map { .number($0.zxid.next.rawValue) } ?? .none),
+            ("source", .text(report.source)), ("warnings", .list(report.warnings.map { .text($0) })),
         ]
     }
 }
@@ -186,13 +234,15 @@ struct ExportZooKeeperCommand: ParsableCommand {
         abstract:
             "Write a snapshot for Apache ZooKeeper, with the same znodes, ACLs and versions.",
         discussion: """
-            Sessions that were imported from ZooKeeper are preserved. Other sessions end, and their ephemeral \
+            Sessions that were imported from ZooKeeper are preserved, as are those that were opened under \
+            aviary.zookeeperSessionPasswords. Other sessions end, and their ephemeral \
             znodes are omitted. Container znodes need ZooKeeper 3.5 or later, and TTL znodes need its \
             extendedTypesEnabled setting.
 
             Example:
               aviaryctl export-zookeeper /var/lib/aviary /var/lib/zookeeper
-            Then start ZooKeeper with that dataDir. For an ensemble, copy it to every server.
+            Then start ZooKeeper with that dataDir. For a cluster, export on every server, and give all \
+            snapshots to every ZooKeeper server, which loads the newest.
             """)
 
     @OptionGroup var place: SourceOptions
@@ -208,12 +258,15 @@ struct ExportZooKeeperCommand: ParsableCommand {
             let written = try ZooKeeperExport(tree).run(into: target) {
                 progress.note("writing the snapshot", $0, of: total, "znodes")
             }
+            let endedCount = tree.tree.sessionCount - written.sessionCount
             if json {
                 return print(
                     jsonObject([
                         ("file", .text(written.path.string)), ("znodes", .number(written.znodeCount)),
                         ("bytes", .number(written.byteCount)), ("last_zxid", .number(written.lastZxid.rawValue)),
                         ("with_time_to_live", .number(written.expiringCount)),
+                        ("sessions", .number(UInt64(written.sessionCount))),
+                        ("ended_sessions", .number(UInt64(endedCount))),
                     ]))
             }
             if written.expiringCount > 0 {
@@ -224,6 +277,7 @@ struct ExportZooKeeperCommand: ParsableCommand {
                     """
                         + "starts, or it deletes them")
             }
+            print("\(written.sessionCount) sessions are kept; \(endedCount) end, and lose their ephemeral znodes")
             print("\(written.path): \(written.znodeCount) znodes up to zxid \(hexadecimal(written.lastZxid.rawValue))")
         }
     }

@@ -1,6 +1,5 @@
 import Aviary
 import AviaryClient
-import Glibc
 import SystemPackage
 
 /// A client of ZooKeeper's AdminServer. It speaks HTTP/1.0, so a response has no chunks and ends with the connection.
@@ -48,16 +47,14 @@ struct ZooKeeperAdminServer {
     }
 
     private func get(_ command: String, authorization: String?, onBody: (ArraySlice<UInt8>) throws -> Void) throws {
-        let socket = try connect()
-        defer { try? socket.close() }
+        let socket = try reaching { try BlockingSocket(host: address.host, port: address.port, milliseconds: 10_000) }
+        socket.setTimeout(milliseconds: Self.timeoutSeconds * 1_000)
         let header = authorization.map { "Authorization: \($0)\r\n" } ?? ""
         let request = Array("GET \(commandPath)/\(command) HTTP/1.0\r\nHost: \(address)\r\n\(header)\r\n".utf8)
-        guard send(socket.rawValue, request, request.count, Int32(MSG_NOSIGNAL)) == request.count else {
-            throw unreachable("\(Errno(rawValue: errno))")
-        }
+        try reaching { try socket.send(request) }
         var head: [UInt8] = []
         while head.count < Self.headByteCountMax {
-            let piece = try receive(socket)
+            let piece = try reaching(socket.receive)
             if piece.isEmpty { break }
             head += piece
             guard let end = head.firstRange(of: "\r\n\r\n".utf8) else { continue }
@@ -65,45 +62,14 @@ struct ZooKeeperAdminServer {
             guard words.count > 1, words[0].hasPrefix("HTTP/"), let status = Int(words[1]) else { break }
             guard status == 200 else { throw refusal(of: command, status: status) }
             try onBody(head[end.upperBound...])
-            while case let piece = try receive(socket), !piece.isEmpty { try onBody(piece) }
+            while case let piece = try reaching(socket.receive), !piece.isEmpty { try onBody(piece[...]) }
             return
         }
         throw unreachable("the response is not HTTP")
     }
 
-    private func connect() throws(AviaryError) -> FileDescriptor {
-        var hints = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var first: UnsafeMutablePointer<addrinfo>?
-        let code = getaddrinfo(address.host, "\(address.port)", &hints, &first)
-        guard code == 0, let first else { throw unreachable(String(cString: gai_strerror(code))) }
-        defer { freeaddrinfo(first) }
-        var failure = Errno.hostIsDown
-        for candidate in sequence(first: first.pointee, next: { $0.ai_next?.pointee }) {
-            let descriptor = socket(candidate.ai_family, candidate.ai_socktype, candidate.ai_protocol)
-            // The send timeout also limits connect.
-            for (option, seconds) in [(SO_SNDTIMEO, 10), (SO_RCVTIMEO, Self.timeoutSeconds)] {
-                var timeout = timeval(tv_sec: seconds, tv_usec: 0)
-                setsockopt(descriptor, SOL_SOCKET, option, &timeout, socklen_t(MemoryLayout<timeval>.size))
-            }
-            if Glibc.connect(descriptor, candidate.ai_addr, candidate.ai_addrlen) == 0 {
-                return FileDescriptor(rawValue: descriptor)
-            }
-            failure = errno == EINPROGRESS ? .timedOut : Errno(rawValue: errno)
-            close(descriptor)
-        }
-        throw unreachable("\(failure)")
-    }
-
-    /// Reads the next part of the HTTP response. Returns no bytes at the end of the response.
-    private func receive(_ socket: FileDescriptor) throws(AviaryError) -> ArraySlice<UInt8> {
-        var piece = [UInt8](repeating: 0, count: 65_536)
-        do {
-            let count = try piece.withUnsafeMutableBytes { try socket.read(into: $0) }
-            return piece[..<count]
-        } catch {
-            throw unreachable("\(error as? Errno == .wouldBlock ? Errno.timedOut : error)")
-        }
+    private func reaching<Value>(_ body: () throws -> Value) throws(AviaryError) -> Value {
+        do { return try body() } catch { throw unreachable("\(error)") }
     }
 
     private func unreachable(_ cause: String) -> AviaryError {

@@ -9,15 +9,13 @@ package import ZooKeeperWire
 package final class MirroredTree {
     package typealias Node = Znode
 
-    private let tree: StoppedTree
-    private let scratch: ScratchDirectory
+    private let imported: ImportedTree
+    private var tree: StoppedTree { imported.stored }
 
     /// - Parameter scratch: the temporary directory that holds the copied znodes until `finish` turns them into a data
     ///   directory.
     package init(in scratch: ScratchDirectory) throws(EngineError) {
-        self.scratch = scratch
-        let store = try StoppedTree.openStore(in: scratch.path, isReadOnly: false)
-        tree = try StoppedTree(nil, store, isScratch: true)
+        imported = try ImportedTree(in: scratch.path, keeping: scratch)
     }
 
     package var znodeCount: UInt64 { tree.tree.nodeCount }
@@ -32,33 +30,20 @@ package final class MirroredTree {
     package func put(
         _ path: [UInt8], _ data: [UInt8]?, _ access: [ACLEntry], _ stat: ImportedStat
     ) throws(EngineError) {
-        let list = ACL(access).stored
-        let isPut = try tree.changing { () throws(TreeFailure) in
-            unsafe try tree.tree.importZnode(path.span.bytes, stat, acl: list.span.bytes, data: data)
-        }
-        guard isPut else {
-            // If the parent is missing from the copy, it was deleted in the source system in the meantime. This znode
-            // was then deleted too, so it can be skipped. Any other failure means that the path is invalid.
-            let parent = path.lastIndex(of: UInt8(ascii: "/")).map { Array(path[..<max($0, 1)]) } ?? []
-            if try tree.znode(at: parent) == nil { return }
-            throw EngineError(.damaged, "\(String(decoding: path, as: UTF8.self)): invalid znode path")
-        }
+        try path.validatePath()
+        try imported.put(path, stat, acl: ACL(access).stored, data: data)
         try tree.writeCheckpointIfLarge()
     }
 
     /// Updates a znode's Stat, and keeps its data and ACL.
     package func change(_ path: [UInt8], _ stat: ImportedStat) throws(EngineError) {
-        _ = try tree.changing { () throws(TreeFailure) in
-            unsafe try tree.tree.changeImported(path.span.bytes) { $0 = stat }
-        }
+        try imported.change(path) { $0 = stat }
         try tree.writeCheckpointIfLarge()
     }
 
     /// Deletes a znode and its descendants.
     package func delete(_ path: [UInt8]) throws(EngineError) {
-        _ = try tree.changing { () throws(TreeFailure) in
-            unsafe try tree.tree.deleteImported(path.span.bytes, zxid: .zero)
-        }
+        try imported.delete(path)
         try tree.writeCheckpointIfLarge()
     }
 
@@ -84,9 +69,7 @@ package final class MirroredTree {
             }
         }
         for (path, owner) in reapables {
-            try tree.changing { () throws(TreeFailure) in
-                unsafe try tree.tree.makeImportedReapable(path.span.bytes, owner: owner)
-            }
+            try imported.makeReapable(path, owner: owner)
             try tree.writeCheckpointIfLarge()
             if owner.isContainer { report.containerCount += 1 } else { report.ttlCount += 1 }
         }
@@ -95,22 +78,18 @@ package final class MirroredTree {
 
     /// Creates a data directory from the copy, and syncs it. Do not use this object afterwards.
     ///
-    /// - Parameter lastZxid: the zxid after which the new directory continues.
-    package func finish(
-        _ directory: NewDirectory, lastZxid: Zxid, lastTime: WallClockTime
-    ) throws(EngineError) -> RestoredBase {
-        try tree.writeCheckpoint()
+    /// - Parameter lastZxid: the last zxid that the source has reported.
+    package func finish(_ directory: NewDirectory, lastZxid: Zxid) throws(EngineError) -> RestoredBase {
+        imported.note(lastZxid)
+        let base = try imported.finish(.elections(acceptedEpoch: 0))
         return try directory.make { path throws(EngineError) in
             try EngineError.ofStore { () throws(StoreError) in try tree.store.copy(to: path) { _ in true } }
             try EngineError.ofFiles("cannot sync the new store") { () throws(FileError) in
                 try RealFileSystem().syncDirectory(path)
             }
-            let made = try StoppedTree(nil, try StoppedTree.openStore(in: path, isReadOnly: false), isScratch: true)
-            made.tree.endImport(slot: Slot(rawValue: 1), lastZxid: lastZxid, lastTime: lastTime)
-            // Writing a checkpoint syncs the store's whole file, so it also makes the contents that were just copied
-            // durable.
-            try made.writeCheckpoint()
-            return RestoredBase(of: &made.tree)
+            // A checkpoint syncs the store's whole file, including the contents that were just copied.
+            try ImportedTree(in: path).stored.writeCheckpoint()
+            return base
         }
     }
 }

@@ -1,0 +1,59 @@
+package import CoreTypes
+package import ReplicaEngine
+package import SystemPackage
+
+/// Reads the transactions that a standalone ZooKeeper appends to its log files.
+package final class ZooKeeperLogFollower {
+    private let feed: FollowFeed
+    private let folder: FilePath
+    /// The last zxid in the feed; nil if a snapshot is needed.
+    private var position: Zxid?
+    /// Where the next record is expected.
+    private var cursor: (path: FilePath, offset: UInt64)?
+    private var isSynced = false
+
+    /// - Parameter folder: where a snapshot is decompressed.
+    package init(_ feed: FollowFeed, after position: Zxid?, folder: FilePath) {
+        (self.feed, self.position, self.folder) = (feed, position, folder)
+    }
+
+    /// Reads until the log ends or the feed is full. An error may be temporary, because ZooKeeper changes the files.
+    package func poll(_ directory: ZooKeeperDirectory) throws(EngineError) {
+        var last = if let position { position } else { try loadSnapshot(directory) }
+        let files = try directory.files("log.", in: directory.logs)
+        for file in files[(files.lastIndex { $0.zxid <= last.next.rawValue } ?? 0)...] {
+            let log = ZooKeeperLog(path: file.path)
+            guard let stream = try log.open() else { continue }
+            if let cursor, cursor.path == file.path { stream.seek(to: cursor.offset) }
+            while let record = try log.next(stream) {
+                if feed.isFull { return }
+                guard record.zxid.continues(after: last) else {
+                    if try directory.files("snapshot.", in: directory.snapshots).last?.zxid ?? 0 > last.rawValue {
+                        position = nil
+                    }
+                    throw EngineError(
+                        .damaged, "the log lacks the transactions after \(last.text); waiting for a snapshot")
+                }
+                if record.zxid > last { feed.push([.transaction(record)]) }
+                last = max(last, record.zxid)
+                (position, cursor) = (last, (file.path, stream.offset))
+            }
+        }
+        // A standalone server logs a transaction before it applies it, so the log now covers the snapshot.
+        if !isSynced { feed.push([.synced(epoch: 0, nil)]) }
+        isSynced = true
+        feed.update { ($0.link, $0.detail) = (.following, directory.name) }
+    }
+
+    private func loadSnapshot(_ directory: ZooKeeperDirectory) throws(EngineError) -> Zxid {
+        let scratch = try ScratchDirectory(folder.appending("snapshot"))
+        guard let file = try directory.newestSnapshot(scratch, { _ in }) else {
+            throw EngineError(
+                .directoryNotUsable, "\(directory.snapshots) has no snapshot; restart ZooKeeper to write one")
+        }
+        let zxid = Zxid(rawValue: file.zxid)
+        feed.push([.snapshot(file.path, zxid, scratch)])
+        (position, cursor, isSynced) = (zxid, nil, false)
+        return zxid
+    }
+}

@@ -1,0 +1,108 @@
+package import CoreTypes
+package import ReplicaEngine
+package import SystemPackage
+internal import ZooKeeperWire
+
+/// The end of a stopped ZooKeeper server's history. The article *Following* has the format.
+package struct ZooKeeperTail: Equatable, Sendable {
+    package var server = 0
+    /// Nil for a standalone server.
+    package var quorum: ZooKeeperQuorum?
+    package var readAt = WallClockTime.zero
+    package private(set) var currentEpoch: UInt64 = 0
+    private(set) var acceptedEpoch: UInt64 = 0
+    /// The server's last zxid, or the start of its current epoch if that is later.
+    package private(set) var end = Zxid.zero
+    /// All transactions after `start`.
+    private(set) var records: [ZooKeeperLog.Record] = []
+
+    private static let magic: Int32 = 0x4156_5A54
+    private static let version: Int32 = 1
+
+    var start: Zxid { records.first.map { Zxid(rawValue: $0.zxid.rawValue - 1) } ?? end }
+
+    /// Reads about `byteCount` bytes of transactions, and no snapshot.
+    package init(of directory: ZooKeeperDirectory, isStandalone: Bool, byteCount: Int) throws(EngineError) {
+        var (logged, wanted) = ([ZooKeeperLog.Record](), byteCount)
+        for file in try directory.requireLogs().reversed() where wanted > 0 {
+            let found = try ZooKeeperLog(path: file.path).lastRecords(byteCount: wanted)
+            wanted -= found.reduce(0) { $0 + $1.bytes.count + ZooKeeperLog.framingByteCount }
+            logged = found + logged
+        }
+        let snapshots = try directory.files("snapshot.", in: directory.snapshots).map { Zxid(rawValue: $0.zxid) }
+        for record in logged where record.zxid > end {
+            // A snapshot between two records may have come from a leader. The log then lacks transactions, or has some
+            // that were never committed.
+            if record.zxid != end.next,
+                !record.zxid.continues(after: end) || snapshots.contains(where: (end.next..<record.zxid).contains)
+            {
+                records = []
+            }
+            records.append(record)
+            end = record.zxid
+        }
+        if let newest = snapshots.last, newest > end { (records, end) = ([], newest) }
+        currentEpoch = isStandalone ? end.epoch : directory.epoch("currentEpoch") ?? 0
+        acceptedEpoch = directory.epoch("acceptedEpoch") ?? 0
+        guard isStandalone || currentEpoch > 0, !logged.isEmpty || !snapshots.isEmpty else {
+            throw EngineError(
+                .directoryNotUsable,
+                "\(directory.snapshots): this server cannot vouch for any write, because it has no data or no valid "
+                    + "currentEpoch; check the path, or use the other servers")
+        }
+        end = max(end, Zxid(epoch: currentEpoch))
+    }
+
+    /// ZooKeeper's election order. Of two equally advanced tails, the longer one wins.
+    func isBehind(_ other: ZooKeeperTail) -> Bool {
+        (currentEpoch, end, other.start, server) < (other.currentEpoch, other.end, start, other.server)
+    }
+
+    package var encoded: [UInt8] {
+        let bytes = ByteBuilder()
+        for number in [Self.magic, Self.version] { bytes.append(bigEndian: number) }
+        for number in [Int64(server), readAt.rawValue] { bytes.append(bigEndian: number) }
+        for number in [currentEpoch, acceptedEpoch, end.rawValue] { bytes.append(bigEndian: number) }
+        bytes.append(juteBoolean: quorum?.needsAll ?? false)
+        bytes.append(juteVectorCount: quorum?.voters.count ?? 0)
+        for voter in quorum?.voters.sorted() ?? [] { bytes.append(bigEndian: Int64(voter)) }
+        bytes.append(juteVectorCount: records.count)
+        for record in records { bytes.append(juteBytes: record.bytes) }
+        let checksum = crc32c(bytes.bytes)
+        bytes.append(bigEndian: checksum)
+        return [UInt8](copying: bytes.bytes)
+    }
+
+    /// Reads a file of concatenated tails.
+    package static func all(in path: FilePath) throws(EngineError) -> [ZooKeeperTail] {
+        let stream = try ZooKeeperStream(path)
+        var tails: [ZooKeeperTail] = []
+        while stream.remainingByteCount > 0 {
+            guard let tail = try? ZooKeeperTail(stream) else {
+                throw EngineError(
+                    .damaged,
+                    "tail \(tails.count + 1) is truncated or corrupt; pass only the standard output of "
+                        + "aviaryctl tail-zookeeper, from this release")
+            }
+            tails.append(tail)
+        }
+        return tails
+    }
+
+    private init?(_ stream: ZooKeeperStream) throws(EngineError) {
+        var checksum: UInt32 = 0
+        try stream.observe { bytes in checksum = unsafe crc32c(bytes.span.bytes, continuing: checksum) }
+        guard try stream.int32() == Self.magic, try stream.int32() == Self.version else { return nil }
+        (server, readAt) = (Int(try stream.int64()), WallClockTime(rawValue: try stream.int64()))
+        currentEpoch = UInt64(bitPattern: try stream.int64())
+        acceptedEpoch = UInt64(bitPattern: try stream.int64())
+        end = Zxid(rawValue: UInt64(bitPattern: try stream.int64()))
+        let needsAll = try stream.byte() != 0
+        var voters: [Int] = []
+        for _ in 0..<max(try stream.int32(), 0) { voters.append(Int(try stream.int64())) }
+        quorum = voters.isEmpty ? nil : ZooKeeperQuorum(voters: voters, needsAll: needsAll)
+        for _ in 0..<max(try stream.int32(), 0) { records.append(try .init(try stream.field() ?? [], from: stream)) }
+        try stream.observe(nil)
+        guard UInt32(bitPattern: try stream.int32()) == checksum else { return nil }
+    }
+}

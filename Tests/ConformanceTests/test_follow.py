@@ -1,0 +1,164 @@
+"""`import-zookeeper --follow`, its check and its cutover, against real ZooKeeper servers."""
+
+import json
+import shutil
+
+import pytest
+
+from support.clients import kazoo
+from support.control import aviaryctl, aviaryctl_json
+from support.ensemble import Follower, Move
+from support.server import Aviary, ZooKeeper
+from support.wire import EPHEMERAL, Wire
+from test_zookeeper_data import write, znodes
+
+pytestmark = pytest.mark.slow
+
+
+def connect(server) -> Wire:
+    wire = Wire(server.port, seconds=60)
+    wire.opened = wire.connect(timeout=180_000)
+    return wire
+
+
+def test_the_cutover_adds_what_the_copy_lacks_or_refuses(tmp_path):
+    with Move(tmp_path, 3) as move:
+        leader = move.start_zookeeper()
+        first, lagging, third = sorted(move.followers, key=lambda follower: follower.old is not leader)
+        with connect(leader) as wire:
+            first.launch().wait_for(zxid=wire.create("/early").zxid)
+            third.launch().wait_for()
+            assert b"still running" in first.run("tail-zookeeper", status=1).stderr
+            lagging.old.kill()
+            assert "still running" in first.refusal(lagging.tail())
+            # Reports come once a second, as do checkpoints.
+            for _ in range(3):
+                first.wait_for(zxid=wire.set("/early", b"").zxid)
+            first.kill()
+            assert "aviaryctl cutover" in first.new.refuse()
+            for number in range(12):
+                last = wire.create(f"/late-{number}", bytes(100_000), flags=EPHEMERAL).zxid
+            third.wait_for(zxid=last)
+        leader.kill()
+        third.old.kill()
+        behind, ahead = lagging.tail(), third.tail()
+        assert "resumes its copy" in first.refusal(behind, ahead, status=69)
+        first.launch().wait_for("disconnected", zxid=1)
+        assert "tails of 2 voters are needed" in first.refusal(ahead, ahead)
+        assert "truncated or corrupt" in first.refusal(behind, ahead[:-1], status=65)
+        assert "larger --megabytes" in first.refusal(behind, third.tail("--megabytes", "1"))
+        resumed, current = first.cut_over(behind, ahead), third.cut_over(ahead, behind)
+        assert resumed["transactions"] >= 12 and current["transactions"] == 0
+        assert (resumed["last_zxid"], resumed["base"]) == (last, current["base"])
+        aviaryctl("verify", first.new.data)
+
+        # The machine without a copy joins with an empty directory.
+        first.new.options = ["--initialize"]
+        move.new.start(first.new, third.new).start(lagging.new)
+        move.new.wait_until_equal()
+        with connect(lagging.new) as reader:
+            assert reader.exists("/late-11").body.ephemeral_owner == wire.opened.session_id
+
+        made = aviaryctl_json("import-zookeeper", lagging.old.data, third.old.data, tmp_path / "offline")
+        assert (made["source"], made["last_zxid"], made["warnings"]) == (str(third.old.data), last, [])
+        assert "writes may be missing" in aviaryctl("import-zookeeper", leader.data, tmp_path / "one")
+
+
+def test_following_over_tls_survives_elections_and_a_truncation(tmp_path, keys):
+    settings = {
+        "sslQuorum": "true",
+        "ssl.quorum.keyStore.location": keys.server() / "key.pem",
+        "ssl.quorum.trustStore.location": keys.trust,
+    }
+    with Move(tmp_path, 1, "3.9", settings) as move:
+        member, (follower,) = move.start_zookeeper(), move.followers
+        follower.launch().wait_for()
+        with connect(member) as wire:
+            write(wire, seed=1, count=300)
+            shutil.copytree(member.data, tmp_path / "earlier")
+        member.kill()
+        with connect(move.start_zookeeper()) as wire:
+            status = follower.wait_for(zxid=wire.create("/dropped").zxid)
+            assert (status["snapshots"], status["digest"], status["zxid"] >> 32) == (1, "matches", 2)
+        member.kill()
+        shutil.rmtree(member.data)
+        shutil.copytree(tmp_path / "earlier", member.data)
+        move.start_zookeeper()
+        follower.wait_for_output("truncated its history", '"following".*"snapshots": 2', seconds=60)
+        assert (member.data / "version-2/acceptedEpoch").read_text() == "2", "the follower's epoch has no influence"
+        before = znodes(member.port)
+        member.kill()
+        follower.cut_over(follower.tail())
+        follower.new.launch().wait_for_output("serving ", seconds=60)
+        assert znodes(member.port) == before and "/dropped" not in before
+
+
+def test_a_reconfiguration_changes_the_quorum_of_the_cutover(tmp_path):
+    with Move(tmp_path, 2, settings={"reconfigEnabled": "true", "skipACL": "yes"}) as move:
+        leader = move.start_zookeeper()
+        kept, removed = sorted(move.followers, key=lambda follower: follower.old is not leader)
+        kept.launch().wait_for()
+        with kazoo(leader) as client:
+            client.reconfig(None, str(removed.old.number), None)
+            status = kept.wait_for(zxid=client.set("/", b"later").mzxid)
+            assert (status["snapshots"], status["digest"]) == (1, "matches")
+        leader.kill()
+        removed.old.kill()
+        assert kept.cut_over(kept.tail())["server"] == leader.number
+
+
+def test_a_standalone_server_is_followed_and_checked(tmp_path):
+    with (
+        ZooKeeper(tmp_path / "zookeeper") as old,
+        Aviary(tmp_path / "aviary", old.port) as new,
+        Follower(old, new) as follower,
+        Follower(old, Aviary(tmp_path / "late")) as late,
+    ):
+        provider = "org.apache.zookeeper.server.auth.KeyAuthenticationProvider"
+        old.settings = {"snapCount": 100, "preAllocSize": 64, "authProvider.1": provider, "maxSessionTimeout": 180_000}
+        with connect(old.start()) as wire:
+            follower.launch().wait_for()
+            for name in ("", "/zookeeper_limits", "/zookeeper_stats"):
+                wire.create(f"/zookeeper/quota/top{name}", b"count=9999,bytes=-1")
+            write(wire, seed=2, count=500)
+            late.launch().wait_for()
+            wire.create("/custom", acl=[(31, "key", "1")])
+            long = "/" + "n" * 40_000
+            wire.create(long)
+            follower.wait_for(zxid=wire.create(long * 2).zxid)
+            found = json.loads(follower.run("check-zookeeper", "--json", "-D", "jute.maxbuffer=4096", status=1).stdout)
+            for text in ("authProvider.1", '/custom: an ACL entry with the scheme "key"', "65535 bytes", "jute.max"):
+                assert text in "\n".join(found["problems"])
+            assert "ignoring preAllocSize" in "\n".join(found["notes"])
+        old.kill()
+        assert "invalid znode path" in follower.refusal(follower.tail(), status=65)
+        with connect(old.start()) as wire:
+            wire.delete(long * 2)
+            assert follower.wait_for(zxid=wire.delete("/custom").zxid)["digest"] == "matches"
+            wire.create("/top/last", b"counted")
+        before = znodes(old.port)
+        old.kill()
+        assert follower.cut_over(follower.tail())["base"] == late.cut_over(late.tail())["base"]
+        assert b"1 problems" in follower.run("check-zookeeper", status=1).stdout
+        assert znodes(new.start().port) == before
+        with Wire(new.port) as again:
+            assert again.attach(wire.opened).session_id == wire.opened.session_id
+
+
+def test_quorum_sasl_is_refused_with_a_remedy(tmp_path):
+    (tmp_path / "zoo.cfg").write_text("quorum.auth.serverRequireSasl=true\n")
+    assert "rolling restart" in aviaryctl(
+        "import-zookeeper", "--follow", tmp_path / "zoo.cfg", tmp_path / "d", status=64
+    )
+
+
+@pytest.mark.parametrize("is_trial", [False, True])
+def test_only_a_trial_derives_session_passwords(tmp_path, is_trial):
+    with Aviary(tmp_path) as server:
+        server.settings |= {"aviary.zookeeperSessionPasswords": "true"} if is_trial else {}
+        with connect(server.start()) as wire, Wire(server.port) as again:
+            assert again.attach(wire.opened).session_id == wire.opened.session_id
+        server.stop()
+        assert ("take it over" in server.output) == is_trial
+        written = aviaryctl_json("export-zookeeper", server.data, tmp_path / "export")
+        assert (written["sessions"], written["ended_sessions"]) == (is_trial, not is_trial)

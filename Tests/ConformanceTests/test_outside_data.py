@@ -1,0 +1,78 @@
+"""Sequence counters, zxids, encodings and ACLs of znodes that come from outside."""
+
+import contextlib
+import json
+
+import pytest
+
+from support.clients import kazoo
+from support.control import aviaryctl, znodes
+from support.server import Aviary
+
+
+def lines(*objects: dict) -> str:
+    return "".join(json.dumps(each) + "\n" for each in objects)
+
+
+@contextlib.contextmanager
+def serving(folder):
+    with Aviary(folder) as server, kazoo(server.start()) as client:
+        yield server, client
+
+
+def test_counters_and_zxids_survive_every_import(tmp_path):
+    aviaryctl("import", "-", tmp_path / "old/data", input=lines({"path": "/locks/lock-1200000000"}))
+    with serving(tmp_path / "old") as (old, client):
+        client.delete("/locks/lock-1200000000")
+        client.create("/runs/run-1767225600", makepath=True)
+        dump = lines(*znodes(old.data).values())
+        aviaryctl("import-zookeeper", "--live", old.hosts, tmp_path / "live/data")
+        lost = [client.set("/runs", b"lost").mzxid for _ in range(20)]
+    aviaryctl("import", "-", tmp_path / "dump/data", input=dump)
+    aviaryctl("import", "-", tmp_path / "reversed/data", input="\n".join(reversed(dump.splitlines())))
+    for name in ("live", "dump", "reversed"):
+        with serving(tmp_path / name) as (_, client):
+            assert client.create("/locks/lock-", sequence=True) == "/locks/lock-1200000001"
+            assert client.exists("/runs").cversion == 1
+            assert client.exists("/locks").pzxid > lost[-1]
+
+
+def test_a_container_keeps_the_children_that_precede_it(tmp_path):
+    aviaryctl("import", "-", tmp_path, input=lines({"path": "/a/b"}, {"path": "/a", "container": True}))
+    found = znodes(tmp_path)
+    assert found["/a"]["container"] and "/a/b" in found
+
+
+@pytest.mark.parametrize(
+    ("field", "cause"),
+    [
+        ('"data": "München"', "line 1: the text is not UTF-8"),
+        ('"acl": []', "acl must have 1 to"),
+        ('"acl": [{"scheme": "wrold", "id": "anyone", "permissions": "r"}]', '"wrold" is unknown'),
+        ('"acl": [{"scheme": "ip", "id": "nowhere", "permissions": "r"}]', "ID is invalid"),
+        (f'"czxid": {2**64 - 1}', "above 2^62"),
+    ],
+)
+def test_invalid_lines_are_refused(tmp_path, field, cause):
+    (tmp_path / "dump").write_text(f'{{"path": "/a", {field}}}', encoding="latin-1")
+    assert cause in aviaryctl("import", tmp_path / "dump", tmp_path / "data", status=65)
+
+
+def test_a_restored_name_does_not_block_its_parents_sequence(tmp_path):
+    dump = tmp_path / "dump"
+    dump.write_text(lines({"path": "/q/job-0000000003"}, {"path": "/q/run-1767225600"}), encoding="utf-8-sig")
+    with serving(tmp_path) as (server, client):
+        client.create("/q")
+        aviaryctl("restore-subtree", dump, "/q/job-0000000003", "-s", server.hosts)
+        assert client.create("/q/job-", sequence=True) == "/q/job-0000000004"
+        assert "counter stays at 6" in aviaryctl("restore-subtree", dump, "/q/run-1767225600", "-s", server.hosts)
+
+
+def test_a_large_znode_is_restored_or_nothing_is(tmp_path):
+    (tmp_path / "dump").write_text(lines({"path": "/a"}, {"path": "/a/large", "data": "x" * 1_500_000}))
+    with Aviary(tmp_path) as server:
+        command = ("restore-subtree", tmp_path / "dump", "/a", "-s", server.start().hosts)
+        assert "raise jute.maxbuffer" in aviaryctl(*command, status=1)
+        server.stop()
+        server.start(["--max-frame-bytes", "2000000"])
+        assert "2 created" in aviaryctl(*command)

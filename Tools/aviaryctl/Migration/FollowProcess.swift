@@ -1,0 +1,127 @@
+import ArgumentParser
+import ControlSocket
+import CoreTypes
+import DirectoryTools
+import NIOCore
+import NIOPosix
+import PosixIO
+import ReplicaEngine
+import Synchronization
+import SystemPackage
+import TLS
+import ToolOutput
+import ZooKeeperServer
+
+/// `import-zookeeper --follow`: keeps a directory current, and executes the checks and the cutover that other commands
+/// request over its control socket.
+final class FollowProcess: Sendable {
+    private typealias Request = (message: ControlMessage, response: EventLoopPromise<ControlResponse>)
+
+    private let source: FollowSource
+    private let requests = Mutex<[Request]>([])
+    private let wake = WakeSignal()
+    private let loop = MultiThreadedEventLoopGroup.singleton.next()
+
+    private var feed: FollowFeed { source.feed }
+
+    init(_ source: FollowSource) { self.source = source }
+
+    /// Returns after the cutover.
+    func run(into new: NewDirectory, json: Bool) async throws {
+        let configuration = try source.configuration()
+        if let refusal = configuration.saslRefusal { throw ConfigurationError(problems: [refusal]) }
+        _ = try configuration.quorumTLS().map(TLSKeys.load)
+        let isStandalone = configuration.servers.isEmpty
+        if isStandalone { _ = try configuration.directory() }
+        let directory = try FollowedDirectory(new, feed: feed)
+        let listener = try await ControlListener.start(in: source.folder.string, on: loop) { self.enqueue($0) }
+        DedicatedThread(name: "receiver") { [source, position = directory.position] in
+            if isStandalone { source.followFiles(after: position) } else { source.followLeaders(after: position) }
+        }.detach()
+        DedicatedThread(name: "status") { [feed] in FollowReport(json: json).run(feed) }.detach()
+        let result = Result { try serve(directory) }
+        // The event loop sends the last response before it closes the listener.
+        await listener.stop()
+        try result.get()
+        printError("cut over; the directory no longer follows ZooKeeper")
+    }
+
+    private func enqueue(_ message: ControlMessage) -> EventLoopFuture<ControlResponse> {
+        guard !feed.status.isLoading else {
+            let error = EngineError(
+                .stopped, "the copy is still being loaded; try again when the import has finished loading")
+            return loop.makeSucceededFuture(ControlResponse(ControlMessage(error)))
+        }
+        let response = loop.makePromise(of: ControlResponse.self)
+        requests.withLock { $0.append((message, response)) }
+        wake.signal()
+        return response.futureResult
+    }
+
+    private func serve(_ directory: FollowedDirectory) throws {
+        while true {
+            _ = wake.wait(nanoseconds: 20_000_000)
+            try directory.advance()
+            guard let (request, response) = requests.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) else { continue }
+            var isFinal = false
+            do {
+                guard request["command"] == "cutover" else {
+                    response.succeed(ControlResponse(try check(request, directory)))
+                    continue
+                }
+                let plan = try plan(request, directory)
+                isFinal = true
+                let (base, sessionCount) = try directory.cutOver(plan)
+                let result = ControlMessage(
+                    ("server", "\(plan.tail.server)"), ("transactions", "\(plan.transactionCount)"),
+                    ("last_zxid", "\(plan.lastZxid.rawValue)"), ("sessions", "\(sessionCount)"), ("base", base.text))
+                return response.succeed(ControlResponse(result))
+            } catch {
+                response.succeed(ControlResponse(ControlMessage(error)))
+                if isFinal { throw error }
+            }
+        }
+    }
+
+    private func plan(_ request: ControlMessage, _ directory: FollowedDirectory) throws -> CutoverPlan {
+        let configuration = try source.configuration()
+        try configuration.refuseRunningServers()
+        let tails = try ZooKeeperTail.all(in: source.folder.appending(request["tails"] ?? ""))
+        return try directory.plan(tails, quorum: configuration.quorum)
+    }
+
+    private func check(_ request: ControlMessage, _ directory: FollowedDirectory) throws -> ControlMessage {
+        guard request["command"] == "check", let limit = request["frame"].flatMap({ Int($0) }) else {
+            throw EngineError(.stopped, "unknown request; use the aviaryctl that runs the import")
+        }
+        let check = MigrationCheck(frameByteCountMax: limit, hasSASL: request["sasl"] == "true")
+        var problems = try check.problems(in: try directory.tree())
+        let status = feed.status
+        if status.link != .following { problems.append("the copy is not current: \(status.link): \(status.detail)") }
+        if status.digest == .differs {
+            problems.append("the copy does not match ZooKeeper's digest; follow again into an empty directory")
+        }
+        return ControlMessage(problems.map { ("problem", $0) })
+    }
+
+    /// Sends a request to the process that follows into a directory. Prints a refusal, and throws its exit code.
+    static func ask(_ request: ControlMessage, in directory: String) async throws -> ControlMessage {
+        let folder = NewDirectory(directory, logDirectory: nil).followPath
+        let response: ControlMessage
+        do throws(ControlClient.NoServer) {
+            response = try await ControlClient.ask(request, in: folder.string)
+        } catch {
+            throw ExitCode.unavailable.printing(
+                "\(directory): no import responds: \(error.reason); run aviaryctl import-zookeeper --follow, which "
+                    + "resumes its copy even if ZooKeeper has stopped")
+        }
+        guard let failure = response["failure"] else { return response }
+        throw ExitCode(response["status"].flatMap { Int32($0) } ?? 1).printing("\(directory): \(failure)")
+    }
+}
+
+extension ControlMessage {
+    fileprivate init(_ error: any Error) {
+        self.init(("failure", "\(error)"), ("status", "\(ExitCode(migration: error).rawValue)"))
+    }
+}
