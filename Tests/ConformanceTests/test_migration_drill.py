@@ -114,17 +114,15 @@ class Drill(contextlib.ExitStack):
             follower.old.stop()
             return follower.tail()
 
-        def start(follower):
-            result = follower.cut_over(*tails)
-            follower.new.launch()
-            return result
-
         victim = self.move.leader() if kills else None
         begun = time.time()
         tails = in_parallel(stop, self.move.followers)
         stopped = time.time()
-        results = in_parallel(start, self.move.followers)
+        results = in_parallel(lambda follower: follower.cut_over(*tails), self.move.followers)
         launched = time.time()
+        # Not in parallel, because a server ends with the thread that has started it.
+        for replica in self.move.new:
+            replica.launch()
         assert len({result["base"] for result in results}) == 1
         self.source = self.move.old[results[0]["server"]]
         self.writer.check()

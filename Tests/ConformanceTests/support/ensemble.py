@@ -14,9 +14,11 @@ from .server import CHECKOUT, LOG_JAR, Aviary, Server, ZooKeeper, free_port, wai
 
 MANUAL = (CHECKOUT / "docs/getting-started/migrating-from-zookeeper.md").read_text()
 NEWER_JARS = CHECKOUT / ".build/peers/usr/share/java"
+#: Quorum TLS needs it, but Debian's manifest omits it.
+CODEC_JAR = "/usr/share/java/netty-codec.jar"
 CLASSPATHS = {
     "3.8": ZooKeeper.classpath,
-    "3.9": f"{NEWER_JARS}/zookeeper-jute.jar:{NEWER_JARS}/zookeeper.jar:{LOG_JAR}",
+    "3.9": f"{NEWER_JARS}/zookeeper-jute.jar:{NEWER_JARS}/zookeeper.jar:{LOG_JAR}:{CODEC_JAR}",
 }
 #: Ends a test that hangs, even with millions of znodes.
 SECONDS = 300

@@ -54,7 +54,9 @@ struct FollowSource: Sendable {
     }
 
     /// Only the leader listens on its quorum port. The last one is tried last, because it may be frozen.
-    private func findLeader(_ configuration: ZooKeeperConfiguration, after last: ConfiguredServer?) throws -> (BlockingSocket, ConfiguredServer) {
+    private func findLeader(_ configuration: ZooKeeperConfiguration, after last: ConfiguredServer?) throws -> (
+        BlockingSocket, ConfiguredServer
+    ) {
         var failures: [String] = []
         let voters = configuration.voters.map(\.member)
         for server in voters.filter({ $0 != last }) + voters.filter({ $0 == last }) {
