@@ -1,13 +1,16 @@
 """`import-zookeeper --follow`, its check and its cutover, against real ZooKeeper servers."""
 
+import concurrent.futures
 import json
+import random
 import shutil
+import threading
 
 import pytest
 
 from support.clients import kazoo
 from support.control import aviaryctl, aviaryctl_json
-from support.ensemble import Follower, Move
+from support.ensemble import Follower, Move, write_snapshot
 from support.server import Aviary, ZooKeeper
 from support.wire import EPHEMERAL, Wire
 from test_zookeeper_data import write, znodes
@@ -91,6 +94,38 @@ def test_following_over_tls_survives_elections_and_a_truncation(tmp_path, keys):
         follower.cut_over(follower.tail())
         follower.new.launch().wait_for_output("serving ", seconds=60)
         assert znodes(member.port) == before and "/dropped" not in before
+
+
+def churn(server, stopped: threading.Event):
+    """Reuses a few paths all over the tree, so that a snapshot mixes their states."""
+    choice = random.Random(3)
+    while not stopped.is_set():
+        with connect(server) as wire:
+            for _ in range(20):
+                parent = f"/bulk/{choice.randrange(30)}/p"
+                path, data = choice.choice([parent, parent + "/c"]), choice.randbytes(choice.choice([3, 3_000]))
+                wire.delete(path)
+                wire.create(path, data, flags=choice.choice([0, 0, EPHEMERAL]))
+                wire.set(parent, data)
+                wire.set_acl(path, [(31, "world", "anyone"), (1, "ip", f"10.0.0.{choice.randrange(256)}")])
+            wire.close_session()
+
+
+@pytest.mark.campaign
+def test_copies_from_different_fuzzy_snapshots_are_equal(tmp_path):
+    with Move(tmp_path, 1) as move, concurrent.futures.ThreadPoolExecutor() as pool:
+        member, stopped = move.start_zookeeper(write_snapshot(tmp_path, 30_000)), threading.Event()
+        move.followers += [Follower(member, Aviary(tmp_path / name)) for name in "ab"]
+        writer = pool.submit(churn, member, stopped)
+        try:
+            for follower in move.followers:
+                assert follower.launch().wait_for()["digest"] == "matches"
+        finally:
+            stopped.set()
+        writer.result()
+        member.kill()
+        assert len({follower.cut_over(follower.tail())["base"] for follower in move.followers}) == 1
+        aviaryctl("verify", move.followers[1].new.data)
 
 
 def test_a_reconfiguration_changes_the_quorum_of_the_cutover(tmp_path):

@@ -18,7 +18,6 @@ public class CompareTrees {
 
     public static void main(String[] arguments) throws Exception {
         System.setProperty("zookeeper.extendedTypesEnabled", "true");
-        System.setProperty("zookeeper.digest.enabled", "false");
         var database = new ZKDatabase(new FileTxnSnapLog(new File(arguments[0]), new File(arguments[0])));
         database.loadDataBase();
         var tree = database.getDataTree();

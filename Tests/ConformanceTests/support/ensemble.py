@@ -27,8 +27,9 @@ SECONDS = 300
 def java(version: str, znode_count: int = 0) -> list[str]:
     assert version == "3.8" or NEWER_JARS.exists(), "ZooKeeper 3.9 is missing: Tools/test downloads it"
     heap = 256 + znode_count // 1_600
-    tuning = [f"-Xms{heap}m", "-Xmn128m"] if znode_count > 500_000 else ["-XX:TieredStopAtLevel=1"]
-    return ["java", f"-Xmx{heap}m", "-XX:+UseSerialGC", *tuning, "-cp", CLASSPATHS[version]]
+    large = [f"-Xms{heap}m", "-Xmn128m", "-XX:+UseTransparentHugePages"]
+    tuning = large if znode_count > 500_000 else ["-XX:TieredStopAtLevel=1"]
+    return ["java", f"-Xmx{heap}m", "-XX:+UseSerialGC", "-Xlog:disable", *tuning, "-cp", CLASSPATHS[version]]
 
 
 def in_parallel(action, items) -> list:
