@@ -217,7 +217,8 @@ let tools: [Target] = [
     .executableTarget(
         name: "aviary-bench",
         dependencies: [
-            "BenchmarkSupport", "CSQLite", "Aviary", "CoreTypes", "DirectoryTools", "ToolOutput", argumentParser,
+            "BenchmarkSupport", "CSQLite", "Aviary", "AviaryClient", "CoreTypes", "DirectoryTools", "ToolOutput",
+            argumentParser,
         ],
         path: "Benchmarks/aviary-bench", swiftSettings: standard),
 ]
@@ -290,7 +291,7 @@ let verification: [Target] = [
         nioCore,
         nioPosix,
         logging, system),
-    tests("AviaryCommon", "CoreTypes", "ZooKeeperWire"),
+    tests("AviaryCommon", "CoreTypes", "ZooKeeperWire", "ZnodeTransactions"),
     tests("Aviary", "AviaryClient", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
     // Tests of programs that embed a store, compiled with an application's ordinary settings.
     .testTarget(

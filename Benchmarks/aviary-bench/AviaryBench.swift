@@ -23,6 +23,7 @@ struct AviaryBench: AsyncParsableCommand {
             """,
         subcommands: [
             ServerCommand.self, ClusterCommand.self, ReadsCommand.self, EmbeddedCommand.self, RecoveryCommand.self,
+            CollectionsCommand.self,
             SweepCommand.self, ScaleCommand.self, CrowdCommand.self, TimelineCommand.self, SlowDiskCommand.self,
             CoresCommand.self, CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self,
             BystanderCommand.self, DiskCommand.self,

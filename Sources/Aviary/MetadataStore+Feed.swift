@@ -8,7 +8,7 @@ extension MetadataStore: ChangeFeedSource {
     public func changes(under path: String, after zxid: Int64) -> ChangeFeed {
         ChangeFeed(self, path: path, after: zxid) { position in
             if self.isClosed.load(ordering: .acquiring) { throw AviaryError.closed }
-            let page: ChangePage
+            var page: ChangePage
             do {
                 let request = ChangePageRequest(path: Array(path.utf8), after: position)
                 page = try self.driver.journal?.page(request, identities: nil) ?? ChangePage(.disabled)
@@ -19,6 +19,7 @@ extension MetadataStore: ChangeFeedSource {
             if page.position == position, let reason = try await self.onEngine({ engine, _ in engine.stopReason }) {
                 throw AviaryError(.stopped, reason)
             }
+            page.history = self.driver.history
             return page
         }
     }

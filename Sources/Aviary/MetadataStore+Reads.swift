@@ -16,7 +16,8 @@ extension MetadataStore {
         let (data, stat) = try reading(path, .data) { tree, bytes throws(TreeFailure) in
             try tree.node(bytes, identities: identities.span.bytes)
         }
-        return Znode(data: data, stat: NodeStat(stat))
+        driver.transactions.attempt?.noteRead(of: path, NodeStat(stat))
+        return Znode(data: data, stat: NodeStat(stat), path: path)
     }
 
     /// Returns the Stat of a znode, or nil if the znode does not exist.
@@ -29,6 +30,7 @@ extension MetadataStore {
             let stat = try reading(path) { tree, bytes throws(TreeFailure) in
                 try tree.stat(bytes, identities: identities.span.bytes)
             }
+            driver.transactions.attempt?.noteRead(of: path, NodeStat(stat))
             return NodeStat(stat)
         } catch {
             if error.code == .noNode { return nil }
@@ -36,7 +38,7 @@ extension MetadataStore {
         }
     }
 
-    /// Returns one page of a znode's children, sorted by name.
+    /// Returns one page of a znode's children, in the order of their names' UTF-8 bytes.
     ///
     /// A page of up to 4096 children is a consistent view. A larger page is read in parts, so that it does not block
     /// other callers. Its list of names and its parent Stat are still consistent, but each child's Stat and data may
@@ -52,7 +54,12 @@ extension MetadataStore {
     public func children(
         of path: String, after: String? = nil, limit: Int = 1_000, includingData: Bool = false
     ) throws(AviaryError) -> ChildrenPage {
-        try children(of: path, after: after, limit, includingData, as: Identities.owner)
+        let page = try children(of: path, after: after, limit, includingData, as: Identities.owner)
+        if let attempt = driver.transactions.attempt {
+            attempt.noteRead(of: path, page.parentStat)
+            for child in page.children { attempt.noteRead(of: path.appendingName(child.name), child.stat) }
+        }
+        return page
     }
 
     /// Returns one page of children on behalf of `identities`. Only the parent's ACL is checked, not the children's.
@@ -87,16 +94,19 @@ extension MetadataStore {
         var start = after.map { Array($0.utf8) } ?? []
         while true {
             let count = min(limit - (page?.children.count ?? 0), partCountMax)
-            var found = FoundChildren(limit: count, includesData: includesData)
+            var found = FoundChildren(after: start, limit: count, includesData: includesData)
             let range = ChildRange(
-                after: start.isEmpty ? nil : start, limit: count, detail: includesData ? .data : .stats)
+                after: start.isEmpty ? nil : start.orderedPrefix, limit: count, detail: includesData ? .data : .stats)
             let parent = try reading(path, page: range) { tree, bytes throws(TreeFailure) in
-                let stat = try tree.forEachChild(of: bytes, identities: identities.span.bytes, after: start) {
+                let stat = try tree.forEachChild(of: bytes, identities: identities.span.bytes, after: range.after ?? [])
+                {
                     found.add($0)
                 }
+                found.sortTies()
                 try found.readLargeData(&tree, parent: bytes)
                 return NodeStat(stat)
             }
+            driver.transactions.attempt?.noteRead(.children, of: path, parent)
             if let former = page?.parentStat {
                 let isSame = former.createdZxid == parent.createdZxid && former.childrenZxid == parent.childrenZxid
                 guard isSame else { return nil }
@@ -120,12 +130,14 @@ extension MetadataStore {
     }
 
     func access(of path: String, as identities: [UInt8]) throws(AviaryError) -> [AccessRule] {
-        let list = try reading(path) { tree, bytes throws(TreeFailure) in
+        let (list, stat) = try reading(path) { tree, bytes throws(TreeFailure) in
             let body = ByteBuilder()
             try tree.getACL(bytes, identities: identities.span.bytes, into: body)
             var reader = JuteReader(body.bytes)
-            return (try? ACL(from: &reader))?.entries ?? []
+            let list = (try? ACL(from: &reader))?.entries ?? []
+            return (list, try? Stat(from: &reader))
         }
+        driver.transactions.attempt?.noteRead(.access, of: path, stat.map { NodeStat($0) })
         return list.map { AccessRule($0) }
     }
 
@@ -164,6 +176,7 @@ extension MetadataStore {
         do throws(TreeFailure) {
             return try tree.withLock { tree throws(TreeFailure) in try body(&tree, bytes.span.bytes) }
         } catch {
+            if error == .refused(.noNode) { driver.transactions.attempt?.noteRead(of: path, nil) }
             throw AviaryError(error, path: path)
         }
     }
@@ -177,31 +190,35 @@ private struct FoundChildren {
         var name: Range<Int>
         /// The position of the child's data in `bytes`, or nil if the data is null or was not requested.
         var data: Range<Int>?
+        var hasLargeData = false
     }
 
+    private let start: [UInt8]
     private let limit: Int
     private let includesData: Bool
     private let bytes = ByteBuilder(capacity: 256)
     private var entries: [Entry] = []
-    private var withLargeData: [Int] = []
     private(set) var isLast = true
 
-    init(limit: Int, includesData: Bool) {
+    init(after start: [UInt8], limit: Int, includesData: Bool) {
+        self.start = start
         self.limit = limit
         self.includesData = includesData
     }
 
-    /// Copies one child into the page being collected.
+    /// Copies one child into the page being collected. Children arrive in key order; see `ChildScan`.
     ///
     /// - Returns: false if the page is already full, in which case the child is not added.
     mutating func add(_ child: borrowing ChildView) -> Bool {
-        guard entries.count < limit else {
+        let start = start
+        if start.mayTie, !start.span.bytes.precedes(child.name) { return true }
+        guard entries.count < limit || name(of: entries[limit - 1]).ties(with: [UInt8](copying: child.name)) else {
             isLast = false
             return false
         }
         var entry = Entry(stat: child.node.stat, name: append(child.name))
         if includesData, child.isDataLeftOut {
-            withLargeData.append(entries.count)
+            entry.hasLargeData = true
         } else if includesData, child.node.dataByteCount >= 0 {
             entry.data = append(child.data)
         }
@@ -209,9 +226,18 @@ private struct FoundChildren {
         return true
     }
 
+    /// Restores the order of names, and drops the ties beyond the limit.
+    mutating func sortTies() {
+        guard entries.contains(where: { $0.name.count > ChildPage.orderedByteCount }) else { return }
+        isLast = isLast && entries.count <= limit
+        entries = entries.map { (name(of: $0), $0) }.sorted { $0.0.precedes($1.0) }.prefix(limit).map(\.1)
+    }
+
+    private func name(of entry: Entry) -> [UInt8] { [UInt8](copying: bytes.bytes.extracting(entry.name)) }
+
     mutating func readLargeData(_ tree: inout ZnodeTree, parent: RawSpan) throws(TreeFailure) {
         let owner = Identities.owner
-        for index in withLargeData {
+        for index in entries.indices where entries[index].hasLargeData {
             let path = ByteBuilder(capacity: 256)
             if parent.byteCount > 1 { path.append(parent) }
             path.append(bigEndian: UInt8(ascii: "/"))
@@ -229,9 +255,8 @@ private struct FoundChildren {
 
     var children: [ChildrenPage.Child] {
         entries.map { entry in
-            let name = [UInt8](copying: bytes.bytes.extracting(entry.name))
-            return ChildrenPage.Child(
-                name: String(decoding: name, as: UTF8.self), stat: NodeStat(entry.stat),
+            ChildrenPage.Child(
+                name: String(utf8: name(of: entry)), stat: NodeStat(entry.stat),
                 data: entry.data.map { [UInt8](copying: bytes.bytes.extracting($0)) })
         }
     }

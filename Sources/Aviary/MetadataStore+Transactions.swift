@@ -1,6 +1,6 @@
 internal import ReplicaEngine
 internal import Synchronization
-internal import ZooKeeperWire
+package import ZooKeeperWire
 
 extension MetadataStore: TransactionalStore {
     /// Opens a view of the local replica at its current zxid. Prefer `read`, which also closes the view.
@@ -9,8 +9,8 @@ extension MetadataStore: TransactionalStore {
     /// - Complexity: O(1).
     public func openView() throws(AviaryError) -> ReadView {
         if isClosed.load(ordering: .acquiring) { throw .closed }
-        let view = tree.withLock { options.viewLimits.open(in: &$0) }
-        return ReadView(EmbeddedView(store: self, view: LocalView(view, of: tree)))
+        let view = tree.withLock { viewLimits.open(in: &$0) }
+        return ReadView(EmbeddedView(store: self, view: LocalView(view, of: tree)), in: driver.transactions.attempt)
     }
 
     /// Runs a serializable transaction, and returns after its writes are synced and applied.
@@ -24,14 +24,39 @@ extension MetadataStore: TransactionalStore {
     /// ```
     ///
     /// The closure runs again if another writer changed something that it read, so it must have no side effects. The
-    /// closures of one store run one at a time, and their commits share syncs. Do not wait for other work inside one.
+    /// closures of one store take turns, and their commits share syncs. See ``TransactionOptions``.
     ///
     /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `commit`.
     @discardableResult
     public nonisolated(nonsending) func write<Value>(
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
-        try await transactions.run(on: self, body)
+        try await driver.transactions.run(on: self, TransactionOptions(), body)
+    }
+
+    /// Runs a serializable transaction with options.
+    ///
+    /// - Throws: the errors of `write`; `conflict` at the retry limit.
+    @discardableResult
+    public nonisolated(nonsending) func write<Value>(
+        _ options: TransactionOptions, _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value {
+        try await driver.transactions.run(on: self, options, body)
+    }
+}
+
+extension MetadataStore: TransactionHost {
+    package func makeAttempt() throws(AviaryError) -> any AttemptBackend {
+        if isClosed.load(ordering: .acquiring) { throw .closed }
+        return EmbeddedAttempt(self)
+    }
+
+    package func post(_ operation: OpCode, _ body: [UInt8]) {
+        _ = driver.perform { [own] engine, gateway in
+            let completion = TrackedWrite().completion(resuming: nil)
+            let request = WriteRequest(kind: operation.rawValue, session: own, bytes: 0..<0, completion: completion)
+            gateway.submit(request, body: body.span.bytes, to: engine)
+        }
     }
 }
 
@@ -41,6 +66,8 @@ private struct EmbeddedView: ViewBackend {
     let view: LocalView
 
     var zxid: Int64 { view.zxid }
+    var history: Int64 { store.driver.history }
+    var isRemote: Bool { false }
 
     func znode(at path: String, wantsData: Bool) throws(AviaryError) -> ViewedZnode? {
         try read(path) { path throws(ViewFailure) in try view.znode(at: path, wantsData: wantsData) }

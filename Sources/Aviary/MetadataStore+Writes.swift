@@ -103,7 +103,7 @@ extension MetadataStore {
         _ operation: OpCode, _ path: String, mode: NodeMode? = nil, in session: LocalSession,
         _ fill: (ByteBuilder) -> Void
     ) async throws(AviaryError) -> ResultBody {
-        if driver.priority.isHeld { await driver.priority.wait(toSubmit: operation, fill) }
+        if driver.transactions.checksWrites { try await driver.transactions.admit(operation, to: self, fill) }
         if isReplica || CallLimit.isSet {
             return try await limitedWrite(operation, path, mode: mode, in: session, fill)
         }

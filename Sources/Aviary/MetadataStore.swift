@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import PosixIO
 internal import ReplicaEngine
 internal import Synchronization
+internal import ZnodeTree
 
 /// A durable tree of znodes stored in a directory, either standalone or as a replica of a cluster.
 ///
@@ -33,7 +34,8 @@ public final class MetadataStore: Sendable {
     let driver: EngineDriver
     let tree: SharedTree
     let options: StoreOptions
-    let transactions = TransactionRunner()
+    let viewLimits: ViewLimits
+    let pipeline = EmbeddedPipeline()
     /// The store's built-in session, which is hidden from the caller. Writes made directly on the store run in it.
     let own: LocalSession
     /// Whether the store is part of a cluster, so that writes depend on peers that may be unavailable.
@@ -51,6 +53,7 @@ public final class MetadataStore: Sendable {
         self.driver = driver
         self.tree = tree
         self.options = options
+        viewLimits = options.viewLimits
         self.own = own
         self.isReplica = isReplica
     }
@@ -174,11 +177,11 @@ extension MetadataStore: CoordinationStore, LeaseReading {
     /// Whether reads can be stale, because other replicas also accept writes.
     public var readsMayBeOld: Bool { isReplica }
 
-    /// Returns the first `limit` child names of a znode, in sorted order.
+    /// Returns the first `limit` child names of a znode, in the order of their UTF-8 bytes.
     ///
     /// - Throws: the same errors as `children`.
     public func childNames(of path: String, limit: Int) throws(AviaryError) -> [String] {
-        try children(of: path, limit: limit).names
+        try children(of: path, after: nil, limit, false, as: Identities.owner).names
     }
 
     /// Commits a transaction atomically.

@@ -43,7 +43,7 @@ public final class StoppedStore: Sendable {
     public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode {
         try reading(path) { tree, bytes throws(EngineError) in
             let (data, stat) = try tree.contents(of: bytes)
-            return Znode(data: data, stat: NodeStat(stat))
+            return Znode(data: data, stat: NodeStat(stat), path: path)
         }
     }
 

@@ -1,6 +1,7 @@
 internal import CoreTypes
 internal import DurableLog
 internal import ReplicaEngine
+internal import ZnodeTree
 
 /// The state of a store at one point in time.
 public struct StoreStatus: Sendable {
@@ -21,6 +22,12 @@ public struct StoreStatus: Sendable {
     public var znodeCount: Int
     /// The number of active watches.
     public var watchCount: Int
+    /// The number of open read views, including those of transactions.
+    public var openViewCount: Int
+    /// The number of commits that read-write transactions have attempted, through any replica or client.
+    public var transactionAttemptCount: Int
+    /// The number of those attempts whose reads were out of date.
+    public var transactionConflictCount: Int
     /// The size of the changes since the last checkpoint, in bytes.
     public var deltaByteCount: Int
     /// The number of checkpoints since the store was opened.
@@ -71,6 +78,8 @@ extension StoreStatus {
             directory: status.dataDirectory, logMode: status.log.syncMode.rawValue, isUnsafe: status.log.isUnsafeNoSync,
             syncNanosecondsP50: status.log.syncTime.nanoseconds(quantile: 0.5), syncCount: status.log.groupCount,
             lastZxid: status.lastZxid.wireValue, znodeCount: status.znodeCount, watchCount: watchCount,
+            openViewCount: status.openViewCount, transactionAttemptCount: status.transactions.attempts,
+            transactionConflictCount: status.transactions.conflicts,
             deltaByteCount: status.deltaByteCount,
             checkpointCount: status.counters.checkpoints, storeByteCount: status.storeByteCount,
             hasRuns: status.storeHasRuns,

@@ -6,11 +6,13 @@ public struct ChildNamePages: AsyncSequence, Sendable {
     let client: ZooKeeperClient
     let path: String
 
-    /// An iterator that requests one page per call.
+    /// An iterator that usually requests one page per call.
     public struct Iterator: AsyncIteratorProtocol {
         private let pages: ChildNamePages
-        /// The last name, preceded by the earlier names that tie with it in the server's order.
-        private var lastNames: [[UInt8]] = []
+        /// The last name that the server has sent.
+        private var cursor: [UInt8] = []
+        /// The names that tie with `cursor`. They wait for the rest of their group; see `ChildScan`.
+        private var tied: [[UInt8]] = []
         private var isAtEnd = false
 
         init(_ pages: ChildNamePages) { self.pages = pages }
@@ -21,30 +23,26 @@ public struct ChildNamePages: AsyncSequence, Sendable {
         public mutating func next(
             isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AviaryError) -> [String]? {
-            if isAtEnd { return nil }
-            var page = try await pages.client.childPage(of: pages.path, after: lastNames.last ?? [], limit: .max)
-            if page == nil { page = remainder(of: try await pages.client.children(of: pages.path)) }
-            guard let page, let last = page.names.last else {
-                isAtEnd = true
-                return nil
+            while !isAtEnd {
+                var names: [[UInt8]]
+                if let page = try await pages.client.childPage(of: pages.path, after: cursor, limit: .max) {
+                    (names, cursor, isAtEnd) = (tied + page.names, page.names.last ?? cursor, page.isLast)
+                    tied = isAtEnd ? [] : names.filter(cursor.ties)
+                    names.removeLast(tied.count)
+                } else {
+                    let all = try await pages.client.children(of: pages.path)
+                    (names, isAtEnd) = (all.map { Array($0.utf8) }.filter(cursor.orderedPrefix.precedes), true)
+                }
+                if !names.isEmpty { return names.sortedNames }
             }
-            isAtEnd = page.isLast
-            lastNames = (lastNames + page.names).filter { Self.key($0) == Self.key(last) }
-            return page.names.map { String(decoding: $0, as: UTF8.self) }
+            return nil
         }
-
-        /// Returns the names that no earlier page had, as the last page.
-        private func remainder(of all: [String]) -> ChildPage {
-            let (start, returned) = (Self.key(lastNames.last ?? []), Set(lastNames))
-            let names = all.map { Array($0.utf8) }.filter {
-                !$0.lexicographicallyPrecedes(start) && !returned.contains($0)
-            }
-            return ChildPage(names: names.sorted { $0.lexicographicallyPrecedes($1) }, isLast: true)
-        }
-
-        private static func key(_ name: [UInt8]) -> ArraySlice<UInt8> { name.prefix(ChildPage.orderedByteCount) }
     }
 
     /// Creates an iterator that starts at the first child.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
+}
+
+extension [[UInt8]] {
+    var sortedNames: [String] { sorted { $0.precedes($1) }.map(String.init(utf8:)) }
 }

@@ -59,14 +59,25 @@ public final class ZooKeeperClient: Sendable {
     let servers: [ServerAddress]
     let chroot: Chroot
     let options: Options
-    let transactionLock = TransactionLock()
-    let ticketPath = RemotePriority.makePath()
+    /// Shared with the client's additional sessions.
+    let transactions: TransactionScheduler
+    let views: SharedViews
+    let pipeline = RemotePipeline()
 
-    private init(_ session: ClientSession, _ servers: [ServerAddress], _ chroot: Chroot, _ options: Options) {
+    private init(
+        _ session: ClientSession, _ servers: [ServerAddress], _ chroot: Chroot, _ options: Options,
+        parent: ZooKeeperClient?
+    ) {
         self.session = session
         self.servers = servers
         self.chroot = chroot
         self.options = options
+        views = SharedViews(session, chroot)
+        transactions =
+            parent?.transactions
+            ?? TransactionScheduler(
+                root: chroot.prefix, commitByteCountMax: max(options.requestByteCountMax, 0) - RequestHeader.byteCount,
+                viewLifetimeMilliseconds: 60_000)
     }
 
     deinit { closeSoon() }
@@ -85,7 +96,7 @@ public final class ZooKeeperClient: Sendable {
     }
 
     static func connect(
-        _ servers: [ServerAddress], _ chroot: Chroot, options: Options, isRenewed: Bool
+        _ servers: [ServerAddress], _ chroot: Chroot, options: Options, isRenewed: Bool, parent: ZooKeeperClient? = nil
     ) async throws(AviaryError) -> ZooKeeperClient {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let keys: WatchedFiles<TLSKeys>?
@@ -101,7 +112,7 @@ public final class ZooKeeperClient: Sendable {
         let session = ClientSession(
             servers, chroot: chroot, options: options, isRenewed: isRenewed, keys: keys, loop: loop)
         session.start()
-        let client = ZooKeeperClient(session, servers, chroot, options)
+        let client = ZooKeeperClient(session, servers, chroot, options, parent: parent)
         // Wait for the session to open by sending a read. The server answers it only after the session is open.
         let outcome = await session.call(.exists, isRead: true, ClientCall.body("/", watch: false))
         if case .reply(let error, _, _) = outcome, error != .authFailed, error != .sessionClosedRequireSASLAuth {
@@ -126,7 +137,8 @@ public final class ZooKeeperClient: Sendable {
     public func openSession(timeoutMilliseconds: Int = 10_000) async throws(AviaryError) -> ZooKeeperSession {
         var options = options
         options.sessionTimeoutMilliseconds = timeoutMilliseconds
-        return ZooKeeperSession(try await Self.connect(servers, chroot, options: options, isRenewed: false))
+        return ZooKeeperSession(
+            try await Self.connect(servers, chroot, options: options, isRenewed: false, parent: self))
     }
 
     /// Whether the session and its ephemeral znodes are known to exist.
@@ -163,7 +175,9 @@ public final class ZooKeeperClient: Sendable {
         return try body.decode(path) { reader throws(JuteError) in
             var data: [UInt8]?
             if let bytes = try reader.buffer() { data = [UInt8](copying: bytes) }
-            return Znode(data: data, stat: NodeStat(try Stat(from: &reader)))
+            let stat = NodeStat(try Stat(from: &reader))
+            transactions.attempt?.noteRead(of: path, stat)
+            return Znode(data: data, stat: stat, path: path)
         }
     }
 
@@ -173,21 +187,24 @@ public final class ZooKeeperClient: Sendable {
     public func exists(_ path: String) async throws(AviaryError) -> NodeStat? {
         do throws(AviaryError) {
             let body = try await read(.exists, path, watch: false)
-            return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
+            let stat = try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
+            transactions.attempt?.noteRead(of: path, stat)
+            return stat
         } catch {
             if error.code == .noNode { return nil }
             throw error
         }
     }
 
-    /// Returns the names of all children of a znode, in sorted order.
+    /// Returns the names of all children of a znode, in the order of their UTF-8 bytes.
     ///
     /// - Throws: the same errors as `get`.
     public func children(of path: String) async throws(AviaryError) -> [String] {
-        try await read(.getChildren, path, watch: false).childNames(of: path)
+        try await noteRead(.children, of: path)
+        return try await read(.getChildren, path, watch: false).childNames(of: path)
     }
 
-    /// Returns the names of a znode's children in pages, ordered by their first 486 bytes of UTF-8.
+    /// Returns the names of a znode's children in pages, in the order of their UTF-8 bytes.
     ///
     /// A child that is created or deleted during the iteration may or may not appear. Every other child appears exactly
     /// once. If the server cannot page the list, the last page has all remaining names.
@@ -195,6 +212,7 @@ public final class ZooKeeperClient: Sendable {
 
     /// Returns nil if the server cannot page this list.
     func childPage(of path: String, after: [UInt8], limit: Int32) async throws(AviaryError) -> ChildPage? {
+        try await noteRead(.children, of: path)
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let bytes = ByteBuilder()
         ChildPageRequest(path: Array(try chroot.serverPath(path).utf8), after: after, limit: limit).encode(into: bytes)
@@ -208,6 +226,7 @@ public final class ZooKeeperClient: Sendable {
     ///
     /// - Throws: the same errors as `get`.
     public func access(of path: String) async throws(AviaryError) -> [AccessRule] {
+        try await noteRead(.access, of: path)
         let body = try await read(.getACL, path, watch: nil)
         return try body.decode(path) { reader throws(JuteError) in
             try ACL(from: &reader).entries.map { AccessRule($0) }
@@ -307,10 +326,9 @@ public final class ZooKeeperClient: Sendable {
     /// Commits a transaction atomically. See `transaction`.
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
-        if CallLimit.isOver { throw CallLimit.error("transaction") }
         let bytes = ByteBuilder()
         try chroot.serverTransaction(transaction).encode(into: bytes)
-        try checkSize(bytes, "transaction")
+        try await admit(.multi, bytes, "transaction")
         let outcome = await session.call(.multi, isRead: false, [UInt8](copying: bytes.bytes))
         // The reply to a failed multi has an error code, and also per-operation results. Prefer the results, because
         // they identify the operation that failed.
@@ -328,7 +346,7 @@ public final class ZooKeeperClient: Sendable {
             guard case .created(let serverPath, var stat) = outcome else { continue }
             let path = chroot.clientPath(serverPath)
             // Errors are ignored, because the transaction has already committed.
-            if stat.createdZxid == 0, let found = try? await exists(path) { stat = found }
+            if stat.createdZxid == 0, let found = try? await statUnvalidated(path) { stat = found }
             outcomes[index] = .created(path: path, stat: stat)
         }
         return outcomes
@@ -348,10 +366,15 @@ public final class ZooKeeperClient: Sendable {
     private func read(_ operation: OpCode, _ path: String, watch: Bool?) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let body = ClientCall.body(try chroot.serverPath(path), watch: watch)
-        return try await session.call(operation, isRead: true, body).body(path)
+        let outcome = await session.call(operation, isRead: true, body)
+        if case .reply(.noNode, _, _) = outcome { transactions.attempt?.noteRead(of: path, nil) }
+        return try outcome.body(path)
     }
 
-    func checkSize(_ bytes: ByteBuilder, _ name: String) throws(AviaryError) {
+    /// Returns when a write may be sent.
+    private func admit(_ operation: OpCode, _ bytes: ByteBuilder, _ name: String) async throws(AviaryError) {
+        if transactions.checksWrites { try await transactions.admit(operation, to: self) { $0.append(bytes.bytes) } }
+        if CallLimit.isOver { throw CallLimit.error(name.short) }
         let count = bytes.count + RequestHeader.byteCount
         guard count > options.requestByteCountMax else { return }
         throw AviaryError(
@@ -361,10 +384,9 @@ public final class ZooKeeperClient: Sendable {
     private func write(
         _ operation: OpCode, _ path: String, mode: NodeMode? = nil, _ fill: (ByteBuilder, _ serverPath: String) -> Void
     ) async throws(AviaryError) -> ResultBody {
-        if CallLimit.isOver { throw CallLimit.error(path.short) }
         let bytes = ByteBuilder()
         fill(bytes, try chroot.serverPath(path, mode: mode))
-        try checkSize(bytes, path)
+        try await admit(operation, bytes, path)
         return try await session.call(operation, isRead: false, [UInt8](copying: bytes.bytes)).body(path, mode: mode)
     }
 }
@@ -425,14 +447,10 @@ extension ZooKeeperClient: CoordinationStore {
     /// - Throws: the errors of `children`, and `badArguments` if `limit` is less than 1.
     public func childNames(of path: String, limit: Int) async throws(AviaryError) -> [String] {
         guard limit > 0 else { throw AviaryError(.badArguments, "invalid page limit \(limit): it must be at least 1") }
-        // The server's order is that of `String` only for short ASCII names.
-        func isPlain(_ name: [UInt8]) -> Bool {
-            name.count < ChildPage.orderedByteCount && name.allSatisfy { $0 < 0x80 }
-        }
         if limit <= ChildPageRequest.countMax, let page = try await childPage(of: path, after: [], limit: Int32(limit)),
-            page.isLast || page.names.count == limit && page.names.allSatisfy(isPlain)
+            page.isLast || page.names.count == limit && page.names.last?.mayTie == false
         {
-            return page.names.map { String(decoding: $0, as: UTF8.self) }.sorted()
+            return page.names.sortedNames
         }
         return Array(try await children(of: path).prefix(limit))
     }
@@ -442,11 +460,11 @@ extension ResultBody {
     /// Decodes the reply to `getChildren`, and sorts the names.
     func childNames(of path: String) throws(AviaryError) -> [String] {
         try decode(path) { reader throws(JuteError) in
-            var names: [String] = []
+            var names: [[UInt8]] = []
             for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
-                names.append(String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self))
+                names.append([UInt8](copying: try reader.string()))
             }
-            return names.sorted()
+            return names.sortedNames
         }
     }
 }

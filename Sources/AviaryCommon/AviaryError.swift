@@ -6,7 +6,7 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
     public struct Code: Hashable, Sendable, CustomStringConvertible {
         private enum Value: String, Hashable, Sendable {
             case noNode, nodeExists, notEmpty, badVersion, noChildrenForEphemerals, notAuthorized, invalidAccess
-            case viewExpired, unsupported
+            case viewExpired, unsupported, conflict
             case badArguments, sessionExpired, tooLarge, closed, stopped, diskFull, directoryInUse, newerVersion
             case directoryNotUsable, damaged, system, transactionAborted, overflow, notReady
             case positionTooOld, feedDisabled
@@ -60,12 +60,15 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let transactionAborted = Code(.transactionAborted)
         /// A watch lost events, because its buffer overflowed or a connection was lost. Read the watched znodes again.
         public static let overflow = Code(.overflow)
-        /// The changes after a change feed's position are no longer retained. Load the current state, and follow from there.
+        /// The changes after a change feed's position are no longer retained, or the position is from another history.
+        /// Load the current state, and follow from there.
         public static let positionTooOld = Code(.positionTooOld)
         /// The store or server records no change feed.
         public static let feedDisabled = Code(.feedDisabled)
-        /// The read view has ended. Open a new view and read again.
+        /// The read view has ended, for the reason in the message. Open a new view and read again.
         public static let viewExpired = Code(.viewExpired)
+        /// A transaction has conflicted more often than its retry limit allows, and wrote nothing.
+        public static let conflict = Code(.conflict)
         /// The server lacks the protocol extension that the call needs.
         public static let unsupported = Code(.unsupported)
         /// The cluster did not become available in time. The message gives the cause.

@@ -41,7 +41,7 @@ extension CoordinationStore {
     public func createIfMissing(_ path: String, _ data: [UInt8]? = []) async throws(AviaryError) -> Bool {
         // Checking for the znode first avoids a write. Do so only if reads cannot be stale, because a stale read could
         // show a znode that was already deleted through another replica.
-        if !readsMayBeOld, try await exists(path) != nil { return false }
+        if !readsMayBeOld, try await existsUnvalidated(path) { return false }
         do throws(AviaryError) {
             try await create(path, data, withParents: true)
             return true
@@ -115,7 +115,9 @@ extension CoordinationStore {
         while true {
             let names: [String]
             do throws(AviaryError) {
-                names = try await childNames(of: path, limit: 1_000)
+                names = try await OpenAttempt.ignoring { () throws(AviaryError) in
+                    try await childNames(of: path, limit: 1_000)
+                }
             } catch {
                 if error.code == .noNode { return count }
                 throw error
@@ -163,7 +165,7 @@ extension CoordinationStore {
         var waitMilliseconds = 1
         var generator = SystemRandomNumberGenerator()
         while true {
-            let node = try await get(path)
+            let node = try await getUnvalidated(path)
             var data = node.data ?? []
             try change(&data)
             do throws(AviaryError) {
@@ -189,9 +191,9 @@ extension Znode {
 
     /// Decodes the data as JSON.
     ///
-    /// - Throws: the decoder's error.
+    /// - Throws: the decoder's error, whose description names the znode.
     public func decoded<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        try JSONDecoder().decode(type, from: Data(data ?? []))
+        try origin.decode(type, from: data)
     }
 }
 
@@ -217,11 +219,11 @@ extension CoordinationStore {
     ) async throws -> Value {
         var written: Value?
         let data = try await update(path) { data in
-            var value = try JSONDecoder().decode(type, from: Data(data))
+            var value = try DataOrigin(path).decode(type, from: data)
             try change(&value)
             data = Array(try JSONEncoder().encode(value))
             written = value
         }
-        return try written ?? JSONDecoder().decode(type, from: Data(data))
+        return try written ?? DataOrigin(path).decode(type, from: data)
     }
 }

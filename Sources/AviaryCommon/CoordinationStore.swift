@@ -16,7 +16,7 @@ public protocol CoordinationStore: AnyObject, Sendable {
     func get(_ path: String) async throws(AviaryError) -> Znode
     /// Returns the Stat of a znode, or nil if the znode does not exist.
     func exists(_ path: String) async throws(AviaryError) -> NodeStat?
-    /// Returns the first `limit` child names of a znode, in sorted order.
+    /// Returns the first `limit` child names of a znode, in the order of their UTF-8 bytes.
     func childNames(of path: String, limit: Int) async throws(AviaryError) -> [String]
     /// Returns the ACL of a znode.
     func access(of path: String) async throws(AviaryError) -> [AccessRule]
@@ -195,6 +195,8 @@ extension String {
         guard utf8.count > 1, let slash = utf8.lastIndex(of: UInt8(ascii: "/")) else { return nil }
         return slash == startIndex ? "/" : String(self[..<slash])
     }
+
+    var lastName: String { String(utf8: utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed()) }
 
     /// Returns the path of the child with the given name.
     package func appendingName(_ name: String) -> String { self == "/" ? "/" + name : self + "/" + name }

@@ -4,8 +4,10 @@ public struct Znode: Hashable, Sendable {
     public var data: [UInt8]?
     /// The znode's metadata.
     public var stat: NodeStat
+    let origin: DataOrigin
 
-    package init(data: [UInt8]?, stat: NodeStat) {
+    package init(data: [UInt8]?, stat: NodeStat, path: String) {
+        origin = DataOrigin(path)
         self.data = data
         self.stat = stat
     }

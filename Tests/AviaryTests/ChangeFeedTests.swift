@@ -18,7 +18,8 @@ struct ChangeFeedTests {
     func resumes() async throws {
         try await withScratchDirectory { directory in
             let former = try await open(directory)
-            var position = try await former.create("/services").stat.createdZxid
+            try await former.create("/services")
+            var position = try await former.read { $0.position }
             for path in ["/services/a", "/services/b", "/services-other"] { try await former.create(path, [1]) }
             try await former.delete("/services/a")
             try await former.close()
@@ -30,20 +31,36 @@ struct ChangeFeedTests {
                 for change in transaction.changes where change.kind != .accessChanged {
                     index[change.path] = change.data
                 }
-                position = transaction.zxid
+                position = transaction.position
                 if index["/services/last"] != nil { break }
             }
             // follow: end
             let created = try await last
-            #expect(index == ["/services/b": [1], "/services/last": [2]] && position == created.stat.createdZxid)
+            #expect(index == ["/services/b": [1], "/services/last": [2]])
+            #expect(try position == store.openView().position)
             let quiet = store.changes(under: "/quiet", after: 0)
-            let progress = try await quiet.reportingProgress(every: .zero).first { [position] in $0.zxid >= position }
+            let progress = try await quiet.reportingProgress(every: .zero).first { $0.zxid >= created.stat.createdZxid }
             #expect(progress?.changes == [])
             let waiting = Task { try await quiet.first { _ in true } }
             waiting.cancel()
             #expect(try await waiting.value == nil)
             try await store.close()
             #expect(await error(quiet) == .closed)
+        }
+    }
+
+    @Test("a position survives encoding, and another history refuses it", arguments: [Deployment.standalone, .remote])
+    func otherHistory(deployment: Deployment) async throws {
+        try await deployment.run(feedRetentionSeconds: 60) { store, _ in
+            try await store.put("/position", json: store.read { $0.position })
+            let position = try await store.get("/position", json: ChangePosition.self)
+            #expect(
+                try await store.changes(under: "/", after: position).first { _ in true }?.changes.first?.path
+                    == "/position")
+            try await deployment.run(feedRetentionSeconds: 60) { refilled, _ in
+                for number in 0..<9 { try await refilled.create("/\(number)") }
+                #expect(await error(refilled.changes(under: "/", after: position)) == .positionTooOld)
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 import Aviary
 import AviaryClient
+import Synchronization
 import Testing
 
 /// The ways in which a program can reach a store.
@@ -11,9 +12,11 @@ enum Deployment: CaseIterable {
     typealias Store = any TransactionalStore & ChangeFeedSource
 
     /// Runs `body` with the store under test and a second writer, which is the same object in a standalone store.
-    func run(feedRetentionSeconds: Int = 0, _ body: (_ store: Store, _ other: Store) async throws -> Void) async throws
-    {
-        var options = StoreOptions()
+    func run(
+        feedRetentionSeconds: Int = 0, options: StoreOptions = StoreOptions(),
+        _ body: (_ store: Store, _ other: Store) async throws -> Void
+    ) async throws {
+        var options = options
         options.feedRetentionSeconds = feedRetentionSeconds
         if self == .replicated {
             return try await StoreCluster.run(options: options) { _, stores in try await body(stores[0], stores[1]) }
@@ -40,8 +43,33 @@ enum Deployment: CaseIterable {
 }
 
 func expectError(
-    _ code: AviaryError.Code, sourceLocation: SourceLocation = #_sourceLocation, _ body: () async throws -> some Any
+    _ code: AviaryError.Code, saying text: String = "", sourceLocation: SourceLocation = #_sourceLocation,
+    _ body: () async throws -> some Any
 ) async {
     let error = await #expect(throws: AviaryError.self, sourceLocation: sourceLocation) { _ = try await body() }
-    #expect(error?.code == code, "\(String(describing: error))", sourceLocation: sourceLocation)
+    #expect(
+        error?.code == code && (text.isEmpty || error?.message.contains(text) == true), "\(String(describing: error))",
+        sourceLocation: sourceLocation)
+}
+
+final class Count: Sendable {
+    private let number = Atomic(0)
+    var value: Int { number.load(ordering: .relaxed) }
+    func add() { number.add(1, ordering: .relaxed) }
+}
+
+/// Runs `body` as an unrelated writer, outside any enclosing transaction.
+func elsewhere(_ body: @escaping @Sendable () async throws -> Void) async throws {
+    try await Task.detached(operation: body).value
+}
+
+func inParallel(_ count: Int, _ body: @escaping @Sendable (Int) async throws -> Void) async throws {
+    try await withThrowingDiscardingTaskGroup { group in
+        for number in 0..<count { group.addTask { try await body(number) } }
+    }
+}
+
+extension TransactionOptions {
+    /// Keeps the turn even on a slow machine.
+    static let patient = TransactionOptions(turnMilliseconds: .max)
 }

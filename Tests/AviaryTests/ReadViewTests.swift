@@ -76,22 +76,29 @@ struct ReadViewTests {
         }
     }
 
-    @Test("the oldest view expires at the memory limit, and any view at the time limit")
-    func limits() async throws {
-        try await Deployment.withStore(changing: { $0.viewByteCountMax = 1 << 20 }) { store in
+    @Test(
+        "the oldest view expires at the memory limit, and any view at the time limit",
+        arguments: [Deployment.standalone, .remote])
+    func limits(deployment: Deployment) async throws {
+        var options = StoreOptions()
+        options.viewByteCountMax = 1 << 20
+        try await deployment.run(options: options) { store, _ in
             let data = [UInt8](repeating: 1, count: 600_000)
             try await store.create("/large", data)
-            let old = try store.openView()
+            let old = try await store.openView()
             try await store.set("/large", data)
-            let new = try store.openView()
+            let new = try await store.openView()
             try await store.set("/large", [])
-            await expectError(.viewExpired) { try await old.get("/") }
+            await expectError(.viewExpired, saying: "viewByteCountMax") { try await old.get("/") }
             #expect(try await new.get("/large").data == data)
+            new.close()
+            await expectError(.viewExpired, saying: "it was closed;") { try await new.get("/") }
         }
-        try await Deployment.withStore(changing: { $0.viewLifetimeMilliseconds = 1 }) { store in
-            let view = try store.openView()
+        options.viewLifetimeMilliseconds = 1
+        try await deployment.run(options: options) { store, _ in
+            let view = try await store.openView()
             while (try? await view.get("/")) != nil { try await store.sync() }
-            await expectError(.viewExpired) { try await view.get("/") }
+            await expectError(.viewExpired, saying: "its lifetime") { try await view.get("/") }
         }
     }
 

@@ -1,5 +1,4 @@
 import AviaryClient
-import Synchronization
 import TestSupport
 import Testing
 
@@ -8,12 +7,6 @@ import Testing
 @Suite("Read-write transactions", .serialized, .timeLimit(.minutes(5)))
 struct WriteTransactionTests {
     private struct Abort: Error {}
-
-    private final class Count: Sendable {
-        private let number = Atomic(0)
-        var value: Int { number.load(ordering: .relaxed) }
-        func add() { number.add(1, ordering: .relaxed) }
-    }
 
     @Test("a transaction sees its own writes, and an error discards them", arguments: Deployment.allCases)
     func ownWrites(deployment: Deployment) async throws {
@@ -54,13 +47,13 @@ struct WriteTransactionTests {
         try await deployment.run { store, other in
             func attempts(
                 reading read: @Sendable (WriteTransaction) async throws -> any Sendable,
-                _ change: (inout Transaction) -> Void
+                _ change: @escaping @Sendable (inout Transaction) -> Void
             ) async throws -> Int {
                 var count = 0
                 try await store.write { transaction in
                     _ = try await read(transaction)
                     count += 1
-                    if count == 1 { try await other.transaction(change) }
+                    if count == 1 { try await elsewhere { try await other.transaction(change) } }
                     try await transaction.put("/result", [])
                 }
                 return count
@@ -138,7 +131,7 @@ struct WriteTransactionTests {
                 for _ in 0..<32 {
                     group.addTask {
                         for _ in 0..<20 {
-                            try await store.write { transaction in
+                            try await store.write(.patient) { transaction in
                                 attempts.add()
                                 return try await Self.increment(transaction)
                             }
@@ -257,7 +250,7 @@ struct WriteTransactionTests {
     @MainActor
     func timeout() async throws {
         let store = try await MetadataStore.inMemory()
-        try await store.write { transaction in
+        try await store.write(.patient) { transaction in
             MainActor.assertIsolated()
             await Task.detached {
                 await expectError(.timedOut) {

@@ -37,8 +37,8 @@ struct Calls {
     }
 
     private func firstChildren() async throws {
-        // In the order of `String`. In the order of bytes, the last two are swapped.
-        let (parent, names) = ("\(root)/first", ["a", "b", "z", "e\u{301}"])
+        // In the order of bytes. In the order of `String`, the last two are swapped.
+        let (parent, names) = ("\(root)/first", ["a", "b", "e\u{301}", "z"])
         for name in names { try await client.create("\(parent)/\(name)", "", withParents: true) }
         for limit in 1...5 {
             let found = try await client.childNames(of: parent, limit: limit)

@@ -99,6 +99,7 @@ ROWS = {
     "multi": unprotected(lambda _: multi_body()),
     "check": Row(leaf, within=(Op.MULTI,)),
     "checkRead": Row(lambda scene: at(scene).raw(b"\1\0\0").bytes, within=(Op.MULTI,)),
+    "checkRange": Row(lambda scene: at(scene).string("x").buffer(None).raw(bytes(12)).bytes, within=(Op.MULTI,)),
     "checkStat": Row(lambda scene: check_stat(scene.path), within=(None, Op.MULTI)),
     "checkNotExists": Row(leaf, granted=NODE_EXISTS, within=(None, Op.MULTI)),
     "exists": read(watched, reveals=False),

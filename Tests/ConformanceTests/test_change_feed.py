@@ -73,6 +73,25 @@ def test_transactions_are_whole_and_survive_a_crash(server):
             assert changes(next(transactions)) == [("dataChanged", "/", value)]
 
 
+def test_a_position_resumes_after_a_restart_and_is_refused_after_a_wipe(server):
+    def fill():
+        with connect(server.start()) as wire:
+            for name in "abc":
+                wire.create(f"/{name}")
+
+    fill()
+    with feed(server.hosts, 0) as transactions:
+        position = next(transactions)["position"]
+    server.kill()
+    with feed(server.start().hosts, position) as transactions:
+        assert changes(next(transactions)) == [("created", "/b", "")]
+    server.kill()
+    shutil.rmtree(server.data)
+    fill()
+    assert "another history" in aviaryctl("watch", "-s", server.hosts, "--from", position, status=1)
+    assert "--from" in aviaryctl("watch", "-s", server.hosts, "--from", position[:-1], status=64)
+
+
 def test_acls_apply(server, tmp_path):
     owner = [(31, "auth", "")]
     with connect(server.start()) as wire:

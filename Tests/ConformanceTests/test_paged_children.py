@@ -70,7 +70,7 @@ def test_tools_page_or_fall_back(kind, request):
 
 def test_a_fallback_between_two_pages_returns_each_name_once(server):
     # The server orders these names by their hashes. One page exceeds the capacity of a pipe, so the tool waits there.
-    long = ["l" * 600 + str(number) for number in range(1000)]
+    long = ["kl"[number // 500] * 600 + str(number) for number in range(1000)]
     later = [f"n{number}" for number in range(17_000)]
     with connect(server.start()) as wire:
         fill(wire, "/d", long)
@@ -79,5 +79,5 @@ def test_a_fallback_between_two_pages_returns_each_name_once(server):
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as tool:
             first = tool.stdout.readline()
             fill(wire, "/d", later)
-            assert sorted((first + tool.stdout.read()).split()) == sorted(long + later)
+            assert (first + tool.stdout.read()).split() == sorted(long + later)
         assert tool.returncode == 0

@@ -154,3 +154,17 @@ def test_scheduler(tmp_path, seed, server, count, remote):
     leaders = {term: name for _, term, name in programs.lines("term")}
     assert all(leaders[term] == name for _, term, name in programs.lines("term"))
     assert len(set(terms)) >= (KILLS if count == 1 else 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count, remote", PLACES)
+def test_collections_match_their_model(tmp_path, seed, server, count, remote, monkeypatch):
+    """The programs compare records, indexes and acknowledgements with a model, and write "failed" on a difference."""
+    monkeypatch.setenv("SEED", str(seed))
+    programs = run("records", count, tmp_path, seed, "committed", server.start(SHORT_SESSIONS) if remote else None)
+    with programs:
+        for number in range(1, count + 1):
+            programs.start(number)
+        programs.wait_for_more("rebuilt", 1)
+        programs.stop()
+    assert programs.lines("failed") == []

@@ -70,9 +70,9 @@ def test_a_ticket_claims_only_what_its_creator_may_read(server):
         root.create("/open")
         for op in (Op.CREATE, Op.CREATE_2, Op.CREATE_IF_NOT_EXISTS):
             assert other.create(f"{TICKET}{op}", claim, flags=EPHEMERAL, op=op).error == 0
-            assert root.get(f"{TICKET}{op}").body[0] == b"\n" + readable
+            assert root.get(f"{TICKET}{op}").body[0] == readable
         path = other.create(TICKET[:-1], claim, flags=EPHEMERAL_SEQUENTIAL).body
-        assert root.get(path).body[0] == b"\n" + readable
+        assert root.get(path).body[0] == readable
         assert other.set(path, claim).error == other.set_acl(path, OPEN_ACL).error == NO_AUTH
         ticket = multi_create(TICKET, claim, flags=EPHEMERAL)
         results = other.multi((Op.CHECK_STAT, check_stat("/")), multi_create("/a"), ticket, multi_create("/b")).body

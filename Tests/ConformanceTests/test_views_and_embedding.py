@@ -112,6 +112,14 @@ def test_the_embedded_benchmark_compares_with_sqlite(tmp_path):
     assert len(table) == 10 and all(row["aviary"][0] > 0 and row["sqlite"][0] > 0 for row in table.values()), table
 
 
+def test_the_collections_benchmark_compares_with_sqlite(tmp_path):
+    sizes = ["--records", "500", "--rounds", "1", "--seconds", "0.02", "--json", "--directory", tmp_path]
+    command = [Aviary.executable.parent / "aviary-bench", "collections", *sizes]
+    output = subprocess.run(command, capture_output=True, check=True, timeout=120).stdout
+    figures = json.loads(output)["findings"]["figures"]
+    assert len(figures) == 14 and all(figure["rounds"][0] > 0 for figure in figures), figures
+
+
 @pytest.mark.alone
 def test_each_write_waits_for_one_holder_of_priority(server):
     with Wire(server.start().port) as owner, Wire(server.port) as writer:

@@ -1,7 +1,7 @@
 // Sample applications. A test kills them at random and checks their journals.
 //
-//   sample-programs jobs|settings|scheduler DIRECTORY JOURNAL NAME [NUMBER PORT...]
-//   sample-programs jobs|settings|scheduler HOST:PORT JOURNAL NAME
+//   sample-programs jobs|records|settings|scheduler DIRECTORY JOURNAL NAME [NUMBER PORT...]
+//   sample-programs jobs|records|settings|scheduler HOST:PORT JOURNAL NAME
 //   sample-programs bursts DIRECTORY JOURNAL TASKSxWRITESxBYTES
 //   sample-programs backup DIRECTORY JOURNAL FILE
 //
@@ -29,7 +29,7 @@ if arguments.count > 6, let number = Int(arguments[5]) {
 
 var options = StoreOptions()
 options.clientPort = getenv("CLIENT_PORT").map { atol($0) }
-let store: any CoordinationStore =
+let store: any TransactionalStore =
     directory.contains(":")
     ? try await ZooKeeperClient.connect(directory)
     : try await MetadataStore.open(directory, cluster: cluster, options: options)
@@ -39,6 +39,7 @@ let work = Task {
     case "backup": _ = try await (store as? MetadataStore)?.snapshot(to: name)
     case "bursts": try await Bursts(store: store, journal: journal).run(name)
     case "jobs": try await JobQueue(store, journal, name).run()
+    case "records": try await RecordStress(store: store, journal: journal, journalPath: arguments[3], name: name).run()
     case "settings": try await SettingsService(store, journal, name).run()
     case "scheduler": try await Scheduler(store, journal, name).run()
     default: fatalError("there is no program \(program)")

@@ -7,7 +7,7 @@ import ZooKeeperWire
 
 @Suite("Formats of views and transactions")
 struct FormatTests {
-    @Test("a commit, a range, a page and a claim have the documented bytes")
+    @Test("commits, ranges, pages, claims and views have the documented bytes")
     func golden() throws {
         let children = ChildSet(createCount: 3, count: 2, digest: 0x0102_0304_0506_0708)
         var request = CommitRequest()
@@ -24,7 +24,16 @@ struct FormatTests {
         page.resumeKey = [98]
         let claim = request.claim(conflicts: [])
         for read in request.reads { #expect(request.claim(conflicts: [read.path]).starts(with: read.path)) }
-        let lines = [request.encode, range.encode, page.encode, { $0.append(claim.span.bytes) }].map { encode in
+        var checks = CommitRequest()
+        checks.ranges = [(Array("/a".utf8), RangeCondition(after: [97], before: nil))]
+        checks.stats = [(Array("/b".utf8), nil), (Array("/c".utf8), Stat())]
+        var changes = ChangePage(.ok, position: FeedPosition(zxid: 1), newestZxid: 2)
+        changes.history = ClusterID(Identifier128(high: 1, low: 2)).history
+        let encoders: [(ByteBuilder) -> Void] = [
+            request.encode, range.encode, page.encode, { $0.append(claim.span.bytes) }, checks.encode,
+            OpenedView(id: 1, zxid: 2, history: 3, checksRanges: true).encode, changes.encode,
+        ]
+        let lines = encoders.map { encode in
             let bytes = ByteBuilder()
             encode(bytes)
             return [UInt8](copying: bytes.bytes).map { String(format: "%02x", $0) }.joined() + "\n"

@@ -13,6 +13,8 @@ final class PipelineTests {
         .openSession, session: SessionID(rawValue: 1), attachment: AttachmentID(rawValue: 4))
     private let (first, second) = (Array("/a".utf8), Array("/b".utf8))
 
+    private var version = CommandVersion.fifth
+
     init() throws {
         tree = SharedTree(try ZnodeTree.open(ModelZnodeBase()))
         let body = OpenSessionBody(
@@ -35,7 +37,7 @@ final class PipelineTests {
     }
 
     private func commit(_ draft: TransactionDraft) throws -> CommitRequest.Outcome {
-        let output = try apply(version: CommandVersion.fifth, draft.request.encode)
+        let output = try apply(version: version, draft.request.encode)
         return try draft.request.outcome(output.body(of: output.results[0]))
     }
 
@@ -53,7 +55,7 @@ final class PipelineTests {
         #expect(try commit(competitor) == .committed)
         var later = pipeline.begin(view, settledCount: 0)
         #expect(try [later.exists(first), later.exists(second)] == [false, true])
-        #expect(try [doomed, dependent, later].map(commit) == [.conflict(0), .conflict(0), .committed])
+        #expect(try [doomed, dependent, later].map(commit) == [.conflict(second), .conflict(first), .committed])
     }
 
     @Test("before command version 5, a commit fails as it does on an older replica")
@@ -62,6 +64,110 @@ final class PipelineTests {
         _ = try draft.create(first, [], mode: .persistent)
         #expect(try apply(version: CommandVersion.fourth, draft.request.encode).results[0].error == .marshallingError)
         #expect(try commit(draft) == .committed)
+    }
+
+    private final class CountingView: ViewSource {
+        let view: LocalView
+        var rowCount = 0
+
+        init(_ view: LocalView) { self.view = view }
+
+        var zxid: Int64 { view.zxid }
+
+        func znode(at path: [UInt8], wantsData: Bool) throws(ViewFailure) -> ViewedZnode? {
+            rowCount += 1
+            return try view.znode(at: path, wantsData: wantsData)
+        }
+
+        func children(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> ViewedPage {
+            let page = try view.children(of: path, in: range)
+            rowCount += page.children.count
+            return page
+        }
+    }
+
+    private func child(_ name: some Sequence<UInt8>) -> [UInt8] { first + [UInt8(ascii: "/")] + name }
+
+    private func fill(_ numbers: some Sequence<Int>) throws {
+        var draft = TransactionDraft(view)
+        for path in [first] + numbers.map({ child("\($0)".utf8) }) { _ = try draft.create(path, [], mode: .persistent) }
+        #expect(try commit(draft) == .committed)
+    }
+
+    @Test("draining children one by one reads a constant number of rows for each", arguments: [false, true])
+    func draining(isDescending: Bool) throws {
+        version = CommandVersion.sixth
+        try fill(0..<1_000)
+        let source = CountingView(view)
+        var draft = TransactionDraft(source)
+        for _ in 0..<900 {
+            let names = try draft.childNames(of: first, in: ChildRange(limit: 1, isDescending: isDescending))
+            try draft.perform(.delete, at: child(names[0]))
+        }
+        #expect(source.rowCount < 4 * 900 && draft.request.ranges.map(\.condition.count) == [900])
+        #expect(try commit(draft) == .committed)
+    }
+
+    @Test("a listing conflicts exactly if its result has changed")
+    func rangeConflicts() throws {
+        version = CommandVersion.sixth
+        try fill(stride(from: 10, to: 40, by: 2))
+        var random = SplitMix64(seed: 1)
+        func draw(_ count: UInt64) -> Int { Int(random.next() % count) }
+        func name() -> [UInt8] { Array("\(10 + draw(30))".utf8) }
+        for _ in 0..<500 {
+            let ranges = (0...draw(3)).map { _ in
+                ChildRange(
+                    after: draw(4) == 0 ? nil : name(), before: draw(4) == 0 ? nil : name(), limit: 1 + draw(6),
+                    isDescending: draw(2) == 0)
+            }
+            var (reader, writer) = (TransactionDraft(view), TransactionDraft(view))
+            let (seen, path) = (try ranges.map { try reader.childNames(of: first, in: $0) }, child(name()))
+            if try writer.exists(path) {
+                try writer.perform(.delete, at: path)
+            } else {
+                _ = try writer.create(path, [], mode: .persistent)
+            }
+            #expect(try commit(writer) == .committed)
+            var later = TransactionDraft(view)
+            let isSame = try ranges.map { try later.childNames(of: first, in: $0) } == seen
+            #expect(try commit(reader) == (isSame ? .committed : .conflict(first)))
+        }
+    }
+
+    @Test("the whole list is validated before command version 6, and beyond the limits that the tree enforces")
+    func rangeLimits() throws {
+        try fill(100..<300)
+        var draft = TransactionDraft(view)
+        _ = try draft.childNames(of: first, in: ChildRange(limit: 1))
+        var request = draft.request
+        #expect(try apply(version: version, request.encode).results[0].error == .marshallingError)
+        draft.checksRanges = false
+        #expect(try commit(draft) == .committed && draft.request.reads[0].condition.children != nil)
+        draft.checksRanges = true
+        for number in stride(from: 100, to: 300, by: 2) {
+            _ = try draft.childNames(of: first, in: ChildRange(after: Array("\(number)".utf8), limit: 1))
+        }
+        #expect(draft.request.ranges.isEmpty && draft.request.reads[0].condition.children != nil)
+        request.ranges = Array(repeating: request.ranges[0], count: RangeCondition.countMax + 1)
+        let output = try apply(version: CommandVersion.sixth, request.encode)
+        #expect(try request.outcome(output.body(of: output.results[0])) == .failed(.badArguments, path: first))
+    }
+
+    @Test("successors are predicted again only if a predecessor has failed", arguments: [false, true])
+    func keptPredictions(fails: Bool) throws {
+        var pipeline = TransactionPipeline()
+        var parent = pipeline.begin(view, settledCount: 0)
+        _ = try parent.create(first, [], mode: .persistent, acl: fails ? ACL([]) : .worldAnyoneAll)
+        pipeline.append(&parent)
+        var successor = pipeline.begin(view, settledCount: 0)
+        _ = try successor.create(child([98]), [], mode: .persistent)
+        pipeline.append(&successor)
+        _ = try commit(parent)
+        let source = CountingView(view)
+        var later = pipeline.begin(source, settledCount: 1, commitCount: tree.withLock { $0.transactionCounts.commits })
+        #expect((source.rowCount > 0) == fails)
+        #expect(try later.exists(child([98])) != fails)
     }
 
     @Test("the tree keeps no history after the last view closes")

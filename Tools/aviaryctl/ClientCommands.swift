@@ -138,7 +138,7 @@ struct ListCommand: AsyncParsableCommand {
         if paged { return try await server.run(readOnly: readOnly, printPages) }
         try await server.ask(readOnly: readOnly) { client in
             var lines = LineBuffer()
-            for name in try await client.children(of: path).sorted() where !lines.add(shown(name.utf8)) { break }
+            for name in try await client.children(of: path) where !lines.add(shown(name.utf8)) { break }
             lines.flush()
         }
     }

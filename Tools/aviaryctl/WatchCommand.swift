@@ -4,23 +4,40 @@ import CoreTypes
 import ZooKeeperWire
 
 struct WatchCommand: AsyncParsableCommand {
+    enum Start: ExpressibleByArgument {
+        case position(ChangePosition)
+        case zxid(Int64)
+
+        init?(argument: String) {
+            let zxid = SessionNumber(argument: argument).map { Start.zxid(Int64(clamping: $0.rawValue)) }
+            guard let start = zxid ?? ChangePosition(argument).map(Start.position) else { return nil }
+            self = start
+        }
+    }
+
     static let configuration = CommandConfiguration(
         commandName: "watch",
         abstract: "Print changes in a subtree of a running server until interrupted.",
         discussion: """
-            With --from, prints the change feed: every transaction after that zxid, with its values. To resume, \
-            pass the zxid of the last complete line of --json. The servers need aviary.feedRetentionMinutes.
+            With --from, prints the change feed: every transaction after that point, with its values. To resume, \
+            pass the position of the last complete line of --json. Unlike a zxid, a position is refused after the \
+            servers were wiped. The servers need aviary.feedRetentionMinutes.
             """)
     @Argument(help: "The root of the subtree.") var path = "/"
     @OptionGroup var server: ServerOptions
     @Option(
-        help: ArgumentHelp("Print the transactions after this zxid, given in decimal or with 0x.", valueName: "zxid"))
-    var from: SessionNumber?
+        help: ArgumentHelp(
+            "Print the transactions after this position, or this zxid in decimal or with 0x.", valueName: "position"))
+    var from: Start?
     @Flag(help: "Print one JSON object per line.") var json = false
 
     func run() async throws {
         try await server.run { client in
-            if let from { return try await follow(client.changes(under: path, after: Int64(clamping: from.rawValue))) }
+            switch from {
+            case .position(let position): return try await follow(client.changes(under: path, after: position))
+            case .zxid(let zxid): return try await follow(client.changes(under: path, after: zxid))
+            case nil: break
+            }
             var lines = LineBuffer()
             for try await event in try await client.watch(path, .subtree) {
                 _ = lines.add(
@@ -49,7 +66,11 @@ struct WatchCommand: AsyncParsableCommand {
         if json {
             let time: JSONValue = transaction.milliseconds.map { .signed($0) } ?? .none
             let changes = JSONValue.list(transaction.changes.map(object))
-            _ = lines.add(jsonObject([("zxid", .signed(transaction.zxid)), ("time_ms", time), ("changes", changes)]))
+            _ = lines.add(
+                jsonObject([
+                    ("zxid", .signed(transaction.zxid)), ("position", .text(transaction.position.description)),
+                    ("time_ms", time), ("changes", changes),
+                ]))
             return
         }
         let zxid = hexadecimal(UInt64(bitPattern: transaction.zxid))

@@ -27,7 +27,9 @@ struct SQLiteComparison: Sendable {
         var rawSyncs: [Double] = []
 
         var text: String {
-            var table = TextTable(["median", "Aviary", "SQLite \(SQLiteRows.version)", "ratio", "range of ratios"])
+            var table = TextTable([
+                "median", "Aviary", "SQLite \(SQLiteConnection.version)", "ratio", "range of ratios",
+            ])
             for measure in Measure.allCases {
                 let (own, other) = (aviary[measure] ?? [], sqlite[measure] ?? [])
                 let (format, ratio) = (measure.isSize ? Format.bytes : Format.rate, Spread.ratio(of: own, to: other))
@@ -150,21 +152,7 @@ struct SQLiteComparison: Sendable {
     private func rate(taskCount: Int, _ operation: @escaping @Sendable (Int) async throws -> Void) async throws
         -> Double
     {
-        let start = monotonicNanoseconds()
-        let count = try await withThrowingTaskGroup(of: Int.self) { group in
-            for task in 0..<taskCount {
-                group.addTask {
-                    var (generator, count) = (SplitMix64(seed: UInt64(taskCount << 20 + task)), 0)
-                    while monotonicNanoseconds() - start < nanoseconds {
-                        try await operation(Int(generator.next() >> 1))
-                        count += 1
-                    }
-                    return count
-                }
-            }
-            return try await group.reduce(0, +)
-        }
-        return perSecond(count, since: start)
+        try await taskRate(taskCount: taskCount, nanoseconds: nanoseconds) { try await operation($1) }.rate
     }
 
     /// The allocated blocks of the files with a suffix, as `du` counts them.

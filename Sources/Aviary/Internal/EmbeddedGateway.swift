@@ -234,6 +234,7 @@ final class EmbeddedGateway: ClientGateway {
     func commandApplied(_ result: CommandResult, body: RawSpan) {
         guard let session = session(of: result.attachment), let completion = session.waiting.popFirst() else { return }
         if let completion {
+            if case .tracked(let write) = completion { write.takeUnretainedValue().applied(at: result.zxid) }
             let outcome = WriteOutcome.applied(error: result.error, body: ResultBody(copying: body))
             deliveries.append(Delivery(completion: completion, outcome: outcome))
             let isEnough = deliveries.count >= (resumedCount == 0 ? Self.firstDeliveryCount : Self.deliveryCount)

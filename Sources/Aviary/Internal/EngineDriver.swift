@@ -5,6 +5,7 @@ internal import PosixIO
 internal import ReplicaEngine
 internal import Synchronization
 internal import ZnodeTree
+internal import ZooKeeperWire
 
 /// Drives an embedded engine: submits requests from other threads, syncs and applies them, and resumes the waiting
 /// writers.
@@ -31,7 +32,9 @@ final class EngineDriver: @unchecked Sendable {
     /// If there is a server, every iteration runs on its event loop while the store's thread waits.
     let server: (any StoreServer)?
     private let memoryDirectory: MemoryDirectory?
-    let priority: WritePriority
+    let transactions: TransactionScheduler
+    /// See `ClusterID.history`.
+    let history: Int64
     let journal: Journal?
     private let mailbox = Mailbox()
     private let wake: EngineWake
@@ -49,7 +52,8 @@ final class EngineDriver: @unchecked Sendable {
     /// The number of writers that were resumed in the last iteration and are expected to write again in the next.
     private var releasedCount = 0
     private var gathering = WriterGathering()
-    private var tickets: PriorityTickets
+    /// Nil if no other replica or client can create a ticket.
+    private let tickets: TransactionPriority?
     /// Whether the last drain of the mailbox found a job or a stop request. The driver then stops waiting for more
     /// writes.
     private var isInterrupted = false
@@ -116,8 +120,11 @@ final class EngineDriver: @unchecked Sendable {
         }
         canWritersDrive = server == nil && DedicatedThread.processorCount > 1
         memoryDirectory = options.memoryDirectory
-        priority = WritePriority(wake: wake)
-        tickets = PriorityTickets(isShared: replica != nil || server != nil)
+        transactions = TransactionScheduler(
+            commitByteCountMax: Limits.embeddedWriteByteCountMax,
+            viewLifetimeMilliseconds: options.viewLifetimeMilliseconds)
+        history = engine.identity.cluster.history
+        tickets = replica != nil || server != nil ? TransactionPriority(engine) : nil
         journal = engine.journal
         self.engine = engine
         self.gateway = gateway
@@ -240,7 +247,7 @@ final class EngineDriver: @unchecked Sendable {
     private func end(_ stop: @Sendable (EngineError?) -> Void) {
         driverLock.lock()
         if let server { server.stop { [self] in closeEngine() } } else { closeEngine() }
-        priority.pass(to: .nobody)
+        transactions.priority.setForeignClaim(nil)
         memoryDirectory?.remove()
         stop(closingFailure)
     }
@@ -339,7 +346,10 @@ final class EngineDriver: @unchecked Sendable {
         gathering.earlyCount = gathers ? mailbox.writeCount : 0
         engine.processCompletions()
         if gateway.resubmitPending(with: engine) { engine.endOfInput() }
-        if tickets.update(priority, engine, gateway) { engine.endOfInput() }
+        if let tickets, tickets.changesHands(at: Int64(MonotonicClock.nanoseconds)) {
+            let isForeign = tickets.isHeld && !gateway.sessions.values.contains { $0.id == tickets.holder?.session }
+            transactions.priority.setForeignClaim(isForeign ? tickets.claim : nil)
+        }
         let resumedCount = gateway.takeResumedCount()
         let (isUnbatched, isDiskFast) = (writeCount <= 1 && resumedCount <= 1, isDiskFast)
         isForWriters.store(canWritersDrive && isUnbatched && isDiskFast, ordering: .relaxed)

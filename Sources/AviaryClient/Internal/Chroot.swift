@@ -6,7 +6,7 @@ internal import ZooKeeperWire
 /// Paths are compared as bytes, because a slash and a following combining mark form one `Character`.
 struct Chroot {
     /// Empty if there is no chroot.
-    private var prefix = ""
+    private(set) var prefix = ""
 
     /// Splits a connect string into its servers and its chroot.
     static func split(_ text: String) throws(AviaryError) -> (servers: [ServerAddress], chroot: Chroot) {

@@ -11,7 +11,8 @@ internal import ZooKeeperWire
 /// A client session with one of several servers. When a connection is lost, the session reattaches to the next server.
 ///
 /// Invariants:
-/// - Requests are sent in the order in which they were made. Each reply belongs to the oldest unanswered request.
+/// - Requests are sent in the order in which they were made, except for held commits.
+/// - Each reply belongs to the oldest unanswered request.
 /// - A write is sent only once. If the connection is lost before the reply, its outcome is unknown.
 /// - A watch event is delivered before any reply that reflects the same change, in the order that the server sends
 ///   them.
@@ -34,7 +35,7 @@ final class ClientSession: @unchecked Sendable {
     private let callCount = Atomic<UInt64>(0)
     let liveness = SessionLiveness()
     let knownZxid = Atomic<Int64>(0)
-    private let submissions = Mutex<[ClientCall]>([])
+    private let submissions = CallQueue()
 
     private enum Phase: Equatable {
         case waiting, connecting
@@ -70,6 +71,7 @@ final class ClientSession: @unchecked Sendable {
     private static let waitingCountMax = 65_536
     private static let sentCountMax = 4
     private static let closeMilliseconds: Int64 = 1_000
+    private static let holdMilliseconds: Int64 = 10
     private static let waitMax = Duration.seconds(365 * 86_400)
 
     init(
@@ -100,12 +102,16 @@ final class ClientSession: @unchecked Sendable {
     }
 
     /// Queues a request without waiting for its outcome.
-    func post(_ call: ClientCall) {
-        let isFirst = submissions.withLock { list in
-            list.append(call)
-            return list.count == 1
+    func post(_ call: ClientCall, releasingHeld: Bool = false) {
+        if submissions.append(call, releasingHeld: releasingHeld) { loop.execute { self.takeSubmissions() } }
+    }
+
+    /// Like `post`, but later requests may overtake this one for a short time. See `CallQueue`.
+    func hold(_ call: ClientCall) {
+        guard submissions.hold(call) else { return }
+        loop.scheduleTask(in: .milliseconds(Self.holdMilliseconds)) { [number = call.number] in
+            self.takeSubmissions { $0.number == number }
         }
-        if isFirst { loop.execute { self.takeSubmissions() } }
     }
 
     /// Sets a watch by sending `addWatch`, followed by an `exists` request that records the znode's current state.
@@ -152,7 +158,7 @@ final class ClientSession: @unchecked Sendable {
 
     func beginClosing(_ done: @escaping @Sendable (CallOutcome) -> Void) {
         loop.execute { [self] in
-            takeSubmissions()
+            takeSubmissions { _ in true }
             liveness.ending.signal()
             if isClosing || phase == .closed { return done(endOutcome) }
             isClosing = true
@@ -173,7 +179,7 @@ final class ClientSession: @unchecked Sendable {
     }
 
     /// Waits for an outcome until the task's deadline, or until a grace period after its cancellation.
-    private func limited(
+    func limited(
         isRead: Bool, _ begin: (UInt64, @escaping @Sendable (CallOutcome) -> Void) -> Void
     ) async -> CallOutcome {
         let number = callCount.wrappingAdd(1, ordering: .relaxed).newValue
@@ -197,12 +203,8 @@ final class ClientSession: @unchecked Sendable {
 
     // MARK: Calls
 
-    private func takeSubmissions() {
-        let calls = submissions.withLock { list in
-            defer { list = [] }
-            return list
-        }
-        submit(calls)
+    private func takeSubmissions(releasingIf isDue: (ClientCall) -> Bool = { _ in false }) {
+        submit(submissions.take(releasingIf: isDue))
     }
 
     private func submit(_ calls: [ClientCall]) {
@@ -220,7 +222,7 @@ final class ClientSession: @unchecked Sendable {
 
     /// Completes a request whose caller has timed out or was cancelled.
     private func giveUp(_ number: UInt64) {
-        takeSubmissions()
+        takeSubmissions { $0.number == number }
         if let index = waiting.firstIndex(where: { $0.number == number }) {
             waiting.remove(at: index).completion?(.givenUp)
         } else if let connection, let index = connection.pending.firstIndex(where: { $0.call.number == number }) {

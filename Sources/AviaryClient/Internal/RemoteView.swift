@@ -5,16 +5,22 @@ internal import ZooKeeperWire
 
 /// A view that the connected server holds. It expires when the connection is lost.
 final class RemoteView: ViewBackend {
+    private let session: ClientSession
+    private let chroot: Chroot
     /// Retained, so that the client stays open.
-    private let client: ZooKeeperClient
-    private let id: Int64
-    let zxid: Int64
+    private let owner: ZooKeeperClient?
+    let opened: OpenedView
     private let isClosed = Atomic(false)
 
-    init(_ client: ZooKeeperClient) async throws(AviaryError) {
+    var zxid: Int64 { opened.zxid }
+    var history: Int64 { opened.history }
+    var isRemote: Bool { true }
+
+    /// - Parameter outcome: that of `openView`.
+    init(_ outcome: CallOutcome, _ session: ClientSession, _ chroot: Chroot, owner: ZooKeeperClient?)
+        throws(AviaryError)
+    {
         let name = "opening a view"
-        if CallLimit.isOver { throw CallLimit.error(name) }
-        let outcome = await client.session.call(.openView, isRead: true, [])
         if case .reply(.unimplemented, _, _) = outcome {
             throw AviaryError(
                 .unsupported,
@@ -26,10 +32,10 @@ final class RemoteView: ViewBackend {
         if case .reply(.throttledOperation, _, _) = outcome {
             throw AviaryError(.tooLarge, "cannot open a view: this client has too many open views; close some")
         }
-        (id, zxid) = try outcome.body(name).decode(name) { reader throws(JuteError) in
-            (try reader.int64(), try reader.int64())
+        opened = try outcome.body(name).decode(name) { reader throws(JuteError) in
+            try OpenedView(from: &reader)
         }
-        self.client = client
+        (self.session, self.chroot, self.owner) = (session, chroot, owner)
     }
 
     deinit { close() }
@@ -37,8 +43,8 @@ final class RemoteView: ViewBackend {
     func close() {
         guard !isClosed.exchange(true, ordering: .relaxed) else { return }
         let bytes = ByteBuilder()
-        bytes.append(bigEndian: id)
-        client.session.post(ClientCall(operation: .closeView, body: [UInt8](copying: bytes.bytes)) { _ in })
+        bytes.append(bigEndian: opened.id)
+        session.post(ClientCall(operation: .closeView, body: [UInt8](copying: bytes.bytes)) { _ in })
     }
 
     func znode(at path: String, wantsData: Bool) async throws(AviaryError) -> ViewedZnode? {
@@ -59,12 +65,26 @@ final class RemoteView: ViewBackend {
         try path.checkPath()
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let bytes = ByteBuilder()
-        bytes.append(juteString: try client.chroot.serverPath(path))
-        bytes.append(bigEndian: id)
+        bytes.append(juteString: try chroot.serverPath(path))
+        bytes.append(bigEndian: opened.id)
         fill(bytes)
-        let outcome = await client.session.call(operation, isRead: true, [UInt8](copying: bytes.bytes))
+        let outcome = await session.call(operation, isRead: true, [UInt8](copying: bytes.bytes))
         // The client has failed over to a server without views.
-        if case .reply(.unimplemented, _, _) = outcome { throw AviaryError(ErrorCode.viewExpired, path: path) }
+        if outcome.isUnsupported { throw AviaryError(ViewFailure.expired(.connectionLost), path: path) }
+        if case .reply(.viewExpired, _, _) = outcome, let ending = await ending() {
+            throw AviaryError(ViewFailure.expired(ending), path: path)
+        }
         return outcome
+    }
+
+    /// Asks the server why the view has ended. Release 0.3 does not say.
+    private func ending() async -> ViewEnding? {
+        if isClosed.load(ordering: .relaxed) { return .closed }
+        let bytes = ByteBuilder()
+        bytes.append(bigEndian: opened.id)
+        bytes.append(juteBoolean: true)
+        let outcome = await session.call(.closeView, isRead: true, [UInt8](copying: bytes.bytes))
+        guard case .reply(.ok, let body, _) = outcome else { return nil }
+        return [UInt8](copying: body.bytes).first.flatMap(ViewEnding.init)
     }
 }

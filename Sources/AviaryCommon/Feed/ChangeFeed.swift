@@ -4,7 +4,7 @@ package import ZooKeeperWire
 ///
 /// The iterator pulls one page at a time, so a slow consumer costs the store no memory. The sequence ends when its task
 /// is cancelled. It throws `AviaryError`:
-/// - `positionTooOld` if the changes after its position are no longer retained.
+/// - `positionTooOld` if the changes after its position are no longer retained, or the position is from another history.
 /// - `feedDisabled` if the store or server records no feed.
 /// - `badArguments` for an invalid path, or a zxid that the cluster has not reached.
 /// - the errors of a read, such as `closed` and `timedOut`. The iterator keeps its position after an error.
@@ -16,6 +16,8 @@ public struct ChangeFeed: AsyncSequence, Sendable {
     private let zxid: Int64
     private let clientPath: (@Sendable (String) -> String)?
     private let fetch: Fetch
+    /// Zero if it is not known yet.
+    fileprivate var history: Int64 = 0
     private var progressInterval: Duration?
 
     /// The pause between two pages while the tree is changing, which lets many transactions share a page.
@@ -33,7 +35,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
     }
 
     /// Returns a feed that also delivers a transaction without changes, if only other paths have changed for this long.
-    /// Storing its zxid keeps the position of a rarely changed subtree within the retention.
+    /// Storing its position keeps the consumer of a rarely changed subtree within the retention.
     public func reportingProgress(every interval: Duration) -> ChangeFeed {
         var feed = self
         feed.progressInterval = interval
@@ -47,7 +49,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
     public struct Iterator: AsyncIteratorProtocol {
         private enum Pace { case first, behind, following, idle }
 
-        private let feed: ChangeFeed
+        private var feed: ChangeFeed
         private var cursor: FeedCursor
         private var callCount = 0
         private var pace = Pace.first
@@ -63,7 +65,8 @@ public struct ChangeFeed: AsyncSequence, Sendable {
         package mutating func nextFetched() throws -> CommittedTransaction? {
             guard let zxid = cursor.nextZxid else { return nil }
             let first = try takeChange()
-            var transaction = CommittedTransaction(zxid: zxid, milliseconds: first.time, changes: [ZnodeChange(first)])
+            var transaction = CommittedTransaction(
+                zxid: zxid, milliseconds: first.time, changes: [ZnodeChange(first)], history: feed.history)
             while let next = cursor.nextZxid {
                 guard next == zxid else { return transaction }
                 transaction.changes.append(ZnodeChange(try takeChange()))
@@ -97,7 +100,8 @@ public struct ChangeFeed: AsyncSequence, Sendable {
                     delivered.time.duration(to: .now) >= interval
                 {
                     delivered = (cursor.position.zxid, .now)
-                    return CommittedTransaction(zxid: delivered.zxid, milliseconds: nil, changes: [])
+                    return CommittedTransaction(
+                        zxid: delivered.zxid, milliseconds: nil, changes: [], history: feed.history)
                 }
                 do {
                     try await advance()
@@ -138,12 +142,19 @@ public struct ChangeFeed: AsyncSequence, Sendable {
                 page = try await feed.fetch(position)
             }
             try check(page)
+            if feed.history == 0 { feed.history = page.history }
             cursor.add(page)
             pace = page.position.zxid < page.newestZxid ? .behind : page.position == position ? .idle : .following
         }
 
         private func check(_ page: ChangePage) throws(AviaryError) {
             let failure = "\(feed.path.short): cannot follow the changes after zxid \(cursor.position.zxid)"
+            if feed.history != 0, page.history != 0, page.history != feed.history, page.status != .disabled {
+                throw AviaryError(
+                    .positionTooOld,
+                    "\(failure): the position is from another history, because the store was wiped, restored or "
+                        + "replaced; load the current state, and follow from its position")
+            }
             switch page.status {
             case .ok:
                 guard page.newestZxid < cursor.position.zxid else { return }
@@ -152,7 +163,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
             case .tooOld:
                 throw AviaryError(
                     .positionTooOld,
-                    "\(failure): the feed begins after zxid \(page.position.zxid); load the current state, and follow from its zxid"
+                    "\(failure): the feed begins after zxid \(page.position.zxid); load the current state, and follow from its position"
                 )
             case .disabled:
                 throw AviaryError(
@@ -167,10 +178,23 @@ public struct ChangeFeed: AsyncSequence, Sendable {
 /// A store or client that has a change feed.
 public protocol ChangeFeedSource: Sendable {
     /// Returns the transactions after `zxid` that changed the znode at `path` or its descendants. The znode does not
-    /// have to exist.
+    /// have to exist. To resume later, prefer a ``ChangePosition``: a zxid cannot show that the store was wiped.
     ///
     /// - Parameters:
     ///   - path: the root of the subtree.
     ///   - zxid: that of a read view, or of the last transaction that the caller has processed, at any replica.
     func changes(under path: String, after zxid: Int64) -> ChangeFeed
+}
+
+extension ChangeFeedSource {
+    /// Returns the transactions after a position that changed the znode at `path` or its descendants.
+    ///
+    /// - Parameters:
+    ///   - path: the root of the subtree, which does not have to exist.
+    ///   - position: that of a read view, or of the last transaction that the caller has processed, at any replica.
+    public func changes(under path: String, after position: ChangePosition) -> ChangeFeed {
+        var feed = changes(under: path, after: position.zxid)
+        feed.history = position.history
+        return feed
+    }
 }

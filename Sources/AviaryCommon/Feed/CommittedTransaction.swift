@@ -2,12 +2,16 @@ internal import ZooKeeperWire
 
 /// The changes that one write made under the path of a ``ChangeFeed``.
 public struct CommittedTransaction: Hashable, Sendable {
-    /// The zxid of the write. Store it together with the effects of the changes, to resume after it.
+    /// The zxid of the write.
     public var zxid: Int64
     /// The time of the write by the leader's clock, in milliseconds since 1970. Nil for a progress report.
     public var milliseconds: Int64?
     /// The changes, in the order of their execution. Empty only for a progress report.
     public var changes: [ZnodeChange]
+    let history: Int64
+
+    /// Store this together with the effects of the changes, to resume after them.
+    public var position: ChangePosition { ChangePosition(history: history, zxid: zxid) }
 }
 
 /// One change of one znode.

@@ -21,8 +21,14 @@ extension AccessRule {
 }
 
 extension ACL {
+    private static let open = ACL.worldAnyoneAll
+
     package init(_ rules: [AccessRule]) {
-        self.init(
+        if rules.count == 1, rules[0] == .open {
+            self = .open
+            return
+        }
+        self = ACL(
             rules.map {
                 ACLEntry(
                     permissions: ZooKeeperWire.Permissions(rawValue: $0.permissions.rawValue), scheme: $0.scheme,

@@ -14,7 +14,7 @@ package final class LimitedCall<Value: Sendable>: Sendable {
     private let state = Mutex(State.begun)
     private let held: (any AnyObject & Sendable)?
 
-    private init(holding object: (any AnyObject & Sendable)? = nil) { held = object }
+    package init(holding object: (any AnyObject & Sendable)? = nil) { held = object }
 
     /// Runs an operation in a new task and waits for its result.
     ///
@@ -46,19 +46,25 @@ package final class LimitedCall<Value: Sendable>: Sendable {
     ) async -> Value? {
         let call = LimitedCall(holding: object)
         begin(call)
+        return await call.value(grace: grace)
+    }
+
+    /// Waits for the result. Only one task may call this.
+    @inline(__always)
+    package func value(grace: Duration = CallLimit.grace) async -> Value? {
         let timer = CallLimit.deadline.map { deadline in
             Task {
                 try? await Task.sleep(until: deadline, clock: .continuous)
-                call.end(nil)
+                self.end(nil)
             }
         }
         defer { timer?.cancel() }
         return await withTaskCancellationHandler {
-            await withUnsafeContinuation { call.wait($0) }
+            await withUnsafeContinuation { wait($0) }
         } onCancel: {
             Task {
                 try? await Task.sleep(for: grace)
-                call.end(nil)
+                self.end(nil)
             }
         }
     }

@@ -32,7 +32,7 @@ public struct ZnodeCounter: Sendable {
     ///   of `CoordinationStore.update`.
     @discardableResult
     public func add(_ change: Int = 1) async throws -> Int {
-        if try await store.exists(path) == nil { try await store.createIfMissing(path, Array("0".utf8)) }
+        if try await !store.existsUnvalidated(path) { try await store.createIfMissing(path, Array("0".utf8)) }
         let data = try await store.update(path) { data in
             let (sum, isOver) = try number(data).addingReportingOverflow(change)
             if isOver { throw AviaryError(.badArguments, "\(path.short): the sum overflows a 64-bit integer") }

@@ -286,7 +286,7 @@ extension CoordinationStore {
             do throws(AviaryError) {
                 let opened = try await openSession(timeoutMilliseconds: timeoutMilliseconds)
                 session = opened
-                return try await take(opened)
+                return try await OpenAttempt.ignoring { () throws(AviaryError) in try await take(opened) }
             } catch {
                 // Closing the session deletes its znodes, including any whose creation had an unknown outcome.
                 session?.closeSoon()

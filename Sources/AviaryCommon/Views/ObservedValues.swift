@@ -59,7 +59,7 @@ public struct ObservedValues<Value: Equatable & Sendable>: AsyncSequence, Sendab
                 let region = ReadRegion()
                 var view = try await values.store.openView()
                 defer { view.close() }
-                view.region = region
+                (view.region, view.attempt) = (region, nil)
                 do {
                     let value = try await values.body(view)
                     let needed = region.root(including: root)
@@ -81,13 +81,11 @@ public struct ObservedValues<Value: Equatable & Sendable>: AsyncSequence, Sendab
 
 /// Decides whether to repeat a closure whose view expired. A lost connection or a snapshot installation does not recur,
 /// but a closure that is too slow would be repeated forever.
-package struct ViewExpiries {
+struct ViewExpiries {
     private var leftCount = 2
 
-    package init() {}
-
     /// Returns if the caller should retry, and otherwise throws the error.
-    package mutating func tolerate(_ error: any Error) throws {
+    mutating func tolerate(_ error: any Error) throws {
         guard AviaryError.Code.viewExpired ~= error, leftCount > 0 else { throw error }
         leftCount -= 1
     }

@@ -4,7 +4,7 @@ internal import ZooKeeperWire
 ///
 /// A view ends when it is closed or released. It also expires, by default after 60 seconds, or when the old versions
 /// that open views need exceed 64 MiB. Its reads then throw `viewExpired`.
-public struct ReadView: Sendable {
+public struct ReadView: ZnodeReader {
     /// A znode in a listing or a walk.
     public struct Entry: Hashable, Sendable {
         /// The full path.
@@ -13,19 +13,24 @@ public struct ReadView: Sendable {
         public var znode: Znode
 
         /// The last component of the path.
-        public var name: String {
-            String(utf8: path.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed())
-        }
+        public var name: String { path.lastName }
     }
 
     private let backend: any ViewBackend
     /// Set while an observation records the reads.
     var region: ReadRegion?
+    /// The transaction whose closure opened the view, and which validates its reads.
+    var attempt: OpenAttempt?
 
-    package init(_ backend: any ViewBackend) { self.backend = backend }
+    package init(_ backend: any ViewBackend, in attempt: OpenAttempt?) {
+        (self.backend, self.attempt) = (backend, attempt)
+    }
 
     /// The view holds every write up to this zxid, and no later one.
     public var zxid: Int64 { backend.zxid }
+
+    /// The position from which a change feed continues this view.
+    public var position: ChangePosition { ChangePosition(history: backend.history, zxid: zxid) }
 
     /// Ends the view, so that writes no longer keep old versions for it.
     public func close() { backend.close() }
@@ -40,6 +45,27 @@ public struct ReadView: Sendable {
     /// - Throws: the errors of `get`, except `noNode`.
     public func exists(_ path: String) async throws(AviaryError) -> NodeStat? {
         try await znode(at: path, wantsData: false)?.stat
+    }
+
+    /// Returns the data of a znode, or nil if the znode does not exist.
+    public nonisolated(nonsending) func find(_ path: String) async throws(AviaryError) -> ZnodeValue? {
+        try await znode(at: path, wantsData: true).map { ZnodeValue(path: path, data: $0.data) }
+    }
+
+    /// Like `find`, for several znodes. A client's reads share a round trip.
+    public nonisolated(nonsending) func find(_ paths: [String]) async throws(AviaryError) -> [ZnodeValue?] {
+        if backend.isRemote {
+            return try await paths.readInParallel { path throws(AviaryError) in try await find(path) }
+        }
+        var values: [ZnodeValue?] = []
+        values.reserveCapacity(paths.count)
+        for path in paths { values.append(try await find(path)) }
+        return values
+    }
+
+    /// The same as `exists`, under the name that transactions share.
+    public nonisolated(nonsending) func stat(_ path: String) async throws(AviaryError) -> NodeStat? {
+        try await exists(path)
     }
 
     /// Returns the sorted names of a range of children. The bounds are exclusive and need not exist. With `descending`,
@@ -80,25 +106,42 @@ public struct ReadView: Sendable {
 
     private func znode(at path: String, wantsData: Bool) async throws(AviaryError) -> Znode? {
         region?.add(path, depth: 1)
-        return try await backend.znode(at: path, wantsData: wantsData).map {
-            Znode(data: $0.data, stat: NodeStat($0.stat))
+        let znode = try await backend.znode(at: path, wantsData: wantsData).map {
+            Znode(data: $0.data, stat: NodeStat($0.stat), path: path)
         }
+        attempt?.noteRead(of: path, znode?.stat)
+        return znode
     }
 
+    /// Reads one page of a walk, and the names that tie with its last; see `ChildScan`.
     func page(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
+        var page = try await keyPage(of: path, range)
+        while let key = page.resumeKey, page.children.last?.name.ties(with: key) == true {
+            var rest = ChildRange(before: key.orderedPrefix + [.max], detail: range.detail)
+            rest.advance(past: key)
+            let tied = try await keyPage(of: path, rest)
+            page.children += tied.children
+            page.resumeKey = tied.resumeKey ?? rest.before
+            if tied.resumeKey == nil { break }
+        }
+        page.children.sort { $0.name.precedes($1.name) }
+        return page
+    }
+
+    private func keyPage(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
         region?.add(path, depth: range.detail == .names ? 1 : 2)
-        return try await backend.children(of: path, in: range)
+        guard let attempt else { return try await backend.children(of: path, in: range) }
+        attempt.noteRead(
+            .children, of: path, try await backend.znode(at: path, wantsData: false).map { NodeStat($0.stat) })
+        let page = try await backend.children(of: path, in: range)
+        for entry in page.entries(under: path) { attempt.noteRead(of: entry.path, entry.znode.stat) }
+        return page
     }
 
     private func all(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
-        var (all, rest) = (ViewedPage(), range)
-        while rest.limit > 0 {
-            let page = try await page(of: path, rest)
-            all.children += page.children
-            guard let key = page.resumeKey else { break }
-            rest.advance(past: key)
-            rest.limit -= page.children.count
-        }
+        var (scan, all) = (ChildScan(range), ViewedPage())
+        while let next = scan.next { scan.add(try await keyPage(of: path, next)) }
+        all.children = scan.children
         return all
     }
 }
@@ -106,11 +149,9 @@ public struct ReadView: Sendable {
 extension ViewedPage {
     func entries(under parent: String) -> [ReadView.Entry] {
         children.compactMap { name, znode in
-            znode.map {
-                ReadView.Entry(
-                    path: parent.appendingName(String(utf8: name)), znode: Znode(data: $0.data, stat: NodeStat($0.stat))
-                )
-            }
+            guard let znode else { return nil }
+            let path = parent.appendingName(String(utf8: name))
+            return ReadView.Entry(path: path, znode: Znode(data: znode.data, stat: NodeStat(znode.stat), path: path))
         }
     }
 }

@@ -8,9 +8,37 @@ public protocol TransactionalStore: CoordinationStore {
     nonisolated(nonsending) func write<Value>(
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value
+
+    /// Runs a serializable transaction with options.
+    @discardableResult
+    nonisolated(nonsending) func write<Value>(
+        _ options: TransactionOptions, _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value
 }
 
 extension TransactionalStore {
+    /// The default for a conforming type that has no options.
+    ///
+    /// - Throws: `unsupported` unless the options are the default ones.
+    @discardableResult
+    public nonisolated(nonsending) func write<Value>(
+        _ options: TransactionOptions, _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value {
+        guard options == TransactionOptions() else {
+            throw AviaryError(.unsupported, "\(Self.self) takes no transaction options; implement write(_:_:) for it")
+        }
+        return try await write(body)
+    }
+
+    /// Like `write`, and also returns the zxid of the commit. Without writes, that is a zxid at which the reads held.
+    public nonisolated(nonsending) func writeReturningZxid<Value>(
+        _ options: TransactionOptions = TransactionOptions(),
+        _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> (value: Value, zxid: Int64) {
+        let (value, transaction) = try await write(options) { (try await body($0), $0) }
+        return (value, transaction.zxid)
+    }
+
     /// Runs a closure that sees the whole tree at one zxid. Writes continue in the meantime.
     ///
     /// ```swift

@@ -1,56 +1,61 @@
-internal import Synchronization
 package import ZooKeeperWire
 
 /// An open view of an embedded store or of a server. Releasing it closes it.
 package protocol ViewBackend: Sendable {
     var zxid: Int64 { get }
+    /// See `ClusterID.history`.
+    var history: Int64 { get }
+    /// Whether reads should run in parallel, to share round trips.
+    var isRemote: Bool { get }
     func znode(at path: String, wantsData: Bool) async throws(AviaryError) -> ViewedZnode?
     func children(of path: String, in range: ChildRange) async throws(AviaryError) -> ViewedPage
     func close()
 }
 
-/// Lets a transaction's synchronous logic read a remote view. A read without a cached response throws `notFetched`.
-final class FetchedView: ViewSource, Sendable {
-    private enum Request: Hashable {
-        case znode([UInt8], wantsData: Bool)
-        case children([UInt8], ChildRange)
-    }
-
-    private let backend: any ViewBackend
-    private let znodes = Mutex<[Request: ViewedZnode?]>([:])
-    private let pages = Mutex<[Request: ViewedPage]>([:])
-    private let missing = Mutex<Request?>(nil)
-
-    init(_ backend: any ViewBackend) { self.backend = backend }
-
-    var zxid: Int64 { backend.zxid }
-
-    func znode(at path: [UInt8], wantsData: Bool) throws(ViewFailure) -> ViewedZnode? {
-        guard (try? PathRules.validate(path.span.bytes)) != nil else { throw .refused(.badArguments) }
-        return try cached(.znode(path, wantsData: wantsData), in: znodes.withLock { $0 })
-    }
-
-    func children(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> ViewedPage {
-        try cached(.children(path, range), in: pages.withLock { $0 })
-    }
-
-    private func cached<Response>(_ request: Request, in cache: [Request: Response]) throws(ViewFailure) -> Response {
-        if let response = cache[request] { return response }
-        missing.withLock { $0 = request }
-        throw .notFetched
-    }
-
-    /// Fetches the response that the last read lacked.
-    nonisolated(nonsending) func fetch() async throws(AviaryError) {
-        guard let request = missing.withLock({ $0.take() }) else { return }
-        switch request {
-        case .znode(let path, let wantsData):
-            let znode = try await backend.znode(at: String(utf8: path), wantsData: wantsData)
-            znodes.withLock { $0[request] = .some(znode) }
-        case .children(let path, let range):
-            let page = try await backend.children(of: String(utf8: path), in: range)
-            pages.withLock { $0[request] = page }
+extension ViewEnding {
+    fileprivate var explanation: String {
+        switch self {
+        case .closed: "it was closed; use a view only inside its closure"
+        case .lifetime:
+            "it exceeded its lifetime; read less in one view, or raise an embedded store's viewLifetimeMilliseconds"
+        case .memory:
+            "the old versions of changed znodes exceeded their memory limit; read less in one view, or raise an "
+                + "embedded store's viewByteCountMax"
+        case .treeReplaced: "the replica installed a snapshot or reopened its store; read again in a new view"
+        case .quotaCount: "it opened during the initial count of this quota; read again in a new view"
+        case .storeFault: "an old version could not be read from the store; check the store's health"
+        case .connectionLost: "the client lost its connection; read again in a new view"
         }
+    }
+}
+
+extension Array where Element: Sendable {
+    /// Runs a bounded number of reads at a time.
+    func readInParallel<Value: Sendable>(
+        _ read: @escaping @Sendable (Element) async throws(AviaryError) -> Value
+    ) async throws(AviaryError) -> [Value] {
+        let parallelCountMax = 512
+        let results = await withTaskGroup(of: (Int, Result<Value, AviaryError>).self) { group in
+            var results: [(Int, Result<Value, AviaryError>)] = []
+            for (index, element) in enumerated() {
+                if index >= parallelCountMax, let result = await group.next() {
+                    results.append(result)
+                    if case .failure = result.1 { break }
+                }
+                group.addTask {
+                    do throws(AviaryError) {
+                        return (index, .success(try await read(element)))
+                    } catch {
+                        return (index, .failure(error))
+                    }
+                }
+            }
+            for await result in group { results.append(result) }
+            return results.sorted { $0.0 < $1.0 }
+        }
+        var values: [Value] = []
+        for (_, result) in results { values.append(try result.get()) }
+        return values
     }
 }
 
@@ -58,6 +63,10 @@ extension AviaryError {
     package init(_ failure: ViewFailure, path: String) {
         switch failure {
         case .refused(let code): self.init(code, path: path)
+        case .expired(let ending):
+            self.init(.viewExpired, "\(path.short): the view has ended, because \(ending.explanation)")
+        case .uncommitted:
+            self.init(.conflict, "\(path.short): the Stat is not committed yet; the closure will run again")
         case .fault(let message): self.init(.damaged, message)
         case .notFetched: self.init(.system, "\(path.short): the znode was not fetched")
         }

@@ -2,7 +2,7 @@ package import CoreTypes
 package import ZooKeeperWire
 
 /// The reads and writes of a finished transaction. They commit as one multi: a `checkRead` for each znode that the
-/// transaction touched, and then the writes.
+/// transaction touched, the checks of its ranges and Stats, and then the writes.
 package struct CommitRequest: Sendable {
     package enum Write: Sendable {
         /// The mode is never sequential, because the transaction has already chosen the name.
@@ -13,16 +13,28 @@ package struct CommitRequest: Sendable {
 
     package enum Outcome: Equatable, Sendable {
         case committed
-        /// The read with this index is out of date. Nothing was written.
-        case conflict(Int)
+        /// The read of this path is out of date. Nothing was written.
+        case conflict([UInt8])
         /// An ACL, a quota or an invalid argument stopped the commit. Nothing was written.
         case failed(ErrorCode, path: [UInt8])
     }
 
     package var reads: [(path: [UInt8], condition: ReadCondition)] = []
+    package var ranges: [(path: [UInt8], condition: RangeCondition)] = []
+    /// Nil for an absent znode. A field that is -1 was not read.
+    package var stats: [(path: [UInt8], stat: Stat?)] = []
     package var writes: [(path: [UInt8], write: Write)] = []
 
-    private static let conflictCountMax = 256
+    package var operationCount: Int { reads.count + ranges.count + stats.count + writes.count }
+
+    /// The same request for a client with a chroot.
+    package func rooted(at root: [UInt8]) -> CommitRequest {
+        guard !root.isEmpty else { return self }
+        func full(_ path: [UInt8]) -> [UInt8] { path.count == 1 ? root : root + path }
+        return CommitRequest(
+            reads: reads.map { (full($0), $1) }, ranges: ranges.map { (full($0), $1) },
+            stats: stats.map { (full($0), $1) }, writes: writes.map { (full($0), $1) })
+    }
 
     /// Appends the body of the multi.
     package func encode(into bytes: ByteBuilder) {
@@ -34,6 +46,15 @@ package struct CommitRequest: Sendable {
         for (path, condition) in reads {
             begin(.checkRead, path)
             condition.encode(into: bytes)
+        }
+        for (path, condition) in ranges {
+            begin(.checkRange, path)
+            condition.encode(into: bytes)
+        }
+        for (path, stat) in stats {
+            begin(stat == nil ? .checkRead : .checkStat, path)
+            if stat == nil { ReadCondition(.absent).encode(into: bytes) } else { bytes.append(bigEndian: anyVersion) }
+            stat?.encode(into: bytes)
         }
         for (path, write) in writes {
             switch write {
@@ -58,12 +79,9 @@ package struct CommitRequest: Sendable {
     /// The data of a priority ticket for this transaction. Its size is limited, so it begins with the paths that have
     /// conflicted, and then has the lists of children, which conflict most often.
     package func claim(conflicts: [[UInt8]]) -> [UInt8] {
-        func entries(of reads: [(path: [UInt8], condition: ReadCondition)]) -> [[UInt8]] {
-            reads.filter { $0.condition.children != nil }.map { TicketQueue.entry(forChildrenOf: $0.path) }
-                + reads.map { $0.path }
-        }
-        let all =
-            entries(of: reads.filter { conflicts.suffix(Self.conflictCountMax).contains($0.path) }) + entries(of: reads)
+        let lists = reads.filter { $0.condition.children != nil }.map(\.path) + ranges.map(\.path) + stats.map(\.path)
+        let entries = lists.map { ($0, TicketQueue.entry(forChildrenOf: $0)) } + checkedPaths.map { ($0, $0) }
+        let all = (entries.filter { conflicts.contains($0.0) } + entries).map(\.1)
         var bytes: [UInt8] = []
         for entry in all where bytes.count + entry.count < TicketQueue.claimByteCountMax {
             bytes += entry + [UInt8(ascii: "\n")]
@@ -71,16 +89,19 @@ package struct CommitRequest: Sendable {
         return bytes
     }
 
+    private var checkedPaths: [[UInt8]] { reads.map(\.path) + ranges.map(\.path) + stats.map(\.path) }
+
     /// Decodes the reply to the multi.
     package func outcome(_ reply: RawSpan) throws(JuteError) -> Outcome {
         var reader = JuteReader(reply)
         var header = try MultiHeader(from: &reader)
         if header.isDone || header.operation != .error { return .committed }
-        for index in 0..<reads.count + writes.count {
+        for index in 0..<operationCount {
             let code = ErrorCode(rawValue: try reader.int32())
             if code != .ok {
-                guard index < reads.count else { return .failed(code, path: writes[index - reads.count].path) }
-                return code == .badVersion ? .conflict(index) : .failed(code, path: reads[index].path)
+                let paths = checkedPaths
+                guard index < paths.count else { return .failed(code, path: writes[index - paths.count].path) }
+                return code.isConflict ? .conflict(paths[index]) : .failed(code, path: paths[index])
             }
             header = try MultiHeader(from: &reader)
         }

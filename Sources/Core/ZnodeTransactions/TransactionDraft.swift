@@ -13,6 +13,8 @@ package struct TransactionDraft {
         /// Nil once this transaction has created or deleted the znode, which determines its children.
         var children: ChildSet?
         var isDataOverwritten = false
+        /// The index in `listings`.
+        var listing: Int?
     }
 
     /// Committed data above this size is identified by its zxid, so that a read does not copy it to the log.
@@ -23,10 +25,16 @@ package struct TransactionDraft {
 
     private let source: any ViewSource
     var predecessors: ZnodeOverlay
-    /// Its entries, `origins` and `request.reads` have the same indexes.
+    /// Its entries, `origins` and `recorded.reads` have the same indexes.
     private(set) var own = ZnodeOverlay()
     private var origins: [Origin] = []
-    package private(set) var request = CommitRequest()
+    /// The request without the conditions that follow from `listings`.
+    private var recorded = CommitRequest()
+    private var listings: [ChildListings] = []
+    /// The indexes in `recorded.stats`, by the hash of their paths.
+    private var statIndexes = HashTable<Int, Int>()
+    /// Whether the tree can validate ranges. Otherwise a listing depends on all children.
+    package var checksRanges = true
     /// Whether the transaction has read a znode that an uncommitted predecessor changed.
     package private(set) var isSpeculative = false
 
@@ -36,16 +44,41 @@ package struct TransactionDraft {
     init(_ source: any ViewSource, after predecessors: ZnodeOverlay) {
         self.source = source
         self.predecessors = predecessors
-        origins.reserveCapacity(4)
-        request.reads.reserveCapacity(4)
-        request.writes.reserveCapacity(4)
+        origins.reserveCapacity(6)
+        recorded.reads.reserveCapacity(6)
+        recorded.writes.reserveCapacity(6)
+    }
+
+    package var operationCount: Int { recorded.operationCount }
+
+    package var request: CommitRequest {
+        var (request, childCount) = (recorded, 0)
+        for listing in listings where recorded.reads[listing.parent].condition.children == nil {
+            let conditions = listing.conditions
+            let count = conditions?.reduce(childCount) { $0 + $1.count } ?? .max
+            let room = min(RangeCondition.countMax, Limits.multiOperationCountMax - operationCount)
+            guard checksRanges, let conditions, count <= RangeCondition.childCountMax,
+                request.ranges.count + conditions.count <= room
+            else {
+                request.reads[listing.parent].condition.children = listing.children
+                continue
+            }
+            childCount = count
+            request.ranges += conditions.map { (recorded.reads[listing.parent].path, $0) }
+        }
+        return request
     }
 
     // MARK: Reads
 
-    package mutating func exists(_ path: [UInt8]) throws(ViewFailure) -> Bool {
-        let index = try touch(path)
+    package mutating func exists(_ path: [UInt8], wantsData: Bool = false) throws(ViewFailure) -> Bool {
+        let index = try touch(path, wantsData: wantsData)
         return own.entries[index].state.exists
+    }
+
+    package mutating func isEphemeral(_ path: [UInt8]) throws(ViewFailure) -> Bool {
+        let index = try touch(path)
+        return own.entries[index].state.presence == .ephemeral
     }
 
     package mutating func data(at path: [UInt8]) throws(ViewFailure) -> [UInt8]? {
@@ -55,34 +88,80 @@ package struct TransactionDraft {
         if let zxid = own.entries[index].state.modifiedZxid, data?.count ?? 0 > Self.comparedByteCountMax,
             !path.starts(with: Self.reservedPrefix)
         {
-            request.reads[index].condition.content = .modified(zxid)
+            recorded.reads[index].condition.content = .modified(zxid)
         } else {
-            request.reads[index].condition.content = .bytes(data)
+            recorded.reads[index].condition.content = .bytes(data)
         }
         return data
     }
 
+    /// The Stat that a znode had before this transaction.
+    package mutating func stat(at path: [UInt8]) throws(ViewFailure) -> Stat? {
+        guard predecessors.index(of: path) == nil else { throw .uncommitted }
+        let stat = try source.znode(at: path, wantsData: false)?.stat
+        expect(stat, at: path)
+        return stat
+    }
+
+    /// Makes the commit depend on a Stat, which may be from outside the view. See `CommitRequest.stats`.
+    package mutating func expect(_ stat: Stat?, at path: [UInt8]) {
+        let hash = unsafe hash64(path.span.bytes)
+        guard statIndexes.value(hash: hash, matches: { recorded.stats[$0] == (path, stat) }) == nil else { return }
+        statIndexes.insert(hash: hash, key: recorded.stats.count, value: recorded.stats.count)
+        recorded.stats.append((path, stat))
+    }
+
+    /// Whether an uncommitted predecessor changes a Stat on which the commit depends.
+    package var expectsOutdatedStat: Bool { recorded.stats.contains { predecessors.index(of: $0.path) != nil } }
+
     package mutating func childNames(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> [[UInt8]] {
         let index = try existing(path)
-        guard readChildren(index).count > 0 else { return [] }
+        let created = own.entries[index].createdNames.first(in: range)
+        guard let children = origins[index].children else { return created }
+        let listing = origins[index].listing ?? listings.count
+        if exchange(&origins[index].listing, with: listing) == nil {
+            listings.append(ChildListings(parent: index, children))
+        }
         let prefix = path.count == 1 ? path : path + [Self.slash]
-        func exists(_ name: [UInt8]) -> Bool {
-            let path = prefix + name
-            return (own[path] ?? predecessors[path])?.state.exists ?? true
+        let remains = { [own] (name: [UInt8]) in own.exists(prefix + name) ?? true }
+        var former: [[UInt8]] = []
+        if children.count > 0 {
+            former = try formerNames(of: path, prefix, in: listings[listing].remainder(of: range), counting: remains)
         }
+        let names = range.select(from: former.filter(remains) + created)
+        var covered = range
+        covered.limit = .max
+        if names.count == range.limit, let last = names.last { covered.end(with: last) }
+        former = covered.select(from: former)
+        listings[listing].add(covered, found: former, lastDeleted: former.prefix { !remains($0) }.last)
+        return names
+    }
+
+    /// The children before this transaction, in no order. They include all up to the `range.limit`th that `remains`.
+    private func formerNames(
+        of path: [UInt8], _ prefix: [UInt8], in range: ChildRange, counting remains: ([UInt8]) -> Bool
+    ) throws(ViewFailure) -> [[UInt8]] {
+        func existed(_ name: [UInt8]) -> Bool { predecessors.exists(prefix + name) ?? true }
         var names: [[UInt8]] = []
-        if try source.znode(at: path, wantsData: false) != nil {
-            var rest = range
-            while names.count < range.limit {
-                let page = try source.children(of: path, in: rest)
-                names += page.children.map { $0.name }.filter(exists)
-                guard let key = page.resumeKey else { break }
-                rest.advance(past: key)
-                rest.limit = min(rest.limit, .max / 2) * 2
-            }
+        if let index = predecessors.index(of: path) {
+            let created = predecessors.entries[index].createdNames
+            names = created.first(in: range) { existed($0) && remains($0) }.filter(existed)
+            guard try source.znode(at: path, wantsData: false) != nil else { return names }
         }
-        names += ((predecessors[path]?.createdNames ?? []) + own.entries[index].createdNames).filter(exists)
-        return range.select(from: names)
+        var (rest, count) = (range, 0)
+        // A transaction that drains a queue has just deleted the first child.
+        if !recorded.writes.isEmpty, rest.limit < .max { rest.limit += 1 }
+        while count < range.limit {
+            var scan = ChildScan(rest)
+            while let next = scan.next { scan.add(try source.children(of: path, in: next)) }
+            let found = scan.children.map { $0.name }.filter(existed)
+            names += found
+            count += found.count(where: remains)
+            guard scan.children.count == rest.limit, let last = scan.children.last else { break }
+            rest.advance(past: last.name)
+            rest.limit *= 2
+        }
+        return names
     }
 
     // MARK: Writes
@@ -124,12 +203,12 @@ package struct TransactionDraft {
         own.entries[index].state = state
         own.entries[index].isChanged = true
         origins[index].isDataOverwritten = true
-        request.writes.append((path, write))
+        recorded.writes.append((path, write))
     }
 
     /// Keeps only the reads, so that the commit merely validates them.
     package mutating func discardWrites() {
-        request.writes = []
+        recorded.writes = []
         for index in own.entries.indices { own.entries[index].isChanged = false }
     }
 
@@ -145,10 +224,11 @@ package struct TransactionDraft {
             children.createCount &+= 1
             children.count &+= 1
             children.digest &+= hash
-            own.entries[parent].createdNames.append(name)
+            own.entries[parent].createdNames.insert(name)
         } else {
             children.count &-= 1
             children.digest &-= hash
+            own.entries[parent].createdNames.remove(name)
         }
         own.entries[parent].state.children = children
         own.entries[parent].isChanged = true
@@ -167,6 +247,20 @@ package struct TransactionDraft {
             case .unread: break
             case .modified(let zxid): if state.modifiedZxid != zxid { return false }
             case .bytes(let data): if try loadData(index) != data { return false }
+            }
+        }
+        for (path, condition) in request.ranges {
+            let (after, before) = (condition.after, condition.before)
+            let names = try childNames(
+                of: path, in: ChildRange(after: after, before: before, limit: condition.count + 1))
+            guard RangeCondition(after: after, before: before).adding(names[...]) == condition else { return false }
+        }
+        for (path, expected) in request.stats {
+            if let exists = predecessors.exists(path) {
+                if exists || expected != nil { return false }
+            } else {
+                let stat = try source.znode(at: path, wantsData: false)?.stat
+                guard expected.map({ stat?.matches($0) == true }) ?? (stat == nil) else { return false }
             }
         }
         for (path, write) in request.writes { try perform(write, at: path) }
@@ -188,7 +282,7 @@ package struct TransactionDraft {
                 data: wantsData ? .some(znode.data) : .none, modifiedZxid: znode.stat.mzxid, children: znode.children)
         }
         origins.append(Origin(children: state.children))
-        request.reads.append((path, ReadCondition(state.presence)))
+        recorded.reads.append((path, ReadCondition(state.presence)))
         return own.append(path, state)
     }
 
@@ -206,11 +300,11 @@ package struct TransactionDraft {
     }
 
     private mutating func readChildren(_ index: Int) -> ChildSet {
-        if let children = origins[index].children { request.reads[index].condition.children = children }
+        if let children = origins[index].children { recorded.reads[index].condition.children = children }
         return own.entries[index].state.children
     }
 
-    private static func split(_ path: [UInt8]) -> (parent: [UInt8], name: [UInt8]) {
+    static func split(_ path: [UInt8]) -> (parent: [UInt8], name: [UInt8]) {
         guard let index = path.lastIndex(of: slash) else { return ([], path) }
         return (Array(path[..<max(index, 1)]), Array(path[(index + 1)...]))
     }

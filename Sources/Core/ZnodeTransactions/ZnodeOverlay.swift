@@ -19,8 +19,8 @@ struct ZnodeOverlay {
         let path: [UInt8]
         let hash: UInt64
         var state: ZnodeState
-        /// The children that were created. Some may have been deleted again.
-        var createdNames: [[UInt8]] = []
+        /// The children that were created. A later transaction may have deleted some again.
+        var createdNames = SortedNames()
         var isChanged = false
     }
 
@@ -31,6 +31,7 @@ struct ZnodeOverlay {
     private static let searchedCountMax = 32
 
     func index(of path: [UInt8]) -> Int? {
+        guard !entries.isEmpty else { return nil }
         let hash = unsafe hash64(path.span.bytes)
         func matches(_ index: Int) -> Bool {
             guard entries[index].hash == hash else { return false }
@@ -41,11 +42,12 @@ struct ZnodeOverlay {
         return indexes.value(hash: hash, matches: matches)
     }
 
-    subscript(path: [UInt8]) -> Entry? { index(of: path).map { entries[$0] } }
+    /// Nil if the overlay does not have the path.
+    func exists(_ path: [UInt8]) -> Bool? { index(of: path).map { entries[$0].state.exists } }
 
     /// Adds a path that is not in the overlay, and returns its index.
     mutating func append(_ path: [UInt8], _ state: ZnodeState) -> Int {
-        if entries.isEmpty { entries.reserveCapacity(4) }
+        if entries.isEmpty { entries.reserveCapacity(6) }
         entries.append(Entry(path: path, hash: unsafe hash64(path.span.bytes), state: state))
         if entries.count > Self.searchedCountMax {
             let first = indexes == nil ? 0 : entries.count - 1
@@ -60,7 +62,7 @@ struct ZnodeOverlay {
         for entry in later.entries where entry.isChanged {
             let index = index(of: entry.path) ?? append(entry.path, entry.state)
             entries[index].state = entry.state
-            if !entry.createdNames.isEmpty { entries[index].createdNames += entry.createdNames }
+            for name in entry.createdNames.all { entries[index].createdNames.insert(name) }
         }
     }
 }

@@ -1,5 +1,10 @@
 package import CoreTypes
 
+extension ClusterID {
+    /// Names the sequence of this cluster's zxids, without revealing the ID to clients. Zero stands for an unknown history.
+    package var history: Int64 { Int64(bitPattern: mixedBits(mixedBits(value.high) ^ value.low) | 1) }
+}
+
 /// A position in the change feed. It means the same at every replica.
 package struct FeedPosition: Equatable, Sendable {
     /// Every transaction up to this zxid has been read.
@@ -46,6 +51,8 @@ package struct ChangePage: Equatable, Sendable {
     package var newestZxid: Int64
     /// Encoded `ChangeRecord`s.
     package var records: [UInt8] = []
+    /// See `ClusterID.history`. Release 0.3 does not send it.
+    package var history: Int64 = 0
 
     package init(_ status: Status, position: FeedPosition = FeedPosition(zxid: 0), newestZxid: Int64 = 0) {
         (self.status, self.position, self.newestZxid) = (status, position, newestZxid)
@@ -58,6 +65,7 @@ package struct ChangePage: Equatable, Sendable {
         position = FeedPosition(zxid: try reader.int64(), offset: try reader.int32())
         newestZxid = try reader.int64()
         records = [UInt8](copying: try reader.string())
+        if reader.remaining > 0 { history = try reader.int64() }
     }
 
     package func encode(into builder: ByteBuilder) {
@@ -66,6 +74,7 @@ package struct ChangePage: Equatable, Sendable {
         builder.append(bigEndian: position.offset)
         builder.append(bigEndian: newestZxid)
         builder.append(juteBytes: records)
+        if history != 0 { builder.append(bigEndian: history) }
     }
 }
 

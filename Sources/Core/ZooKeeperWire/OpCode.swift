@@ -67,6 +67,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
         case closeView = 7_022
         case viewZnode = 7_023
         case viewChildren = 7_024
+        case checkRange = 7_025
     }
 
     @inlinable package static var notification: OpCode { OpCode(.notification) }
@@ -130,6 +131,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
     @inlinable package static var closeView: OpCode { OpCode(.closeView) }
     @inlinable package static var viewZnode: OpCode { OpCode(.viewZnode) }
     @inlinable package static var viewChildren: OpCode { OpCode(.viewChildren) }
+    @inlinable package static var checkRange: OpCode { OpCode(.checkRange) }
 
     /// Whether a client may send this operation only to a server that lists it in its `ExtensionList`.
     package var isExtension: Bool { (7_000..<8_000).contains(rawValue) }
@@ -151,6 +153,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
 
         case .check: .init(write: .check, alone: .unknown, .pathAndNumber, reach: .row, version: 1, in: .multi)
         case .checkRead: .init(write: .checkRead, alone: .unknown, .checkRead, reach: .row, version: 5, in: .multi)
+        case .checkRange: .init(write: .checkRange, alone: .unknown, .checkRange, reach: .row, version: 6, in: .multi)
         case .checkStat: .init(write: .checkStat, alone: .local, .checkStat, reach: .row, version: 2, in: .multi)
         case .checkNotExists:
             .init(write: .checkNotExists, alone: .local, .pathAndNumber, reach: .row, version: 2, in: .multi)
@@ -193,7 +196,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
 /// An operation that the tree executes.
 package enum WriteOperation: Sendable {
     case create, createIfNotExists, setData, setACL, delete, tryRemove, removeRecursive
-    case check, checkNotExists, checkStat, checkRead
+    case check, checkNotExists, checkStat, checkRead, checkRange
     case multi, reconfig
 
     /// What an operation does to the znode at its path.
@@ -210,7 +213,7 @@ package enum WriteOperation: Sendable {
         case .setACL: .setACL
         case .delete, .tryRemove: .delete
         case .removeRecursive: .deleteSubtree
-        case .check, .checkStat, .checkRead: .check
+        case .check, .checkStat, .checkRead, .checkRange: .check
         case .checkNotExists: .checkAbsence
         case .multi, .reconfig: .none
         }

@@ -8,7 +8,7 @@ package struct OperationTraits: Sendable {
         case other
         case path, pathAndWatch, pathAndNumber
         case list, listWithData
-        case create, createWithTTL, setData, setACL, checkStat, checkRead
+        case create, createWithTTL, setData, setACL, checkStat, checkRead, checkRange
     }
 
     /// The rows of the store that an operation reads, starting from its path.

@@ -62,6 +62,9 @@ package struct RequestOperations: ~Escapable {
         case .setACL: _ = try SetACLRequest(from: &reader)
         case .checkStat: _ = try CheckStatRequest(from: &reader)
         case .checkRead: _ = try CheckReadRequest(from: &reader)
+        case .checkRange:
+            _ = try reader.requiredString()
+            _ = try RangeCondition(from: &reader)
         }
         let pathEnd = start + 4 + max(Int(body.integer(bigEndianAt: start, Int32.self)), 0)
         return Element(code: code, traits: traits, fields: start..<reader.offset, path: start + 4..<pathEnd)

@@ -4,14 +4,11 @@ internal import CoreTypes
 package struct TicketClaim: Sendable {
     /// Sorted.
     private let entries: [ArraySlice<UInt8>]
-    /// Whether ACLs apply to the ticket's creator. Such a ticket must delay no write that it does not claim.
-    package let isRestricted: Bool
 
     package static let separator = UInt8(ascii: "\n")
 
     package init(_ data: [UInt8] = []) {
         entries = data.split(separator: Self.separator).sorted { $0.lexicographicallyPrecedes($1) }
-        isRestricted = data.first == Self.separator
     }
 
     /// Whether a request would change a claimed znode or list of children.

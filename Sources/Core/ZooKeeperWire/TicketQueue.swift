@@ -1,7 +1,7 @@
 /// Decides which transaction has priority, so that busy writers cannot starve it.
 ///
 /// A store or client that wants priority creates a *ticket*: an ephemeral child of `/zookeeper`. The oldest ticket holds
-/// priority for at most a second. All tickets together hold it for at most half of the time, so a crashed or faulty
+/// priority for at most `hold`. All tickets together hold it for at most half of the time, so a crashed or faulty
 /// holder cannot stop the other writers. Tickets affect only when writes are submitted, never their results.
 package struct TicketQueue: Sendable {
     package static let parent = "/zookeeper"
@@ -14,12 +14,12 @@ package struct TicketQueue: Sendable {
     package static let claimByteCountMax = 65_536
     /// Grants nothing, because a claim may contain protected paths.
     package static let acl = ACL([ACLEntry(permissions: [], scheme: "world", id: "anyone")])
-    package static let hold = Duration.seconds(1)
-    private static let creditMax = Duration.seconds(3)
+    package static let hold = Duration.seconds(3)
+    private static let creditMax = hold * 2
 
     private var holder: (zxid: Int64, deadline: Duration)?
     /// Tickets up to this zxid have used up their time.
-    package private(set) var spentZxid: Int64 = 0
+    private var spentZxid: Int64 = 0
     /// Falls while a ticket holds priority, and rises otherwise.
     private var credit = creditMax
     private var updated: Duration?

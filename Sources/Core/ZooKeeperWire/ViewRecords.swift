@@ -2,6 +2,9 @@ package import CoreTypes
 
 extension ErrorCode {
     @inlinable package static var viewExpired: ErrorCode { ErrorCode(rawValue: -7_020) }
+
+    /// Whether a check of a transaction fails with this error if its read is out of date.
+    package var isConflict: Bool { self == .badVersion || self == .noNode }
 }
 
 /// The tree at one zxid.
@@ -15,10 +18,48 @@ package protocol ViewSource: AnyObject {
 
 package enum ViewFailure: Error, Equatable, Sendable {
     case refused(ErrorCode)
+    case expired(ViewEnding)
     /// The store could not be read.
     case fault(String)
     /// The source is remote. The caller lets it fetch the response, and repeats the call.
     case notFetched
+    /// The read needs a Stat that an uncommitted predecessor changes. The caller waits for it, and starts a new attempt.
+    case uncommitted
+}
+
+/// Why a view has ended.
+package enum ViewEnding: UInt8, Sendable {
+    case closed = 1
+    case lifetime, memory, treeReplaced, quotaCount, storeFault, connectionLost
+}
+
+/// The reply to `openView`.
+package struct OpenedView: Equatable, Sendable {
+    package var id: Int64
+    package var zxid: Int64
+    /// See `ClusterID.history`. Release 0.3 sends neither this nor the next field.
+    package var history: Int64 = 0
+    /// Whether a commit can use `checkRange`.
+    package var checksRanges = false
+
+    package init(id: Int64, zxid: Int64, history: Int64, checksRanges: Bool) {
+        (self.id, self.zxid, self.history, self.checksRanges) = (id, zxid, history, checksRanges)
+    }
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        id = try reader.int64()
+        zxid = try reader.int64()
+        guard reader.remaining > 0 else { return }
+        history = try reader.int64()
+        checksRanges = try reader.boolean()
+    }
+
+    package func encode(into builder: ByteBuilder) {
+        builder.append(bigEndian: id)
+        builder.append(bigEndian: zxid)
+        builder.append(bigEndian: history)
+        builder.append(juteBoolean: checksRanges)
+    }
 }
 
 package struct ViewedZnode: Equatable, Sendable {
@@ -52,7 +93,7 @@ package struct ChildRange: Hashable, Sendable {
         case names, stats, data
     }
 
-    /// The exclusive bounds in key form (`KeyName`); nil for no bound.
+    /// The exclusive bounds; nil for no bound. A `ViewSource` compares them with keys (`KeyName`); see `ChildScan`.
     package private(set) var after: [UInt8]?
     package private(set) var before: [UInt8]?
     package var limit: Int
@@ -63,8 +104,8 @@ package struct ChildRange: Hashable, Sendable {
         after: [UInt8]? = nil, before: [UInt8]? = nil, limit: Int = .max, isDescending: Bool = false,
         detail: Detail = .names
     ) {
-        self.after = after.map(KeyName.of)
-        self.before = before.map(KeyName.of)
+        self.after = after
+        self.before = before
         self.limit = limit
         self.isDescending = isDescending
         self.detail = detail
@@ -72,7 +113,8 @@ package struct ChildRange: Hashable, Sendable {
 
     package init(from reader: inout JuteReader) throws(JuteError) {
         self.init(
-            after: try reader.copiedBuffer(), before: try reader.copiedBuffer(), limit: Int(try reader.int32()),
+            after: try reader.copiedBuffer().map(KeyName.of), before: try reader.copiedBuffer().map(KeyName.of),
+            limit: Int(try reader.int32()),
             isDescending: try reader.boolean(), detail: try reader.choice())
     }
 
@@ -85,7 +127,19 @@ package struct ChildRange: Hashable, Sendable {
     }
 
     package func contains(key: [UInt8]) -> Bool {
-        after?.lexicographicallyPrecedes(key) != false && before.map(key.lexicographicallyPrecedes) != false
+        after?.precedes(key) != false && before.map(key.precedes) != false
+    }
+
+    /// The bound at which the range begins.
+    package var start: [UInt8]? { isDescending ? before : after }
+
+    package func isOrdered(_ first: [UInt8], _ second: [UInt8]) -> Bool {
+        isDescending ? second.precedes(first) : first.precedes(second)
+    }
+
+    /// Drops the part of the range that follows a name. No name contains the bytes 0 and 255.
+    package mutating func end(with name: [UInt8]) {
+        if isDescending { after = name.dropLast() + [(name.last ?? 1) &- 1, .max] } else { before = name + [0] }
     }
 
     /// Drops the part of the range up to and including a key.
@@ -95,11 +149,9 @@ package struct ChildRange: Hashable, Sendable {
 
     /// Returns the first `limit` distinct names that are in the range, in the range's order.
     package func select(from names: [[UInt8]]) -> [[UInt8]] {
-        var sorted = names.map { (key: KeyName.of($0), name: $0) }.filter { contains(key: $0.key) }
-        sorted.sort { $0.key.lexicographicallyPrecedes($1.key) }
-        if isDescending { sorted.reverse() }
+        let sorted = names.filter(contains).sorted(by: isOrdered)
         var selected: [[UInt8]] = []
-        for (_, name) in sorted where selected.count < limit && name != selected.last { selected.append(name) }
+        for name in sorted where selected.count < limit && name != selected.last { selected.append(name) }
         return selected
     }
 }

@@ -117,6 +117,7 @@ package struct LoggedCommand: Sendable {
         case .deleteSubtree: return Operation(name: "delete", path: path, isRecursive: true)
         case .check where operation.traits.layout == .checkRead:
             return make(try CheckReadRequest(from: &reader).condition.presence == .absent ? "check absence" : "check")
+        case .check where operation.traits.layout == .checkRange: return make("check")
         case .check: return make("check", try DeleteRequest(from: &reader).version)
         case .checkAbsence: return make("check absence")
         case .none: return nil

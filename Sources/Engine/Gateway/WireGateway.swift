@@ -266,7 +266,7 @@ package final class WireGateway {
             kind: operation.rawValue, session: connection.session, attachment: connection.attachment,
             sequence: sequence, identities: identities.bytes, body: command)
         scheduler.scheduleTurnEnd()
-        connection.writes.hasAwaitedPriority = false
+        connection.writes.priority.hasWaited = false
         switch result {
         case .accepted:
             if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined(engine) }

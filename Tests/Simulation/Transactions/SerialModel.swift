@@ -7,11 +7,14 @@ enum TransactionStep {
     enum Result: Equatable {
         case done
         case data([UInt8]?)
+        case version(Int32?)
         case names([[UInt8]])
         case refused(ErrorCode)
     }
 
     case get([UInt8])
+    /// Only the first call, because a Stat ignores the transaction's own writes.
+    case stat([UInt8])
     case list([UInt8], ChildRange)
     case create([UInt8], [UInt8]?, isSequential: Bool = false)
     case set([UInt8], [UInt8]?)
@@ -22,6 +25,7 @@ enum TransactionStep {
         do throws(ViewFailure) {
             switch self {
             case .get(let path): return .data(try draft.data(at: path))
+            case .stat(let path): return .version(try draft.stat(at: path)?.version)
             case .list(let path, let range): return .names(try draft.childNames(of: path, in: range))
             case .create(let path, let data, let isSequential):
                 let mode = isSequential ? CreateMode.persistentSequential : .persistent
@@ -42,11 +46,14 @@ struct SerialModel {
     static let root = Array("/t/x".utf8)
     private static let slash = UInt8(ascii: "/")
 
-    private var znodes: [[UInt8]: (data: [UInt8]?, createCount: Int32)] = [Array(Tenant.root.utf8): (nil, 0)]
+    private var znodes: [[UInt8]: (data: [UInt8]?, createCount: Int32, version: Int32)] = [
+        Array(Tenant.root.utf8): (nil, 0, 0)
+    ]
 
     mutating func run(_ step: TransactionStep) -> TransactionStep.Result {
         switch step {
         case .get(let path): return znodes[path].map { .data($0.data) } ?? .refused(.noNode)
+        case .stat(let path): return .version(znodes[path]?.version)
         case .list(let path, let range):
             guard znodes[path] != nil else { return .refused(.noNode) }
             let names = childNames(of: path).filter(range.contains)
@@ -56,11 +63,12 @@ struct SerialModel {
             guard let number = znodes[parent]?.createCount else { return .refused(.noNode) }
             if isSequential { path += TreeReplay.suffix(number).utf8 }
             guard znodes[path] == nil else { return .refused(.nodeExists) }
-            znodes[path] = (data, 0)
+            znodes[path] = (data, 0, 0)
             znodes[parent]?.createCount += 1
             return .names([path])
         case .set(let path, let data):
             znodes[path]?.data = data
+            znodes[path]?.version += 1
             return znodes[path] == nil ? .refused(.noNode) : .done
         case .delete(let path):
             guard childNames(of: path).isEmpty else { return .refused(.notEmpty) }
@@ -82,18 +90,26 @@ struct StepGenerator {
 
     mutating func transaction() -> [TransactionStep] {
         if random.oneIn(8) { return [.create(SerialModel.root, nil)] }
-        return (0...random.index(3)).flatMap { _ -> [TransactionStep] in
-            let path = path()
-            return switch random.index(12) {
-            case 0, 1: [.create(path, data())]
-            case 2, 3, 4: [.get(path), .set(path, data())]
-            case 5: [.set(path, data())]
-            case 6: [.delete(path)]
-            case 7: [.delete(path), .create(path, data())]
-            case 8: [.create(SerialModel.root + "/a/b".utf8, data(), isSequential: true)]
-            default: [read()]
+        let first: [TransactionStep] = random.oneIn(5) ? [.stat(path())] : []
+        return first
+            + (0...random.index(3)).flatMap { _ -> [TransactionStep] in
+                let path = path()
+                return switch random.index(13) {
+                case 0, 1: [.create(path, data())]
+                case 2, 3, 4: [.get(path), .set(path, data())]
+                case 5: [.set(path, data())]
+                case 6: [.delete(path)]
+                case 7: [.delete(path), .create(path, data())]
+                case 8: [.create(SerialModel.root + "/a/b".utf8, data(), isSequential: true)]
+                case 9: drain()
+                default: [read()]
+                }
             }
-        }
+    }
+
+    private mutating func drain() -> [TransactionStep] {
+        let list = TransactionStep.list(SerialModel.root, ChildRange(limit: 1, isDescending: random.oneIn(2)))
+        return [list, .delete(path()), list, .create(path(), nil), list]
     }
 
     mutating func read() -> TransactionStep {

@@ -20,6 +20,7 @@ final class Transactors {
         var submittedCount = 0
         var pipeline = TransactionPipeline()
         var settledCount = 0
+        var commitCount = 0
 
         init(_ replica: SimulatedReplica, _ attachment: AttachmentID, link: ProgramLink?, end: SimulatedTime) {
             self.replica = replica
@@ -116,7 +117,11 @@ final class Transactors {
         guard let next = engine.read({ $0.session(program.session)?.nextSequence }), program.submittedCount < next + 12,
             try view.znode(at: Array(Tenant.root.utf8), wantsData: false) != nil
         else { return }
-        var draft = program.pipeline.begin(view, settledCount: Int(next) - 1 - program.settledCount)
+        let commitCount = engine.read { $0.transactionCounts.commits }
+        var draft = program.pipeline.begin(
+            view, settledCount: Int(next) - 1 - program.settledCount, commitCount: commitCount - program.commitCount)
+        program.commitCount = commitCount
+        draft.checksRanges = !steps.random.oneIn(8)
         program.settledCount = Int(next) - 1
         // An empty ACL fails only at commit, so its successors read writes that never happen.
         let (calls, acl) = (steps.transaction(), steps.random.oneIn(10) ? ACL([]) : .worldAnyoneAll)
@@ -185,6 +190,8 @@ final class Transactors {
         switch world.options.mutant {
         case .absenceUnchecked: request.reads.removeAll { $0.condition.presence == .absent }
         case .childrenUnchecked: for index in request.reads.indices { request.reads[index].condition.children = nil }
+        case .rangesUnchecked: request.ranges = []
+        case .statsUnchecked: request.stats = []
         case .predecessorAssumed where draft.isSpeculative:
             for index in request.reads.indices { request.reads[index].condition.content = .unread }
         default: break

@@ -139,6 +139,10 @@ package enum Mutant: String, CaseIterable, Sendable {
     case absenceUnchecked
     /// Injected bug: a commit does not validate child lists.
     case childrenUnchecked
+    /// Injected bug: a commit does not validate ranges of children.
+    case rangesUnchecked
+    /// Injected bug: a commit does not validate the Stats that it read.
+    case statsUnchecked
     /// Injected bug: a transaction assumes that its predecessors commit the data that it read.
     case predecessorAssumed
 
@@ -165,8 +169,11 @@ package enum Mutant: String, CaseIterable, Sendable {
     }
 
     var needsTransactions: Bool {
-        [.viewSeesNewData, .viewSeesNewChildren, .absenceUnchecked, .childrenUnchecked, .predecessorAssumed]
-            .contains(self) || self == .lostPriorityWakeUp
+        [
+            .viewSeesNewData, .viewSeesNewChildren, .absenceUnchecked, .childrenUnchecked, .rangesUnchecked,
+            .statsUnchecked, .predecessorAssumed,
+        ]
+        .contains(self) || self == .lostPriorityWakeUp
     }
 
     /// The faults that are needed to expose a bug in expiry; nil for other bugs.

@@ -10,6 +10,7 @@ final class TrackedWrite: @unchecked Sendable {
     /// Zero until the engine has accepted the write.
     private let sequence = Atomic<UInt64>(0)
     private let finished = Atomic(false)
+    private let appliedZxid = Atomic<Int64>(0)
 
     /// Returns the completion to submit, which also resumes `waiter`. Call this once.
     func completion(resuming waiter: WriteCompletion?) -> WriteCompletion {
@@ -22,19 +23,26 @@ final class TrackedWrite: @unchecked Sendable {
         sequence.store(session.nextSequence, ordering: .releasing)
     }
 
+    func applied(at zxid: Zxid) { appliedZxid.store(zxid.wireValue, ordering: .relaxed) }
+
+    /// Valid once the waiter is resumed with a result.
+    var zxid: Int64 { appliedZxid.load(ordering: .relaxed) }
+
     func finish(_ outcome: WriteOutcome) {
         finished.store(true, ordering: .releasing)
         waiter?.resume(returning: outcome)
     }
 
-    var isFinished: Bool { finished.load(ordering: .acquiring) }
-
-    /// Whether the tree has executed the write, or is no longer expected to. The result is delivered only after the
-    /// tree's lock is released, so `isFinished` alone would be late.
-    func isSettled(in tree: borrowing ZnodeTree) -> Bool {
-        if isFinished { return true }
+    /// True if the tree has executed the write, false if it is no longer expected to, and nil while it is in flight. The
+    /// result is delivered only after the tree's lock is released, so `finished` alone would be late.
+    func isExecuted(in tree: borrowing ZnodeTree) -> Bool? {
         let sequence = sequence.load(ordering: .acquiring)
-        let session = SessionID(rawValue: session.load(ordering: .relaxed))
-        return sequence > 0 && sequence < tree.session(session)?.nextSequence ?? .max
+        if sequence > 0 {
+            guard let session = tree.session(SessionID(rawValue: session.load(ordering: .relaxed))) else {
+                return false
+            }
+            if sequence < session.nextSequence { return true }
+        }
+        return finished.load(ordering: .acquiring) ? false : nil
     }
 }

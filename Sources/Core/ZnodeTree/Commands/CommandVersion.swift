@@ -14,6 +14,7 @@ package enum CommandVersion {
     /// A multi can hold `checkRead`.
     package static let fifth: UInt16 = 5
     /// Proposals have a `ProposalTrailer`. TTLs follow the `TTLClock`, and the decisions of a past term are void.
+    /// A multi can hold `checkRange`.
     package static let sixth: UInt16 = 6
 
     /// Whether the proposal has a write by the SASL user `super` on a connection that is not also the superuser. The
@@ -60,7 +61,8 @@ package enum CommandVersion {
             let request = try SetACLRequest(from: &reader)
             return try usesVersion4Scheme(request.acl) ? fourth : 1
         case .setData: return versionOfPath
-        case .other, .path, .pathAndWatch, .pathAndNumber, .list, .listWithData, .checkStat, .checkRead: return 1
+        case .other, .path, .pathAndWatch, .pathAndNumber, .list, .listWithData, .checkStat, .checkRead, .checkRange:
+            return 1
         }
     }
 

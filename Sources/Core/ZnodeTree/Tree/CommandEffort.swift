@@ -7,6 +7,9 @@ struct CommandEffort {
     /// The number of znodes removed by recursive deletes, and the total size of their paths.
     var removedCount = 0
     var removedByteCount = 0
+    /// The number of `checkRange` operations, and of the children that they expect.
+    var rangeCount = 0
+    var rangeChildCount = 0
 
     var hasCounted: Bool { countedCount > 0 }
 

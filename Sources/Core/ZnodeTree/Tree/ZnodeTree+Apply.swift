@@ -228,6 +228,10 @@ extension ZnodeTree {
             case .checkRead:
                 try checkRead(try CheckReadRequest(from: &reader), identities: context.identities)
                 output.beginBody()
+            case .checkRange:
+                let path = try reader.requiredString()
+                try checkRange(try RangeCondition(from: &reader), at: path, identities: context.identities)
+                output.beginBody()
             case .createIfNotExists, .tryRemove, .removeRecursive, .checkNotExists, .checkStat:
                 try executeKeeper(code, &reader, context: context, output: output)
             }

@@ -35,6 +35,7 @@ extension ZnodeTree {
             output.exceededQuota = exceededQuota
             throw .refused(.systemError)
         }
+        transactionCounts.count(operations, failed: failed)
         if let failed {
             rollBack(output)
             output.beginBody()

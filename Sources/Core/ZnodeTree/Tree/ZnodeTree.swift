@@ -27,6 +27,7 @@ package struct ZnodeTree: ~Copyable {
     var frozenOrders = ByParent<ChildOrder>()
     var heads = ChildHeads()
     package var views = ViewHistory()
+    package var transactionCounts = TransactionCounts()
     var reader: any ZnodeBaseReader
     /// Znodes with this ID or a higher one were created after the last checkpoint. They have no children in the store,
     /// so a lookup of their children can skip it.
@@ -160,7 +161,7 @@ package struct ZnodeTree: ~Copyable {
 
     /// Releases the reader of the store. Afterwards, only znodes in the deltas can be read.
     package mutating func close() {
-        views.expireAll()
+        views.expireAll(.treeReplaced)
         reader = ClosedReader()
     }
 

@@ -54,7 +54,7 @@ package enum TicketAdmission {
     }
 
     private static func restricted(_ claim: [UInt8], _ identities: RawSpan, _ tree: inout ZnodeTree) -> [UInt8] {
-        var kept = [TicketClaim.separator]
+        var kept: [UInt8] = []
         for var entry in claim.split(separator: TicketClaim.separator).prefix(entryCountMax).map(Array.init) {
             let isList = entry.count > 1 && entry.last == UInt8(ascii: "/")
             let path = Array(entry.dropLast(isList ? 1 : 0))

@@ -1,7 +1,8 @@
 package import CoreTypes
+package import ZooKeeperWire
 
 /// A handle to the tree as it was at one zxid.
-// The lock of the tree guards `isOpen`.
+// The lock of the tree guards `ending`.
 package final class TreeView: @unchecked Sendable {
     package let zxid: Zxid
     let deadline: Tick
@@ -10,7 +11,9 @@ package final class TreeView: @unchecked Sendable {
     /// The large writes that were applied but not cleaned up when the view opened.
     let hidden: HiddenOwners
     let quotaCount: QuotaCount?
-    package fileprivate(set) var isOpen = true
+    package fileprivate(set) var ending: ViewEnding?
+
+    package var isOpen: Bool { ending == nil }
 
     fileprivate init(zxid: Zxid, deadline: Tick, generation: UInt64, _ large: borrowing LargeWrites) {
         (hidden, quotaCount) = (large.cleanup.hidden, large.count)
@@ -58,6 +61,8 @@ package struct ViewHistory {
     /// Whether any view is open.
     package var isRecording: Bool { !generations.isEmpty }
 
+    package var openCount: Int { generations.reduce(0) { $0 + $1.views.count } }
+
     mutating func open(at zxid: Zxid, until deadline: Tick, byteCountMax: Int, _ large: borrowing LargeWrites)
         -> TreeView
     {
@@ -73,25 +78,25 @@ package struct ViewHistory {
     }
 
     /// Does nothing if the view has ended already.
-    package mutating func close(_ view: TreeView) {
+    package mutating func close(_ view: TreeView, _ ending: ViewEnding = .closed) {
         guard view.isOpen, let place = generations.lastIndex(where: { $0.number == view.generation }) else { return }
-        end(at: place) { $0 === view }
+        end(at: place, ending) { $0 === view }
     }
 
-    package mutating func expire(at now: Tick) {
+    package mutating func expire(at now: Tick, _ ending: ViewEnding = .lifetime) {
         var place = 0
         while place < generations.count {
-            if !end(at: place, where: { $0.deadline <= now }) { place += 1 }
+            if !end(at: place, ending, where: { $0.deadline <= now }) { place += 1 }
         }
     }
 
-    mutating func expireAll() { expire(at: Tick(rawValue: .max)) }
+    mutating func expireAll(_ ending: ViewEnding) { expire(at: Tick(rawValue: .max), ending) }
 
     /// Ends some views of a generation. Returns whether that removed the generation.
     @discardableResult
-    private mutating func end(at place: Int, where hasEnded: (TreeView) -> Bool) -> Bool {
+    private mutating func end(at place: Int, _ ending: ViewEnding, where hasEnded: (TreeView) -> Bool) -> Bool {
         let generation = generations[place]
-        for view in generation.views where hasEnded(view) { view.isOpen = false }
+        for view in generation.views where hasEnded(view) { view.ending = ending }
         generation.views.removeAll { !$0.isOpen }
         guard generation.views.isEmpty else { return false }
         guard place > 0 else {
@@ -125,7 +130,7 @@ package struct ViewHistory {
     mutating func save(_ entry: DeltaEntry) {
         guard let newest = generations.last else { return }
         copy(entry, to: newest)
-        while byteCount > byteCountMax, isRecording { end(at: 0) { _ in true } }
+        while byteCount > byteCountMax, isRecording { end(at: 0, .memory) { _ in true } }
     }
 
     private mutating func copy(_ entry: DeltaEntry, to generation: Generation) {

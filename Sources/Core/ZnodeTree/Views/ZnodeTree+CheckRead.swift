@@ -7,6 +7,25 @@ extension ZnodeTree {
         guard try holds(request.condition, at: request.path, identities) else { throw .refused(.badVersion) }
     }
 
+    /// The `checkRange` of a multi, which validates a range of children. It needs command version 6.
+    mutating func checkRange(_ expected: RangeCondition, at path: RawSpan, identities: RawSpan) throws(TreeFailure) {
+        effort.rangeCount += 1
+        effort.rangeChildCount += expected.count
+        guard expected.hasShortBounds, effort.rangeCount <= RangeCondition.countMax,
+            effort.rangeChildCount <= RangeCondition.childCountMax
+        else { throw .refused(.badArguments) }
+        let parent = try readable(path, identities, wantsData: false).node
+        let end = expected.before ?? [.max]
+        var found = RangeCondition(after: expected.after, before: expected.before)
+        try forEachChild(of: parent, after: expected.after ?? []) { child in
+            guard unsafe child.name.precedes(end.span.bytes) else { return false }
+            found.add(child.name)
+            return found.count <= expected.count
+        }
+        large.cost += found.count
+        guard found == expected else { throw .refused(.badVersion) }
+    }
+
     private mutating func holds(
         _ condition: ReadCondition, at path: RawSpan, _ identities: RawSpan
     ) throws(TreeFailure) -> Bool {

@@ -27,7 +27,7 @@ extension ZnodeTree {
             let found = unsafe try? look(
                 from: index, entry.parent, keyName: RawSpan(entry.keyName), nameHash: entry.nameHash, true)
             // A view must never make a command fail.
-            guard let found else { return views.expireAll() }
+            guard let found else { return views.expireAll(.storeFault) }
             entry.data = found.data
         }
         views.save(entry)
@@ -83,7 +83,7 @@ extension ZnodeTree {
     private mutating func enter(_ view: TreeView, toRead path: RawSpan) throws(TreeFailure) -> HiddenOwners {
         // The quota's usage at the view's zxid was never computed. Once the count is complete, a new view can read it.
         if view.isOpen, view.quotaCount?.isReached(through: path) == true {
-            views.close(view)
+            views.close(view, .quotaCount)
             try completeQuotaCount()
         }
         guard view.isOpen else { throw .refused(.viewExpired) }

@@ -42,8 +42,7 @@ struct WritesInFlight {
     private(set) var byteCount = 0
     /// The number of the engine's batch to which the connection's last command or barrier was added.
     var lastBatchNumber: UInt64 = 0
-    /// Whether the next write has already waited for a transaction with priority.
-    var hasAwaitedPriority = false
+    var priority = PriorityPause()
 
     mutating func add(byteCount added: Int) { (count, byteCount) = (count + 1, byteCount + added) }
 

@@ -18,7 +18,12 @@ struct ConnectionViews {
         let engine = gateway.engine
         if operation == .openView { return try open(gateway, into: bytes) }
         if operation == .closeView {
-            if let view = views.removeValue(forKey: try reader.int64()) { engine.read { $0.views.close(view) } }
+            let id = try reader.int64()
+            if reader.remaining > 0, try reader.boolean() {
+                let ending = engine.read { _ in views[id].map { $0.ending } ?? .connectionLost }
+                return bytes.append(bigEndian: ending?.rawValue ?? 0)
+            }
+            if let view = views.removeValue(forKey: id) { engine.read { $0.views.close(view) } }
             return
         }
         let path = try reader.requiredString()
@@ -42,8 +47,12 @@ struct ConnectionViews {
         let view = engine.read { $0.openView(until: end, byteCountMax: limits.byteCountMax) }
         let id = Int64(bitPattern: gateway.host.randomNumber())
         views[id] = view
-        bytes.append(bigEndian: id)
-        bytes.append(bigEndian: view.zxid.wireValue)
+        // A standalone server activates the version when a request needs it.
+        let version = engine.isClustered ? engine.commandVersion : engine.options.commandVersionMax
+        OpenedView(
+            id: id, zxid: view.zxid.wireValue, history: engine.identity.cluster.history,
+            checksRanges: version >= CommandVersion.sixth
+        ).encode(into: bytes)
     }
 
     mutating func closeAll(_ engine: ReplicaEngine) {

@@ -54,8 +54,9 @@ struct LocalRequest {
             return true
         }
         let identities = engine.skipsACLs ? nil : [UInt8](copying: encoded.bytes)
-        run(isPoll: true) { [xid] zxid, bytes in
-            let page = try? journal.page(request, identities: identities, through: zxid)
+        run(isPoll: true) { [xid, history = engine.identity.cluster.history] zxid, bytes in
+            var page = try? journal.page(request, identities: identities, through: zxid)
+            page?.history = history
             bytes.append(replyTo: xid, zxid: zxid, error: page == nil ? .systemError : .ok, bodyByteCount: 0)
             page?.encode(into: bytes)
             _ = bytes.endReply(at: 0)

@@ -66,11 +66,10 @@ package final class LoadControl {
             return .delivery
         }
         if engine.shouldPostpone(body) { return .poll }
-        // One holder is enough. The client's pings wait too, and a series of holders could exceed its timeout.
-        guard priority.conflicts(with: operation, body, of: connection.session),
-            !exchange(&connection.writes.hasAwaitedPriority, with: true)
+        guard priority.conflicts(with: operation, body, of: connection.session), let ticket = priority.holder?.zxid
         else { return nil }
-        return .priority
+        let (now, timeout) = (connection.gateway.now, connection.timeoutMilliseconds)
+        return connection.writes.priority.waits(for: ticket, at: now, sessionMilliseconds: timeout) ? .priority : nil
     }
 
     /// The wait of a read that may be large. Only one large read at a time has a view of the tree.
@@ -114,7 +113,7 @@ package final class LoadControl {
     func tick(at now: Int64) {
         scheduler.wake(.cleanup)
         if sample?.isValid == false { sample = nil }
-        if priority.changesHands(at: now) { scheduler.wake(.priority) }
+        if priority.changesHands(at: now) || priority.isHeld { scheduler.wake(.priority) }
         scheduleStep()
     }
 

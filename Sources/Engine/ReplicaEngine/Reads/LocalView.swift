@@ -43,6 +43,7 @@ package final class LocalView: ViewSource, Sendable {
             return try tree.withLock(body)
         } catch {
             switch error {
+            case .refused(.viewExpired): throw .expired(tree.withLock { _ in view.ending ?? .closed })
             case .refused(let code): throw .refused(code)
             case .fault(let fault): throw .fault(fault.description)
             }

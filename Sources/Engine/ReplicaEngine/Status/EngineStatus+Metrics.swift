@@ -1,5 +1,6 @@
 package import CoreTypes
 internal import DurableLog
+internal import ZnodeTree
 
 /// Status values for modules that do not import the log's types.
 extension EngineStatus {
@@ -57,6 +58,9 @@ extension EngineStatus {
     private var progressMetrics: [Metric] {
         [
             .gauge("applied_slot", appliedSlot.rawValue, "Last log slot applied."),
+            .counter("transaction_attempts", transactions.attempts, "Commits of read-write transactions attempted."),
+            .counter("transaction_conflicts", transactions.conflicts, "Attempts whose reads were out of date."),
+            .gauge("open_views", openViewCount, "Open read views, including those of transactions."),
             .gauge("checkpoint_slot", checkpointSlot.rawValue, "Log slot of the newest checkpoint."),
             .gauge("snapshot_slot", snapshotSlot.rawValue, "Log slot of the newest snapshot."),
             .counter("checkpoint_count", counters.checkpoints, "Checkpoints written."),

@@ -2,7 +2,7 @@ internal import Consensus
 package import CoreTypes
 package import DurableLog
 internal import SystemPackage
-internal import ZnodeTree
+package import ZnodeTree
 
 /// A point-in-time view of a replica's state, for status output, four-letter words and metrics.
 package struct EngineStatus: Sendable {
@@ -41,6 +41,8 @@ package struct EngineStatus: Sendable {
     package var stopReason: String?
     package var acls: ACLStatus
     package var journal = JournalStatus()
+    package var transactions: TransactionCounts
+    package var openViewCount: Int
 }
 
 extension ReplicaEngine {
@@ -62,7 +64,8 @@ extension ReplicaEngine {
                 pendingByteCount: intake.proposals.byteCount, isCongested: intake.proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
                 isVoting: isVoting, holdsLease: consensus.state.leasedSlot(at: time.now) != nil,
-                stopReason: stopReason, acls: acls, journal: journal)
+                stopReason: stopReason, acls: acls, journal: journal, transactions: tree.transactionCounts,
+                openViewCount: tree.views.openCount)
         }
     }
 }

@@ -6,46 +6,46 @@ internal import ZooKeeperWire
 
 /// The reads and writes of one attempt of `TransactionalStore.write`.
 ///
-/// Reads see the transaction's own writes. They return no Stat, because zxids and times are assigned at commit. The
+/// Reads see the transaction's own writes, except for `stat`, because zxids and times are assigned at commit. The
 /// closure may catch `noNode`, `nodeExists`, `notEmpty`, `noChildrenForEphemerals` and `badArguments`, and continue.
 /// Any other error ends the attempt, even if the closure catches it.
 ///
 /// A lock makes each read and write atomic, so the closure may pass the transaction to its child tasks.
-public final class WriteTransaction: @unchecked Sendable {
+public final class WriteTransaction: ZnodeReader, @unchecked Sendable {
     /// The data of a znode.
     public struct Content: Hashable, Sendable {
         /// The data, or nil if it is null.
         public var data: [UInt8]?
+        let origin: DataOrigin
 
         /// The data as text, or nil if the data is null or is not valid UTF-8.
         public var text: String? { data.flatMap { String(validating: $0, as: UTF8.self) } }
 
         /// Decodes the data as JSON.
         ///
-        /// - Throws: the decoder's error.
+        /// - Throws: the decoder's error, whose description names the znode.
         public func decoded<Value: Decodable>(_ type: Value.Type) throws -> Value {
-            try JSONDecoder().decode(type, from: Data(data ?? []))
+            try origin.decode(type, from: data)
         }
     }
 
     private let lock = Mutex(())
     package var draft: TransactionDraft
-    private var remote: FetchedView?
+    private let remote: FetchedView?
     private let dataByteCountMax: Int
     private var writtenByteCount = 0
     /// An error that the commit cannot validate, so the attempt must not commit.
-    package private(set) var failure: AviaryError?
+    private(set) var failure: AviaryError?
     private var hasEnded = false
 
-    package init(_ draft: consuming TransactionDraft, dataByteCountMax: Int) {
-        self.draft = draft
-        self.dataByteCountMax = dataByteCountMax
-    }
+    /// The zxid of the view, and later that of the commit.
+    var zxid: Int64
 
-    package convenience init(reading backend: any ViewBackend, dataByteCountMax: Int) {
-        let remote = FetchedView(backend)
-        self.init(TransactionDraft(remote), dataByteCountMax: dataByteCountMax)
+    package init(_ draft: consuming TransactionDraft, zxid: Int64, remote: FetchedView? = nil, dataByteCountMax: Int) {
+        self.draft = draft
+        self.zxid = zxid
         self.remote = remote
+        self.dataByteCountMax = dataByteCountMax
     }
 
     // MARK: Reads
@@ -54,7 +54,30 @@ public final class WriteTransaction: @unchecked Sendable {
     ///
     /// - Throws: `AviaryError`: `noNode`.
     public nonisolated(nonsending) func get(_ path: String) async throws(AviaryError) -> Content {
-        try await perform(path) { draft, path throws(ViewFailure) in Content(data: try draft.data(at: path)) }
+        try await perform(path) { draft, bytes throws(ViewFailure) in
+            Content(data: try draft.data(at: bytes), origin: DataOrigin(path))
+        }
+    }
+
+    /// Returns the data of a znode, or nil if the znode does not exist.
+    public nonisolated(nonsending) func find(_ path: String) async throws(AviaryError) -> ZnodeValue? {
+        try await perform(path) { draft, bytes throws(ViewFailure) in
+            try draft.exists(bytes, wantsData: true) ? ZnodeValue(path: path, data: try draft.data(at: bytes)) : nil
+        }
+    }
+
+    /// Like `find`, for several znodes. A client's reads share a round trip.
+    public nonisolated(nonsending) func find(_ paths: [String]) async throws(AviaryError) -> [ZnodeValue?] {
+        await prefetch(paths.map { Array($0.utf8) })
+        var values: [ZnodeValue?] = []
+        for path in paths { values.append(try await find(path)) }
+        return values
+    }
+
+    /// Returns the Stat that a znode had before this transaction, or nil if it did not exist. The transaction then
+    /// conflicts with any change of that Stat.
+    public nonisolated(nonsending) func stat(_ path: String) async throws(AviaryError) -> NodeStat? {
+        try await perform(path) { draft, path throws(ViewFailure) in try draft.stat(at: path).map { NodeStat($0) } }
     }
 
     /// Returns whether a znode exists.
@@ -63,7 +86,7 @@ public final class WriteTransaction: @unchecked Sendable {
     }
 
     /// Returns the names of a range of children; see `ReadView.childNames`. The transaction then conflicts with the
-    /// creation or deletion of any child, even outside the range.
+    /// creation or deletion of a child in that range. A listing that reaches its limit ends at its last name.
     ///
     /// - Throws: `AviaryError`: `noNode`.
     public nonisolated(nonsending) func childNames(
@@ -89,6 +112,7 @@ public final class WriteTransaction: @unchecked Sendable {
         guard (1...Limits.ttlMillisecondsMax).contains(ttl ?? 1) else {
             throw AviaryError(ErrorCode.badArguments, path: path, mode: mode)
         }
+        await prefetch([path, path.parentPath ?? path].map { Array($0.utf8) }, wantsData: false)
         return try await perform(path, writing: data) { draft, path throws(ViewFailure) in
             String(utf8: try draft.create(path, data, mode: mode.createMode, ttlMilliseconds: ttl, acl: ACL(access)))
         }
@@ -142,25 +166,67 @@ public final class WriteTransaction: @unchecked Sendable {
         try await perform(path) { draft, path throws(ViewFailure) in try draft.perform(.delete, at: path) }
     }
 
+    /// Deletes a znode and its descendants, of which there can be about 32,000.
+    ///
+    /// - Returns: the number of znodes deleted, which is 0 if the znode did not exist.
+    /// - Throws: `AviaryError`: `tooLarge`.
+    @discardableResult
+    public nonisolated(nonsending) func deleteTree(_ path: String) async throws(AviaryError) -> Int {
+        guard try await exists(path) else { return 0 }
+        var (paths, next) = ([path], 0)
+        while next < paths.count {
+            let parent = paths[next]
+            let children = try await childNames(of: parent, limit: Limits.multiOperationCountMax).map(
+                parent.appendingName)
+            await prefetch(children.map { Array($0.utf8) }, wantsData: false)
+            // Touching them now enforces the limit before the list grows further.
+            for child in children where try await exists(child) { paths.append(child) }
+            next += 1
+        }
+        for path in paths.reversed() { try await delete(path) }
+        return paths.count
+    }
+
     // MARK: Internals
 
-    /// Runs the closure. Its result, or its error, counts only if `draft.request` then commits.
-    package nonisolated(nonsending) func run<Value>(
-        _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
-    ) async -> Result<Value, any Error> {
-        var result: Result<Value, any Error>
-        do {
-            result = .success(try await body(self))
-        } catch {
-            result = .failure(error)
-        }
+    /// Ends the attempt. The closure's result, or its error, counts only if `draft.request` then commits.
+    func end<Value>(_ result: inout Result<Value, any Error>) {
         lock.withLock { _ in hasEnded = true }
-        // The size of a write can depend on the reads, so this error needs validation too.
-        if let error = failure, error.code == .tooLarge, draft.request.reads.count <= Limits.multiOperationCountMax {
-            (result, failure) = (.failure(error), nil)
-        }
         if case .failure = result { draft.discardWrites() }
-        return result
+        guard let error = failure, error.code == .tooLarge else { return }
+        // The size of a write can depend on the reads, so this error needs validation too.
+        draft.discardWrites()
+        if draft.operationCount <= Limits.multiOperationCountMax { (result, failure) = (.failure(error), nil) }
+    }
+
+    /// The reads and writes so far; nil after the end.
+    var request: CommitRequest? { lock.withLock { _ in hasEnded ? nil : draft.request } }
+
+    /// Has the commit validate a read that was made outside the transaction.
+    func expect(_ stat: Stat?, at path: String) {
+        lock.withLock { _ in
+            _ = try? attempt(path, 0) { draft, path throws(ViewFailure) in draft.expect(stat, at: path) }
+        }
+    }
+
+    /// Lets a client fetch znodes in one round trip. The reads that follow report any error.
+    @inline(__always)
+    nonisolated(nonsending) func prefetch(_ paths: @autoclosure () -> [[UInt8]], wantsData: Bool = true) async {
+        if let cache = remote?.cache { await cache.prefetch(paths(), wantsData: wantsData) }
+    }
+
+    /// Runs several reads and writes as one step. A client repeats the step after each read that it must fetch.
+    nonisolated(nonsending) func edit<Value: Sendable>(
+        _ path: String, writing data: [UInt8]? = nil, _ step: (inout TransactionDraft) throws -> Value
+    ) async throws -> Value {
+        try await perform(path, writing: data) { draft, _ throws(ViewFailure) -> Result<Value, any Error> in
+            do {
+                return .success(try step(&draft))
+            } catch {
+                if let failure = error as? ViewFailure { throw failure }
+                return .failure(error)
+            }
+        }.get()
     }
 
     @inline(__always)
@@ -169,15 +235,17 @@ public final class WriteTransaction: @unchecked Sendable {
         _ step: (inout TransactionDraft, [UInt8]) throws(ViewFailure) -> Value
     ) async throws(AviaryError) -> Value {
         while true {
-            let value = try lock.withLock { _ throws(AviaryError) in try attempt(path, data?.count ?? 0, step) }
+            let (value, missing) = try lock.withLock { _ throws(AviaryError) in
+                (try attempt(path, data?.count ?? 0, step), remote?.takeMissing())
+            }
             if let value { return value }
-            await fetch()
+            if let missing { await fetch(missing) }
         }
     }
 
-    private nonisolated(nonsending) func fetch() async {
+    private nonisolated(nonsending) func fetch(_ request: ViewCache.Request) async {
         do throws(AviaryError) {
-            try await remote?.fetch()
+            try await remote?.cache?.fetch(request)
         } catch {
             lock.withLock { _ in if !hasEnded { failure = error } }
         }
@@ -207,7 +275,7 @@ public final class WriteTransaction: @unchecked Sendable {
     }
 
     private func checkOperationCount(_ path: String) throws(AviaryError) {
-        let count = draft.request.reads.count + draft.request.writes.count
+        let count = draft.operationCount
         try check(count, atMost: Limits.multiOperationCountMax, "paths and writes in one transaction", path)
     }
 
@@ -216,20 +284,6 @@ public final class WriteTransaction: @unchecked Sendable {
         let error = AviaryError(.tooLarge, "\(path.short): \(count) \(unit); the limit is \(limit)")
         failure = error
         throw error
-    }
-}
-
-extension CommitRequest {
-    /// Returns the index of the read that was out of date, or nil if the transaction has committed.
-    ///
-    /// - Throws: the error of the operation that failed.
-    package func conflict(in reply: ResultBody) throws(AviaryError) -> Int? {
-        switch try? outcome(reply.bytes) {
-        case .committed: return nil
-        case .conflict(let index): return index
-        case .failed(let code, let path): throw AviaryError(code, path: String(utf8: path))
-        case nil: throw AviaryError(.system, "cannot decode the result of the transaction")
-        }
     }
 }
 

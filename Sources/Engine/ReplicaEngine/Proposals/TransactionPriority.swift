@@ -1,25 +1,24 @@
-internal import CoreTypes
-internal import ReplicaEngine
-internal import ZnodeTree
-internal import ZooKeeperWire
+package import CoreTypes
+package import ZnodeTree
+package import ZooKeeperWire
 
 /// Finds the writes that would make the transaction with priority conflict again.
 ///
 /// `TicketQueue` limits how long, and how often, a transaction has priority.
-final class TransactionPriority {
+package final class TransactionPriority {
     private let engine: ReplicaEngine
     @safe @exclusivity(unchecked) private var tickets: [PriorityTicket] = []
     @safe @exclusivity(unchecked) private var readZxid: Int64 = 0
     private var queue = TicketQueue()
-    @safe @exclusivity(unchecked) private var holder: PriorityTicket?
-    private var claim = TicketClaim()
+    @safe @exclusivity(unchecked) package private(set) var holder: PriorityTicket?
+    package private(set) var claim = TicketClaim()
 
-    init(_ engine: ReplicaEngine) { self.engine = engine }
+    package init(_ engine: ReplicaEngine) { self.engine = engine }
 
-    var isHeld: Bool { holder != nil }
+    package var isHeld: Bool { holder != nil }
 
     /// Follows the tickets in the tree. Call it after writes were applied, and periodically.
-    func changesHands(at now: Int64) -> Bool {
+    package func changesHands(at now: Int64) -> Bool {
         if exchange(&readZxid, with: engine.appliedWireZxid) != readZxid { tickets = engine.read(PriorityTicket.all) }
         return (isHeld || !tickets.isEmpty) && updateHolder(at: now)
     }
@@ -33,7 +32,7 @@ final class TransactionPriority {
         return true
     }
 
-    func conflicts(with operation: OpCode, _ body: RawSpan, of session: SessionID) -> Bool {
+    package func conflicts(with operation: OpCode, _ body: RawSpan, of session: SessionID) -> Bool {
         guard let holder, holder.session != session, operation.isWrite else { return false }
         return claim.conflicts(with: operation, body)
     }

@@ -1,0 +1,64 @@
+import BenchmarkSupport
+import CSQLite
+import Synchronization
+
+/// A SQLite database in WAL mode with `synchronous=FULL`. SQLite allows one writer at a time, so tasks share one connection
+/// and its prepared statements under a mutex.
+final class SQLiteConnection: @unchecked Sendable {
+    static var version: String { String(cString: sqlite3_libversion()) }
+
+    private let mutex = Mutex(())
+    private var connection: OpaquePointer?
+    /// A statement is identified by its index. The first two begin and commit a transaction.
+    private var prepared: [OpaquePointer?] = []
+
+    init(path: String, schema: String) throws {
+        try check(sqlite3_open(path, &connection))
+        let settings = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -65536;"
+        try check(sqlite3_exec(connection, settings + schema, nil, nil, nil))
+        _ = try (prepare("BEGIN IMMEDIATE"), prepare("COMMIT"))
+    }
+
+    func prepare(_ statement: String) throws -> Int {
+        var handle: OpaquePointer?
+        try check(sqlite3_prepare_v2(connection, statement, -1, &handle, nil))
+        prepared.append(handle)
+        return prepared.count - 1
+    }
+
+    func close() throws {
+        for statement in prepared { sqlite3_finalize(statement) }
+        try check(sqlite3_close(connection))
+    }
+
+    func locked<Value: Sendable>(_ body: () throws -> Value) throws -> Value { try mutex.withLock { _ in try body() } }
+
+    func transaction(_ body: () throws -> Void) throws {
+        try locked {
+            try run(0)
+            try body()
+            try run(1)
+        }
+    }
+
+    /// Returns the first column of the first row, if any.
+    @discardableResult
+    func run(_ statement: Int, _ key: String? = nil, _ value: [UInt8]? = nil, _ number: Int? = nil) throws -> [UInt8] {
+        let handle = prepared[statement]
+        defer { sqlite3_reset(handle) }
+        let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
+        if let key { try check(sqlite3_bind_text(handle, 1, key, -1, transient)) }
+        if let value { try check(sqlite3_bind_blob(handle, 2, value, Int32(value.count), transient)) }
+        if let number { try check(sqlite3_bind_int64(handle, 3, Int64(number))) }
+        let status = sqlite3_step(handle)
+        try check(status)
+        guard status == SQLITE_ROW else { return [] }
+        return Array(
+            UnsafeRawBufferPointer(start: sqlite3_column_blob(handle, 0), count: Int(sqlite3_column_bytes(handle, 0))))
+    }
+
+    private func check(_ status: Int32) throws {
+        guard status != SQLITE_OK, status != SQLITE_ROW, status != SQLITE_DONE else { return }
+        throw BenchmarkError("SQLite failed: \(String(cString: sqlite3_errmsg(connection)))")
+    }
+}

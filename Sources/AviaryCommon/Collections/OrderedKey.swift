@@ -1,0 +1,140 @@
+public import FoundationEssentials
+
+/// A type whose values can be the keys of a ``RecordCollection`` or a ``RecordIndex``.
+///
+/// Integers, `String`, `Bool`, `UUID`, `Date` and ``KeyTuple`` conform. Another type conforms by returning the encoding of
+/// one of those. A `RawRepresentable` type needs no code.
+public protocol OrderedKey: Sendable {
+    /// The key as a znode name. It must never change for stored keys.
+    var encodedKey: EncodedKey { get }
+}
+
+/// A znode name that sorts like the key that it stands for. See the article *CollectionFormat*.
+public struct EncodedKey: Hashable, Sendable {
+    /// Sorts before every other byte of an encoding.
+    static let separator = UInt8(ascii: "#")
+
+    var bytes: [UInt8]
+
+    /// The name of the znode.
+    public var name: String { String(utf8: bytes) }
+
+    init(bytes: [UInt8]) { self.bytes = bytes }
+
+    fileprivate init(magnitude: UInt64, isNegative: Bool) {
+        let digits = String(magnitude).utf8
+        let (length, nines) = (UInt8(digits.count - 1), UInt8(ascii: "0") + UInt8(ascii: "9"))
+        bytes = []
+        bytes.reserveCapacity(digits.count + 1)
+        bytes.append(isNegative ? UInt8(ascii: "Z") - length : UInt8(ascii: "a") + length)
+        for digit in digits { bytes.append(isNegative ? nines - digit : digit) }
+    }
+
+    func followed(by next: EncodedKey) -> EncodedKey { EncodedKey(bytes: bytes + [Self.separator] + next.bytes) }
+}
+
+/// A key of several parts, ordered by the first part, then the second, and so on.
+public struct KeyTuple<First: OrderedKey, each Rest: OrderedKey>: OrderedKey {
+    /// The encodings of the parts, joined.
+    public let encodedKey: EncodedKey
+
+    /// Creates a key from its parts.
+    public init(_ first: First, _ rest: repeat each Rest) {
+        var key = first.encodedKey
+        for part in repeat each rest { key = key.followed(by: part.encodedKey) }
+        encodedKey = key
+    }
+}
+
+extension OrderedKey where Self: RawRepresentable, RawValue: OrderedKey {
+    /// The encoding of the raw value.
+    public var encodedKey: EncodedKey { rawValue.encodedKey }
+}
+
+extension Int64: OrderedKey {
+    /// A letter for the sign and the length, and then the digits. All integer types have the same encoding.
+    public var encodedKey: EncodedKey { EncodedKey(magnitude: magnitude, isNegative: self < 0) }
+}
+
+extension UInt64: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { EncodedKey(magnitude: self, isNegative: false) }
+}
+
+extension Int: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { Int64(self).encodedKey }
+}
+
+extension Int32: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { Int64(self).encodedKey }
+}
+
+extension Int16: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { Int64(self).encodedKey }
+}
+
+extension Int8: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { Int64(self).encodedKey }
+}
+
+extension UInt: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { UInt64(self).encodedKey }
+}
+
+extension UInt32: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { UInt64(self).encodedKey }
+}
+
+extension UInt16: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { UInt64(self).encodedKey }
+}
+
+extension UInt8: OrderedKey {
+    /// The same encoding as that of `Int64`.
+    public var encodedKey: EncodedKey { UInt64(self).encodedKey }
+}
+
+extension Bool: OrderedKey {
+    /// `false` or `true`.
+    public var encodedKey: EncodedKey { description.encodedKey }
+}
+
+extension String: OrderedKey {
+    /// The escaped text. Keys compare by their UTF-8 bytes, without Unicode normalization.
+    public var encodedKey: EncodedKey {
+        func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10) }
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(utf8.count)
+        for byte in utf8 {
+            switch byte {
+            case UInt8(ascii: "/"): bytes += ".~~".utf8
+            case ...UInt8(ascii: "%"): bytes += [UInt8(ascii: "%"), digit(byte >> 4), digit(byte & 15)]
+            case UInt8(ascii: "~")...: bytes += [UInt8(ascii: "~"), digit(byte >> 4), digit(byte & 15)]
+            default: bytes.append(byte)
+            }
+        }
+        if bytes.count <= 2, bytes.allSatisfy({ $0 == UInt8(ascii: ".") }) { bytes.append(UInt8(ascii: "$")) }
+        return EncodedKey(bytes: bytes)
+    }
+}
+
+extension UUID: OrderedKey {
+    /// The usual text, in upper case.
+    public var encodedKey: EncodedKey { EncodedKey(bytes: Array(uuidString.utf8)) }
+}
+
+extension Date: OrderedKey {
+    /// Sixteen hexadecimal digits, which keep the full precision.
+    public var encodedKey: EncodedKey {
+        let seconds = timeIntervalSinceReferenceDate
+        let bits = seconds < 0 ? ~seconds.bitPattern : seconds.bitPattern | 1 << 63
+        return EncodedKey(bytes: Array(bits.paddedHexadecimal.utf8))
+    }
+}

@@ -1,0 +1,127 @@
+internal import CoreTypes
+internal import Synchronization
+internal import ZnodeTransactions
+internal import ZooKeeperWire
+
+/// The task-local marker of a transaction's closure. It catches the calls that use the store directly, instead of the
+/// transaction. It applies to one store, and is inert once the closure has ended.
+package final class OpenAttempt: Sendable {
+    /// The part of a znode that a direct read has revealed.
+    package enum Aspect { case all, children, access }
+
+    private struct State {
+        var transaction: WriteTransaction?
+        var writes: [OutsideWrite] = []
+        var hasDirectReads = false
+    }
+
+    @TaskLocal static var innermost: OpenAttempt?
+
+    private let scheduler: TransactionScheduler
+    private let outer = OpenAttempt.innermost?.firstOpen { _ in true }
+    private let task = OpenAttempt.currentTask
+    private let state: Mutex<State>
+
+    private static let writeCountMax = 1_024
+    private static var currentTask: Int { withUnsafeCurrentTask { $0?.hashValue ?? 0 } }
+
+    init(_ transaction: WriteTransaction, of scheduler: TransactionScheduler) {
+        self.scheduler = scheduler
+        state = Mutex(State(transaction: transaction))
+    }
+
+    static func current(of scheduler: TransactionScheduler) -> OpenAttempt? {
+        innermost?.firstOpen { $0.scheduler === scheduler }
+    }
+
+    private func firstOpen(where matches: (OpenAttempt) -> Bool) -> OpenAttempt? {
+        matches(self) && transaction != nil ? self : outer?.firstOpen(where: matches)
+    }
+
+    private var transaction: WriteTransaction? { state.withLock { $0.transaction } }
+
+    func end() { state.withLock { $0.transaction = nil } }
+
+    /// Runs the library's own reads, which reveal nothing to the closure.
+    package static func ignoring<Value>(
+        _ body: () async throws(AviaryError) -> Value
+    ) async throws(AviaryError) -> Value {
+        guard innermost != nil else { return try await body() }
+        return try await $innermost.withValue(nil) { () -> Result<Value, AviaryError> in
+            do throws(AviaryError) { return .success(try await body()) } catch { return .failure(error) }
+        }.get()
+    }
+
+    /// Has the commit validate a direct read.
+    ///
+    /// - Parameter stat: nil if the znode was absent. It must not be newer than what the read returned.
+    package func noteRead(_ aspect: Aspect = .all, of path: String, _ stat: NodeStat?) {
+        // A server synthesizes these replies, so the tree cannot validate them.
+        if path == "/zookeeper/config" || stat?.createdZxid == 0 && path.hasPrefix("/keeper/") { return }
+        state.withLock { $0.hasDirectReads = true }
+        transaction?.expect(stat.map { Stat(aspect, of: $0) }, at: path)
+    }
+
+    func admit(_ operation: OpCode, _ body: ByteBuilder, to store: any CoordinationStore) async throws(AviaryError) {
+        guard let request = transaction?.request?.rooted(at: scheduler.root) else { return }
+        let writes = OutsideWrite.all(in: operation, body.bytes)
+        for write in writes {
+            guard let read = write.invalidatedPath(in: request) else { continue }
+            let path = scheduler.clientPath(write.path)
+            // A write that fails invalidates nothing.
+            if let needsZnode = write.needsZnode, try await store.existsUnvalidated(path) != needsZnode { continue }
+            return try await refuse(
+                """
+                \(path.short): not written, because the enclosing transaction has read \(scheduler.clientPath(read).short) \
+                and could never commit; write through the transaction instead
+                """)
+        }
+        state.withLock { $0.writes += writes.prefix(Self.writeCountMax - $0.writes.count) }
+    }
+
+    /// Whether a direct write has caused a conflict, because the transaction read the path only afterwards.
+    func hasInvalidated(_ path: [UInt8], in request: CommitRequest) -> Bool {
+        state.withLock { state in
+            var request = request
+            // Unlike the view, a later direct read has seen the write.
+            if state.hasDirectReads { request.stats = [] }
+            return state.writes.contains { $0.invalidatedPath(in: request) == path }
+        }
+    }
+
+    /// Throws `badArguments`, unless the caller is another task and the closure ends within a second. An unstructured task
+    /// inherits the marker although the closure does not wait for it.
+    func refuse(_ message: String) async throws(AviaryError) {
+        let deadline = ContinuousClock.now + .seconds(task == Self.currentTask ? 0 : 1)
+        while transaction != nil {
+            guard .now < deadline else { throw AviaryError(.badArguments, message) }
+            guard !Task.isCancelled, !CallLimit.isOver else { throw CallLimit.error("a write inside a transaction") }
+            try? await Task.sleep(for: .milliseconds(5))
+        }
+    }
+}
+
+extension Stat {
+    /// The fields that determine an aspect. All others are -1, which matches any value.
+    fileprivate init(_ aspect: OpenAttempt.Aspect, of stat: NodeStat) {
+        self.init()
+        (ctime, mtime, version, cversion, ephemeralOwner, dataLength, numChildren) = (-1, -1, -1, -1, -1, -1, -1)
+        czxid = stat.createdZxid
+        mzxid = aspect == .all ? stat.modifiedZxid : -1
+        pzxid = aspect == .access ? -1 : stat.childrenZxid
+        aversion = aspect == .children ? -1 : stat.accessVersion
+    }
+}
+
+/// Reads that an enclosing transaction does not validate. See `OpenAttempt.ignoring`.
+extension CoordinationStore {
+    package func statUnvalidated(_ path: String) async throws(AviaryError) -> NodeStat? {
+        try await OpenAttempt.ignoring { () throws(AviaryError) in try await exists(path) }
+    }
+
+    func existsUnvalidated(_ path: String) async throws(AviaryError) -> Bool { try await statUnvalidated(path) != nil }
+
+    func getUnvalidated(_ path: String) async throws(AviaryError) -> Znode {
+        try await OpenAttempt.ignoring { () throws(AviaryError) in try await get(path) }
+    }
+}

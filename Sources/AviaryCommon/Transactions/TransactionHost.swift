@@ -1,0 +1,35 @@
+package import CoreTypes
+package import ZooKeeperWire
+
+/// What transactions need from an embedded store or a client.
+package protocol TransactionHost: AnyObject, Sendable {
+    func makeAttempt() throws(AviaryError) -> any AttemptBackend
+    /// Submits a write without waiting for it. Neither the chroot nor priority applies.
+    func post(_ operation: OpCode, _ body: [UInt8])
+    func sync() async throws(AviaryError)
+}
+
+/// The view and the commit of one attempt. Only an attempt that holds the `TransactionLock` may use its host's pipeline.
+package protocol AttemptBackend: AnyObject {
+    /// Whether the view has every acknowledged write, so that reads alone need no validation.
+    var isViewCurrent: Bool { get }
+
+    /// Opens a view that has all writes that the host had completed before `makeAttempt`.
+    ///
+    /// - Parameter awaitsCommits: whether the view must also have the commits in flight.
+    func begin(isInTurn: Bool, awaitsCommits: Bool) async throws(AviaryError) -> WriteTransaction
+    func closeView()
+    /// Submits a multi, and returns its reply. Unless `turn` is nil, this ends it as soon as the multi is queued.
+    func commit(
+        _ transaction: WriteTransaction, as body: ByteBuilder, isReadOnly: Bool, turn: TransactionTurn?
+    ) async throws(AviaryError) -> (reply: ResultBody, zxid: Int64)
+}
+
+/// The ownership of a `TransactionLock`.
+package struct TransactionTurn: Sendable {
+    let lock: TransactionLock
+
+    package var hasSuccessor: Bool { lock.hasWaiters }
+
+    package func end() { lock.unlock() }
+}

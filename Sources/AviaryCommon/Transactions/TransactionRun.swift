@@ -1,0 +1,158 @@
+internal import CoreTypes
+internal import ZnodeTransactions
+internal import ZooKeeperWire
+
+/// The attempts of one call of `write`.
+///
+/// Invariant: whenever the caller's actor must run, the lock is either lent or not held.
+// Only one task uses it, on one thread at a time.
+final class TransactionRun: @unchecked Sendable {
+    private let scheduler: TransactionScheduler
+    private let host: any TransactionHost
+    private let options: TransactionOptions
+    private let actor: ObjectIdentifier?
+
+    private var backend: (any AttemptBackend)?
+    private var loan: Int?
+    /// When the closure began, if its conflict would lead to priority.
+    private var start: Duration?
+    private var isRetry = false
+    private var awaitsCommits = false
+    private var expiries = ViewExpiries()
+    private var conflictCount = 0
+    private var recentConflicts: [[UInt8]] = []
+    private var hasConflictedWithItself = false
+    private var priority: PriorityRequest?
+
+    /// After this many conflicts, a transaction waits for its predecessors. They may fail in a way that the pipeline cannot
+    /// predict, for example on a quota.
+    private static let drainConflictCount = 8
+    private static let recentConflictCountMax = 256
+    private static let epoch = ContinuousClock.now
+
+    init(
+        _ scheduler: TransactionScheduler, _ host: any TransactionHost, _ options: TransactionOptions,
+        actor: ObjectIdentifier?
+    ) {
+        (self.scheduler, self.host, self.options, self.actor) = (scheduler, host, options, actor)
+    }
+
+    @inline(never)
+    private static var now: Duration { epoch.duration(to: .now) }
+
+    /// Starts an attempt. Returns nil if the caller must call this again.
+    func begin() async throws(AviaryError) -> WriteTransaction? {
+        if CallLimit.isSet && CallLimit.isOver || isRetry && Task.isCancelled { throw CallLimit.error("transaction") }
+        let (backend, lock, isInTurn) = (try host.makeAttempt(), scheduler.lock, options.turnMilliseconds > 0)
+        if isInTurn, try await !lock.lock(for: actor) { return nil }
+        let transaction: WriteTransaction
+        do throws(AviaryError) {
+            transaction = try await backend.begin(isInTurn: isInTurn, awaitsCommits: awaitsCommits)
+        } catch {
+            if isInTurn { lock.unlock() }
+            throw error
+        }
+        (self.backend, isRetry) = (backend, true)
+        if conflictCount + 1 >= TicketQueue.conflictCount { start = Self.now }
+        if isInTurn {
+            loan = lock.lend(to: actor, milliseconds: min(options.turnMilliseconds, scheduler.viewLifetimeMilliseconds))
+        }
+        return transaction
+    }
+
+    /// Commits the attempt after its closure has ended. Returns false if the closure must run again.
+    func commit(_ transaction: WriteTransaction, _ attempt: OpenAttempt) async throws -> Bool {
+        guard let backend = backend.take() else { return false }
+        let keepsTurn = loan.take().map(scheduler.lock.reclaim) ?? false
+        var turn = keepsTurn ? TransactionTurn(lock: scheduler.lock) : nil
+        defer { turn?.end() }
+        backend.closeView()
+        let duration = start.map { Self.now - $0 }
+        guard try mayCommit(transaction) else { return false }
+        var request = transaction.draft.request.rooted(at: scheduler.root)
+        let isSpeculative = transaction.draft.isSpeculative
+        if request.writes.isEmpty, request.stats.isEmpty, backend.isViewCurrent, !isSpeculative { return true }
+        let body = ByteBuilder(capacity: 1_024)
+        let sizeError = encode(request, into: body)
+        if sizeError != nil {
+            // A commit includes the uncommitted data that it has read. It may fit once its predecessors have committed.
+            if isSpeculative, !exchange(&awaitsCommits, with: true) { return false }
+            // The size of the writes can depend on the reads, so this error needs validation too.
+            transaction.draft.discardWrites()
+            request.writes = []
+            if let error = encode(request, into: body) { throw error }
+        }
+        let writer: WritePriority.Writer = priority?.hasTicket == true ? .holder : keepsTurn ? .inTurn : .other
+        if let pause = scheduler.priority.pause(for: .multi, body, by: writer) {
+            turn.take()?.end()
+            _ = await pause.value()
+        }
+        if CallLimit.isSet, CallLimit.isOver { throw CallLimit.error("transaction") }
+        let (reply, zxid) = try await backend.commit(
+            transaction, as: body, isReadOnly: request.writes.isEmpty, turn: turn.take())
+        guard let path = try conflict(of: request, in: reply) else {
+            if let sizeError { throw sizeError }
+            transaction.zxid = zxid
+            return true
+        }
+        try countConflict(at: path, isOwn: attempt.hasInvalidated(path, in: request))
+        guard let duration else { return false }
+        priority = priority ?? PriorityRequest(scheduler.priority, host)
+        await priority?.update(
+            claiming: request.claim(conflicts: recentConflicts), conflict: path, duration: duration,
+            keepsTurn: keepsTurn)
+        return false
+    }
+
+    func end() { priority?.end() }
+
+    private func mayCommit(_ transaction: WriteTransaction) throws -> Bool {
+        if transaction.failure?.code == .conflict || transaction.draft.expectsOutdatedStat {
+            awaitsCommits = true
+            return false
+        }
+        if let failure = transaction.failure { try expiries.tolerate(failure) }
+        return transaction.failure == nil
+    }
+
+    /// Returns an error if the request is too large.
+    private func encode(_ request: CommitRequest, into body: ByteBuilder) -> AviaryError? {
+        body.removeAll()
+        request.encode(into: body)
+        let limit = scheduler.commitByteCountMax
+        guard body.count > limit else { return nil }
+        return AviaryError(.tooLarge, "transaction: a commit of \(body.count) bytes; the limit is \(limit)")
+    }
+
+    private func conflict(of request: CommitRequest, in reply: ResultBody) throws(AviaryError) -> [UInt8]? {
+        switch try? request.outcome(reply.bytes) {
+        case .committed: return nil
+        case .conflict(let path): return path
+        case .failed(let code, let path): throw AviaryError(code, path: scheduler.clientPath(path))
+        case nil: throw AviaryError(.system, "cannot decode the result of the transaction")
+        }
+    }
+
+    private func countConflict(at path: [UInt8], isOwn: Bool) throws(AviaryError) {
+        conflictCount += 1
+        recentConflicts = recentConflicts.suffix(Self.recentConflictCountMax - 1) + [path]
+        if conflictCount >= Self.drainConflictCount { awaitsCommits = true }
+        let name = scheduler.clientPath(path).short
+        // An idempotent write conflicts only once.
+        if isOwn, exchange(&hasConflictedWithItself, with: true) {
+            throw AviaryError(
+                .badArguments,
+                """
+                \(name): the transaction cannot commit, because its closure changes this znode directly and then reads \
+                it; the direct writes were applied; write through the transaction instead
+                """)
+        }
+        guard let limit = options.retryLimit, conflictCount > limit else { return }
+        throw AviaryError(
+            .conflict,
+            """
+            \(name): the transaction was not applied, because another writer changed this znode or its children, and \
+            the retry limit of \(limit) is reached; try again, or shorten the closure
+            """)
+    }
+}
