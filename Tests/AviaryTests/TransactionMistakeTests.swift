@@ -79,6 +79,20 @@ struct TransactionMistakeTests {
         }
     }
 
+    @Test("a direct write that fails is not blamed for the conflicts of other writers", arguments: both)
+    func failedDirectWrite(deployment: Deployment) async throws {
+        try await deployment.run { store, other in
+            try await store.put("/q/0", "")
+            try await store.write { transaction in
+                try await store.createIfMissing("/q/0")
+                let count = try await transaction.childNames(of: "/q").count
+                if count < 3 { try await elsewhere { try await other.create("/q/\(count)") } }
+                try await transaction.create("/count", "\(count)")
+            }
+            #expect(try await store.get("/count").text == "3")
+        }
+    }
+
     @Test("a nested transaction throws, unless it is on another store or outlives the closure", arguments: both)
     func nesting(deployment: Deployment) async throws {
         try await deployment.run { store, _ in

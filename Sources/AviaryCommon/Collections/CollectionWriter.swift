@@ -92,12 +92,12 @@ struct CollectionWriter {
         }
         var missing: [[UInt8]] = []
         for path in sequence(first: layout.records.path, next: \.parentPath) {
-            guard try !draft.exists(Array(path.utf8)) else { break }
+            if try draft.exists(Array(path.utf8)) { break }
             missing.insert(Array(path.utf8), at: 0)
         }
         for path in [Array(layout.path.utf8)] + layout.entries.map(\.bytes) { _ = try draft.exists(path) }
         let isEmpty =
-            try !missing.isEmpty || draft.childNames(of: layout.records.bytes, in: ChildRange(limit: 1)).isEmpty
+            try missing.count > 0 || draft.childNames(of: layout.records.bytes, in: ChildRange(limit: 1)).isEmpty
         let catalog = IndexCatalog(ready: isEmpty ? layout.indexes : [])
         for path in missing {
             let isAncestor = path.count < layout.path.utf8.count

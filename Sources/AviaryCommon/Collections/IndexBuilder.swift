@@ -68,7 +68,7 @@ struct IndexBuilder {
         await transaction.prefetch(entries.compactMap { $0 })
         for (record, (key, entry)) in zip(records, zip(keys, entries)) {
             try await transaction.edit(record.path) { draft in
-                guard try !draft.isEphemeral(Array(record.path.utf8)) else {
+                if try draft.isEphemeral(Array(record.path.utf8)) {
                     throw AviaryError(
                         .badArguments, "\(record.path.short): an ephemeral record cannot be indexed; call dropIndex")
                 }

@@ -65,11 +65,15 @@ package final class OpenAttempt: Sendable {
     func admit(_ operation: OpCode, _ body: ByteBuilder, to store: any CoordinationStore) async throws(AviaryError) {
         guard let request = transaction?.request?.rooted(at: scheduler.root) else { return }
         let writes = OutsideWrite.all(in: operation, body.bytes)
+        // A write that fails invalidates nothing. `put` and `createIfMissing` make such writes.
+        if let first = writes.first, let needsZnode = first.needsZnode,
+            (try? await store.existsUnvalidated(scheduler.clientPath(first.path))) == !needsZnode
+        {
+            return
+        }
         for write in writes {
             guard let read = write.invalidatedPath(in: request) else { continue }
             let path = scheduler.clientPath(write.path)
-            // A write that fails invalidates nothing.
-            if let needsZnode = write.needsZnode, try await store.existsUnvalidated(path) != needsZnode { continue }
             return try await refuse(
                 """
                 \(path.short): not written, because the enclosing transaction has read \(scheduler.clientPath(read).short) \
