@@ -26,6 +26,9 @@ extension MetadataStore: TransactionalStore {
     /// The closure runs again if another writer changed something that it read, so it must have no side effects. The
     /// closures of one store take turns, and their commits share syncs. See ``TransactionOptions``.
     ///
+    /// Inside the closure, use the transaction, and do not wait for other work. A direct read of the store is validated at
+    /// commit. A direct write that changes what the closure has read throws `badArguments`, as does a nested `write`.
+    ///
     /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `commit`.
     @discardableResult
     public nonisolated(nonsending) func write<Value>(

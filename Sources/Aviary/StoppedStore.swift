@@ -78,7 +78,7 @@ public final class StoppedStore: Sendable {
             }
             guard body(next, stat) else { return }
             let prefix = next == "/" ? "/" : next + "/"
-            waiting += names.reversed().map { prefix + String(decoding: $0, as: UTF8.self) }
+            waiting += names.sorted { $1.precedes($0) }.map { prefix + String(decoding: $0, as: UTF8.self) }
         }
     }
 

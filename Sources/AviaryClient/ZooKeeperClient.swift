@@ -226,7 +226,12 @@ public final class ZooKeeperClient: Sendable {
     ///
     /// - Throws: the same errors as `get`.
     public func access(of path: String) async throws(AviaryError) -> [AccessRule] {
-        try await noteRead(.access, of: path)
+        do throws(AviaryError) {
+            try await noteRead(.access, of: path)
+        } catch {
+            // The admin permission allows this read, but not its validation.
+            guard error.code == .notAuthorized else { throw error }
+        }
         let body = try await read(.getACL, path, watch: nil)
         return try body.decode(path) { reader throws(JuteError) in
             try ACL(from: &reader).entries.map { AccessRule($0) }

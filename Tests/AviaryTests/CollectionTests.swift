@@ -25,7 +25,7 @@ struct CollectionTests {
                 try await User.all.insert(User(id: 42, email: "ada@example.com", city: "London"), in: transaction)
             }
             let ada = try await store.read { try await User.all.find("ada@example.com", by: User.byEmail, in: $0) }
-            let londoners = store.observe { try await User.all.records(.equal(to: "London"), by: User.byCity, in: $0) }
+            let updates = store.observe { try await User.all.records(.equal(to: "London"), by: User.byCity, in: $0) }
             // use: end
             let stored = try await store.openView().walk("/users").reduce(into: [String]()) {
                 $0.append("\($1.path) \($1.znode.text ?? "")")
@@ -37,7 +37,7 @@ struct CollectionTests {
                 "/users/records ", #"/users/records/b42 {"city":"London","email":"ada@example.com","id":42}"#,
             ]
             #expect(stored == golden)
-            var values = londoners.makeAsyncIterator()
+            var values = updates.makeAsyncIterator()
             #expect(try await values.next()?.first == ada && ada?.id == 42)
             try await store.write { try await User.all.put(User(id: 42, email: "ada@example.com"), in: $0) }
             #expect(try await values.next() == [])
@@ -91,8 +91,12 @@ struct CollectionTests {
                 try await store.read { try await indexed.find("0", by: User.byEmail, in: $0) }
             }
             try await store.write { try await indexed.delete(300, in: $0) }
+            // The build does not visit records that were appended after it began.
+            try await store.write {
+                for id in 400..<410 { try await indexed.put(User(id: id, email: "\(id)"), in: $0) }
+            }
             try await indexed.buildIndexes(in: other) { #expect($0 == "email" && $1 == 44) }
-            #expect(try await indexed.records(by: User.byEmail, in: other.openView()).count == 300)
+            #expect(try await indexed.records(by: User.byEmail, in: other.openView()).count == 310)
             try await plain.dropIndex(named: "email", in: store)
             try await store.write { try await plain.delete(0, in: $0) }
             #expect(try await store.childNames(of: "/users/indexes", limit: 1) == [])
@@ -111,6 +115,26 @@ struct CollectionTests {
         }
     }
 
+    private struct Lowercased: Codable {
+        var text: String
+
+        init(_ text: String) { self.text = text }
+        init(from decoder: any Decoder) throws { text = try String(from: decoder) }
+        func encode(to encoder: any Encoder) throws { try text.lowercased().encode(to: encoder) }
+    }
+
+    @Test("a record that changes in its encoding leaves no orphaned entry")
+    func lossyEncoding() async throws {
+        let index = RecordIndex("text", key: \Lowercased.text)
+        let words = RecordCollection("/words", key: \Lowercased.text).indexed(by: index)
+        try await Deployment.withStore { store in
+            try await store.write { try await words.insert(Lowercased("A"), in: $0) }
+            #expect(try await words.records(by: index, in: store.openView()).count == 1)
+            try await store.write { try await words.delete("a", in: $0) }
+            #expect(try store.childNames(of: "/words/indexes/text", limit: 1) == [])
+        }
+    }
+
     @Test("the ACL protects records and index keys")
     func access() async throws {
         let rules = [AccessRule(.all, scheme: "digest", identity: "a:b")]
@@ -118,6 +142,8 @@ struct CollectionTests {
         }.indexed(by: User.byEmail)
         try await Deployment.withStore { store in
             try await store.write { try await closed.put(User(id: 1, email: "a"), in: $0) }
+            let unprotected = RecordCollection("/app/users", key: \User.id).indexed(by: User.byCity)
+            await expectError(.invalidAccess) { try await unprotected.buildIndexes(in: store) }
             for try await entry in try store.openView().walk("/app") {
                 #expect(try store.access(of: entry.path) == (entry.path == "/app" ? [.open] : rules))
             }

@@ -71,5 +71,5 @@ func inParallel(_ count: Int, _ body: @escaping @Sendable (Int) async throws -> 
 
 extension TransactionOptions {
     /// Keeps the turn even on a slow machine.
-    static let patient = TransactionOptions(turnMilliseconds: .max)
+    static let patient = TransactionOptions(lockMilliseconds: .max)
 }

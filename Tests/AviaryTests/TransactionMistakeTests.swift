@@ -93,15 +93,68 @@ struct TransactionMistakeTests {
         }
     }
 
-    @Test("a nested transaction throws, unless it is on another store or outlives the closure", arguments: both)
+    @Test("a direct write does not repeat forever before a read of an older view", arguments: both, [false, true])
+    func writeBeforeRead(deployment: Deployment, usesView: Bool) async throws {
+        try await deployment.run { store, _ in
+            for path in ["/config", "/n"] { try await store.put(path, "0") }
+            await expectError(.badArguments, saying: "/n") {
+                try await store.write(TransactionOptions(retryLimit: 5)) { transaction in
+                    let view = try await store.openView()
+                    _ = try await (store.get("/config"), ZnodeCounter(store, "/n").add())
+                    _ = try await usesView ? view.stat("/n") : transaction.stat("/n")
+                }
+            }
+        }
+    }
+
+    @Test("a closure that is too slow for priority commits beside its store's other transactions", arguments: both)
+    func verySlowClosure(deployment: Deployment) async throws {
+        try await deployment.run { store, _ in
+            try await store.put("/n", "0")
+            let (stops, writes, attempts) = (Count(), Count(), Count())
+            async let writer: Void = inParallel(1) { _ in
+                while stops.value == 0 {
+                    try await store.write { try await $0.set("/n", "\(writes.value + 1)") }
+                    writes.add()
+                }
+            }
+            defer { stops.add() }
+            try await store.write(TransactionOptions(retryLimit: 2)) { transaction in
+                attempts.add()
+                try await transaction.put("/copy", transaction.get("/n").data)
+                let (count, end) = (writes.value + 3, ContinuousClock.now + .milliseconds(3_100))
+                while attempts.value == 1 ? writes.value < count : .now < end {
+                    try await elsewhere { try await store.write { try await $0.put("/unrelated", "") } }
+                }
+            }
+            stops.add()
+            try await writer
+            #expect(attempts.value > 1)
+        }
+    }
+
+    @Test("a client with only the admin permission reads an ACL inside a closure")
+    func adminOnly() async throws {
+        try await Deployment.remote.run { store, _ in
+            let rules = [AccessRule(.admin, scheme: "world", identity: "anyone")]
+            try await store.create("/a", [], mode: .persistent, access: rules)
+            let found = try await store.write { _ in try await store.access(of: "/a") }
+            #expect(found == rules)
+        }
+    }
+
+    @Test("another task's nested transaction commits, unless it invalidates the outer one", arguments: both)
     func nesting(deployment: Deployment) async throws {
         try await deployment.run { store, _ in
-            await expectError(.badArguments, saying: "nested") {
-                try await store.write { _ in
+            await expectError(.badArguments, saying: "/inner") {
+                try await store.write { transaction in
+                    _ = try await transaction.exists("/inner")
+                    _ = try await Task { try await store.write { try await $0.create("/unrelated") } }.value
                     async let inner = store.write { try await $0.create("/inner") }
                     return try await inner
                 }
             }
+            #expect(try await store.exists("/unrelated") != nil)
             let later = try await store.write { _ in
                 try await Deployment.withStore { second in
                     try await second.write { _ in await expectError(.badArguments) { try await store.write { _ in } } }

@@ -112,7 +112,7 @@ struct ZnodeReaderTests {
             }
             try await client.sync()
             let after = try await store.status()
-            #expect(after.syncCount - before.syncCount < 480 && (overlaps.value > 0) == (options == .concurrent))
+            #expect(after.syncCount - before.syncCount < 320 && (overlaps.value > 0) == (options == .concurrent))
             #expect(try store.get("/63").text == "10" && begun.value == 640)
         }
     }

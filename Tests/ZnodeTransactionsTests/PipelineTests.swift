@@ -3,8 +3,9 @@ import ReplicaEngine
 import TestDoubles
 import Testing
 import ZnodeTransactions
-import ZnodeTree
 import ZooKeeperWire
+
+@testable import ZnodeTree
 
 @Suite("Transaction pipeline")
 final class PipelineTests {
@@ -106,6 +107,20 @@ final class PipelineTests {
         }
         #expect(source.rowCount < 4 * 900 && draft.request.ranges.map(\.condition.count) == [900])
         #expect(try commit(draft) == .committed)
+    }
+
+    @Test("a range is charged for the deleted rows inside it, and visits none beyond it")
+    func deletedRows() throws {
+        version = CommandVersion.sixth
+        try fill(100..<400)
+        var remover = TransactionDraft(view)
+        for number in 100..<399 { try remover.perform(.delete, at: child("\(number)".utf8)) }
+        _ = tree.withLock { $0.freeze() }
+        #expect(try commit(remover) == .committed)
+        var reader = TransactionDraft(view)
+        _ = try reader.childNames(of: first, in: ChildRange(after: Array("0".utf8), before: Array("150".utf8)))
+        #expect(try commit(reader) == .committed)
+        #expect((50..<60).contains(tree.withLock { $0.large.cost }))
     }
 
     @Test("a listing conflicts exactly if its result has changed")

@@ -64,6 +64,8 @@ struct CollectionWriter {
             // During a build, the entry can be missing, or belong to a duplicate.
             if let old = former?[number], try draft.exists(old, wantsData: true), try draft.data(at: old) == key.bytes {
                 changes.append((old, .delete))
+            } else if let old = former?[number], state == .ready {
+                throw layout.mismatch(at: String(utf8: old))
             }
             if let new = entries[number], try isMissing(new, of: key, &draft) {
                 changes.append((new, creation(key.bytes)))

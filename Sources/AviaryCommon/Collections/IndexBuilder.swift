@@ -1,4 +1,5 @@
 internal import ZnodeTransactions
+internal import ZooKeeperWire
 
 /// Builds and drops indexes in small transactions. Each reads its progress from the store, so any number of programs can
 /// run or resume the work. The article *CollectionFormat* has the safety argument.
@@ -11,10 +12,23 @@ struct IndexBuilder {
     private var layout: CollectionLayout { writer.layout }
 
     func build(progress: (String, Int) -> Void) async throws {
+        try await checkAccess()
         for (number, index) in layout.indexes.enumerated() {
             try await repeating(
                 progress: { progress(index.name, $0) }, { try await buildStep(number, limit: $1, in: $0) })
         }
+    }
+
+    /// Index keys reveal the records' contents.
+    private func checkAccess() async throws {
+        try layout.check()
+        try await store.sync()
+        guard layout.acl == .worldAnyoneAll, try await store.exists(layout.records.path) != nil,
+            try await !store.access(of: layout.records.path).contains(.open)
+        else { return }
+        throw AviaryError(
+            .invalidAccess,
+            "\(layout.path.short): the records are protected, but the index would be open; declare their access")
     }
 
     func drop(_ name: String) async throws {
@@ -45,7 +59,11 @@ struct IndexBuilder {
         let (index, parent) = (layout.indexes[number], layout.entries[number])
         var catalog = try await transaction.edit(layout.path) { try writer.openCatalog(&$0) }
         guard let stored = catalog[index.name] else {
-            try await transaction.edit(parent.path) { try $0.perform(writer.creation([]), at: parent.bytes) }
+            // Writers index all later records, so the build need not keep up with them.
+            let end = try await transaction.childNames(of: layout.records.path, limit: 1, descending: true).joined()
+            try await transaction.edit(parent.path) {
+                try $0.perform(writer.creation(Array(end.utf8)), at: parent.bytes)
+            }
             catalog.set(index, .building)
             try await transaction.set(layout.catalog.path, catalog.data)
             return 0
@@ -53,10 +71,12 @@ struct IndexBuilder {
         if stored.state == .dropping { return try await dropStep(index.name, limit: limit, in: transaction) }
         _ = try layout.number(of: stored.index)
         if stored.state == .ready { return nil }
-        let cursor = try await transaction.get(parent.path).text
-        let records = try await transaction.childValues(of: layout.records.path, after: cursor, limit: limit)
+        let words = try await transaction.get(parent.path).text?.split(separator: " ").map { String($0) } ?? []
+        let (end, cursor) = (words.first ?? "", words.dropFirst().first)
+        let records = try await transaction.childValues(
+            of: layout.records.path, after: cursor, before: end + "!", limit: limit)
         try await addEntries(of: records, to: number, in: transaction)
-        try await transaction.set(parent.path, records.count == limit ? records[limit - 1].name : "")
+        try await transaction.set(parent.path, records.count == limit ? "\(end) \(records[limit - 1].name)" : "")
         catalog.set(index, .ready)
         if records.count < limit { try await transaction.set(layout.catalog.path, catalog.data) }
         return records.count

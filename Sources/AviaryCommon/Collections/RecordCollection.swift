@@ -40,8 +40,15 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         self.key = key
         self.indexKeys = indexKeys
         writer = CollectionWriter(layout: layout) { value in
-            let record = try value.decoded(Record.self)
-            return indexKeys.map { $0(record) }
+            do {
+                let record = try value.decoded(Record.self)
+                return indexKeys.map { $0(record) }
+            } catch {
+                throw AviaryError(
+                    .damaged,
+                    "cannot index a stored record: \(error); make the type decode it, or drop the indexes, rewrite "
+                        + "the record and build them again")
+            }
         }
     }
 
@@ -112,6 +119,9 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         }
         let parent = layout.entries[try layout.number(of: index.definition)]
         try await layout.checkReady(index.definition, in: reader)
+        if let following, name(following) == nil {
+            throw AviaryError(.badArguments, "\(parent.path.short): the record to follow is not in this index")
+        }
         let bounds = range.names.following(following.flatMap(name), descending: descending)
         let entries = try await layout.values(of: parent, bounds, limit: limit, descending: descending, in: reader)
         return try zip(entries, await reader.find(entries.map(recordPath))).map { entry, value in
@@ -139,14 +149,16 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
     ///
     /// - Throws: `nodeExists` if its primary key, or its key in a unique index, is taken. The closure may continue.
     public nonisolated(nonsending) func insert(_ record: Record, in transaction: WriteTransaction) async throws {
-        _ = try await writer.write(contents(record), as: key(record).encodedKey, replaces: false, in: transaction)
+        let (key, contents) = try encode(record)
+        _ = try await writer.write(contents, as: key, replaces: false, in: transaction)
     }
 
     /// Adds a record, or replaces the one with the same primary key.
     ///
     /// - Throws: `nodeExists` if another record has its key in a unique index. The closure may continue.
     public nonisolated(nonsending) func put(_ record: Record, in transaction: WriteTransaction) async throws {
-        _ = try await writer.write(contents(record), as: key(record).encodedKey, replaces: true, in: transaction)
+        let (key, contents) = try encode(record)
+        _ = try await writer.write(contents, as: key, replaces: true, in: transaction)
     }
 
     /// Deletes a record, and returns whether it existed.
@@ -155,8 +167,11 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         try await writer.write(nil, as: key.encodedKey, replaces: true, in: transaction)
     }
 
-    private func contents(_ record: Record) throws -> CollectionWriter.Contents {
-        (try recordEncoder.encode(record).withUnsafeBytes { [UInt8]($0) }, indexKeys.map { $0(record) })
+    /// The keys are those of the record as it will be read, because its encoding may round or normalize it.
+    private func encode(_ record: Record) throws -> (EncodedKey, CollectionWriter.Contents) {
+        let data = try recordEncoder.encode(record).withUnsafeBytes { [UInt8]($0) }
+        let stored = try DataOrigin(recordsPath).decode(Record.self, from: data)
+        return (key(stored).encodedKey, (data, indexKeys.map { $0(stored) }))
     }
 
     // MARK: Indexes

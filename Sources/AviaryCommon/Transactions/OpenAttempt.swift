@@ -12,7 +12,8 @@ package final class OpenAttempt: Sendable {
     private struct State {
         var transaction: WriteTransaction?
         var writes: [OutsideWrite] = []
-        var hasDirectReads = false
+        /// For each path that was read directly, the number of `writes` that all those reads have seen.
+        var seenCounts: [String: Int] = [:]
     }
 
     @TaskLocal static var innermost: OpenAttempt?
@@ -22,7 +23,7 @@ package final class OpenAttempt: Sendable {
     private let task = OpenAttempt.currentTask
     private let state: Mutex<State>
 
-    private static let writeCountMax = 1_024
+    private static let writeCountMax = 65_536
     private static var currentTask: Int { withUnsafeCurrentTask { $0?.hashValue ?? 0 } }
 
     init(_ transaction: WriteTransaction, of scheduler: TransactionScheduler) {
@@ -40,6 +41,10 @@ package final class OpenAttempt: Sendable {
 
     private var transaction: WriteTransaction? { state.withLock { $0.transaction } }
 
+    var isOfCurrentTask: Bool { task == Self.currentTask }
+
+    var writeCount: Int { state.withLock { $0.writes.count } }
+
     func end() { state.withLock { $0.transaction = nil } }
 
     /// Runs the library's own reads, which reveal nothing to the closure.
@@ -54,11 +59,15 @@ package final class OpenAttempt: Sendable {
 
     /// Has the commit validate a direct read.
     ///
-    /// - Parameter stat: nil if the znode was absent. It must not be newer than what the read returned.
-    package func noteRead(_ aspect: Aspect = .all, of path: String, _ stat: NodeStat?) {
+    /// `stat` is nil if the znode was absent, and must not be newer than what the read returned. A view passes the
+    /// `writeCount` at which it opened.
+    package func noteRead(_ aspect: Aspect = .all, of path: String, _ stat: NodeStat?, writeCount: Int? = nil) {
         // A server synthesizes these replies, so the tree cannot validate them.
         if path == "/zookeeper/config" || stat?.createdZxid == 0 && path.hasPrefix("/keeper/") { return }
-        state.withLock { $0.hasDirectReads = true }
+        state.withLock { state in
+            guard state.transaction != nil, state.seenCounts.count < Limits.multiOperationCountMax else { return }
+            state.seenCounts[path] = min(state.seenCounts[path] ?? .max, writeCount ?? state.writes.count)
+        }
         transaction?.expect(stat.map { Stat(aspect, of: $0) }, at: path)
     }
 
@@ -86,17 +95,19 @@ package final class OpenAttempt: Sendable {
     /// Whether a direct write has caused a conflict, because the transaction read the path only afterwards.
     func hasInvalidated(_ path: [UInt8], in request: CommitRequest) -> Bool {
         state.withLock { state in
-            var request = request
-            // Unlike the view, a later direct read has seen the write.
-            if state.hasDirectReads { request.stats = [] }
-            return state.writes.contains { $0.invalidatedPath(in: request) == path }
+            // Unlike the transaction's own reads, whose Stats are complete, a direct read has seen the earlier writes.
+            var own = request
+            own.stats.removeAll { $0.stat?.ctime ?? -1 == -1 }
+            let seenCount = state.seenCounts[scheduler.clientPath(path)] ?? 0
+            return state.writes.count == Self.writeCountMax
+                || state.writes.enumerated().contains { $1.invalidatedPath(in: $0 < seenCount ? own : request) == path }
         }
     }
 
     /// Throws `badArguments`, unless the caller is another task and the closure ends within a second. An unstructured task
     /// inherits the marker although the closure does not wait for it.
-    func refuse(_ message: String) async throws(AviaryError) {
-        let deadline = ContinuousClock.now + .seconds(task == Self.currentTask ? 0 : 1)
+    private func refuse(_ message: String) async throws(AviaryError) {
+        let deadline = ContinuousClock.now + .seconds(isOfCurrentTask ? 0 : 1)
         while transaction != nil {
             guard .now < deadline else { throw AviaryError(.badArguments, message) }
             guard !Task.isCancelled, !CallLimit.isOver else { throw CallLimit.error("a write inside a transaction") }

@@ -8,7 +8,7 @@ final class PriorityRequest {
     private let priority: WritePriority
     private let host: any TransactionHost
     private var claim: [UInt8] = []
-    /// Ends the local claim. Nil without a ticket.
+    /// Ends the local claim, and lets the next transaction take priority. Nil without a ticket.
     private var timer: Task<Void, Never>?
     private var renewal = ContinuousClock.now
     /// A transaction cannot see whether its ticket is spent or still queued, so it keeps each one longer than the last.
@@ -16,7 +16,7 @@ final class PriorityRequest {
 
     init(_ priority: WritePriority, _ host: any TransactionHost) { (self.priority, self.host) = (priority, host) }
 
-    var hasTicket: Bool { timer != nil }
+    var hasTicket: Bool { timer != nil && priority.ownsTicket(ObjectIdentifier(self)) }
 
     /// Takes or renews the ticket after a conflict at `path`. The caller must eventually call `end`.
     ///
@@ -27,19 +27,19 @@ final class PriorityRequest {
         guard priority.join(ObjectIdentifier(self), keepsTurn: keepsTurn) else { return }
         if hasTicket, .now + duration >= renewal {
             lifetime = min(lifetime * 2, TicketQueue.hold * 8)
-        } else if hasTicket, claim.split(separator: TicketClaim.separator).contains(path[...]) {
+        } else if hasTicket, isClaimed(path, of: reads) {
             return
         }
         // The closure may alternate between several sets of reads.
         claim = reads.count + claim.count < TicketQueue.claimByteCountMax ? reads + claim : reads
         deleteTicket()
-        priority.setOwnClaim(TicketClaim(claim))
+        priority.begin(TicketClaim(claim), for: ObjectIdentifier(self))
         post(.create) {
             $0.append(createRequest: priority.ticketPath, data: claim, acl: TicketQueue.acl, mode: .ephemeral)
         }
         renewal = .now + lifetime
-        timer = Task.detached { [priority] in
-            if (try? await Task.sleep(for: TicketQueue.hold)) != nil { priority.setOwnClaim(nil) }
+        timer = Task.detached { [priority, id = ObjectIdentifier(self)] in
+            if (try? await Task.sleep(for: TicketQueue.hold)) != nil { priority.leave(id) }
         }
         // The first sync waits for the ticket, and the second for the writes that were submitted before it took effect.
         for _ in 0..<2 { try? await host.sync() }
@@ -47,12 +47,19 @@ final class PriorityRequest {
 
     func end() {
         if hasTicket { deleteTicket() }
+        timer.take()?.cancel()
         priority.leave(ObjectIdentifier(self))
+    }
+
+    private func isClaimed(_ path: [UInt8], of reads: [UInt8]) -> Bool {
+        let (old, new) = (claim.split(separator: TicketClaim.separator), reads.split(separator: TicketClaim.separator))
+        return [path, TicketQueue.entry(forChildrenOf: path)].allSatisfy {
+            old.contains($0[...]) || !new.contains($0[...])
+        }
     }
 
     private func deleteTicket() {
         timer.take()?.cancel()
-        priority.setOwnClaim(nil)
         post(.delete) { $0.append(deleteRequest: priority.ticketPath, version: -1) }
     }
 

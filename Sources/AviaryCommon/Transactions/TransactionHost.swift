@@ -2,11 +2,10 @@ package import CoreTypes
 package import ZooKeeperWire
 
 /// What transactions need from an embedded store or a client.
-package protocol TransactionHost: AnyObject, Sendable {
+package protocol TransactionHost: CoordinationStore {
     func makeAttempt() throws(AviaryError) -> any AttemptBackend
     /// Submits a write without waiting for it. Neither the chroot nor priority applies.
     func post(_ operation: OpCode, _ body: [UInt8])
-    func sync() async throws(AviaryError)
 }
 
 /// The view and the commit of one attempt. Only an attempt that holds the `TransactionLock` may use its host's pipeline.

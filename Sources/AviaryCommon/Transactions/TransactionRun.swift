@@ -38,12 +38,12 @@ final class TransactionRun: @unchecked Sendable {
     }
 
     @inline(never)
-    private static var now: Duration { epoch.duration(to: .now) }
+    static var now: Duration { epoch.duration(to: .now) }
 
     /// Starts an attempt. Returns nil if the caller must call this again.
     func begin() async throws(AviaryError) -> WriteTransaction? {
         if CallLimit.isSet && CallLimit.isOver || isRetry && Task.isCancelled { throw CallLimit.error("transaction") }
-        let (backend, lock, isInTurn) = (try host.makeAttempt(), scheduler.lock, options.turnMilliseconds > 0)
+        let (backend, lock, isInTurn) = (try host.makeAttempt(), scheduler.lock, options.lockMilliseconds > 0)
         if isInTurn, try await !lock.lock(for: actor) { return nil }
         let transaction: WriteTransaction
         do throws(AviaryError) {
@@ -55,7 +55,7 @@ final class TransactionRun: @unchecked Sendable {
         (self.backend, isRetry) = (backend, true)
         if conflictCount + 1 >= TicketQueue.conflictCount { start = Self.now }
         if isInTurn {
-            loan = lock.lend(to: actor, milliseconds: min(options.turnMilliseconds, scheduler.viewLifetimeMilliseconds))
+            loan = lock.lend(to: actor, milliseconds: min(options.lockMilliseconds, scheduler.viewLifetimeMilliseconds))
         }
         return transaction
     }
@@ -83,7 +83,13 @@ final class TransactionRun: @unchecked Sendable {
             if let error = encode(request, into: body) { throw error }
         }
         let writer: WritePriority.Writer = priority?.hasTicket == true ? .holder : keepsTurn ? .inTurn : .other
-        if let pause = scheduler.priority.pause(for: .multi, body, by: writer) {
+        if let outer = scheduler.attempt {
+            // For the closure that started this task, the commit is a direct write.
+            turn.take()?.end()
+            try await outer.admit(.multi, body, to: host)
+        } else if let pause = scheduler.reservations.pause(for: body, of: ObjectIdentifier(self))
+            ?? scheduler.priority.pause(for: .multi, body, by: writer)
+        {
             turn.take()?.end()
             _ = await pause.value()
         }
@@ -96,6 +102,11 @@ final class TransactionRun: @unchecked Sendable {
             return true
         }
         try countConflict(at: path, isOwn: attempt.hasInvalidated(path, in: request))
+        if !keepsTurn, options.lockMilliseconds > 0 {
+            scheduler.reservations.reserve(
+                TicketClaim(request.claim(conflicts: recentConflicts, byteCountMax: .max)), for: ObjectIdentifier(self),
+                lifetime: .milliseconds(min(scheduler.viewLifetimeMilliseconds, 1 << 40)))
+        }
         guard let duration else { return false }
         priority = priority ?? PriorityRequest(scheduler.priority, host)
         await priority?.update(
@@ -104,7 +115,10 @@ final class TransactionRun: @unchecked Sendable {
         return false
     }
 
-    func end() { priority?.end() }
+    func end() {
+        priority?.end()
+        if conflictCount > 0 { scheduler.reservations.end(ObjectIdentifier(self)) }
+    }
 
     private func mayCommit(_ transaction: WriteTransaction) throws -> Bool {
         if transaction.failure?.code == .conflict || transaction.draft.expectsOutdatedStat {
@@ -121,7 +135,8 @@ final class TransactionRun: @unchecked Sendable {
         request.encode(into: body)
         let limit = scheduler.commitByteCountMax
         guard body.count > limit else { return nil }
-        return AviaryError(.tooLarge, "transaction: a commit of \(body.count) bytes; the limit is \(limit)")
+        let hint = request.stats.isEmpty ? "" : WriteTransaction.directReadHint
+        return AviaryError(.tooLarge, "transaction: a commit of \(body.count) bytes; the limit is \(limit)" + hint)
     }
 
     private func conflict(of request: CommitRequest, in reply: ResultBody) throws(AviaryError) -> [UInt8]? {

@@ -5,6 +5,7 @@ package import ZooKeeperWire
 package final class TransactionScheduler: Sendable {
     package let priority = WritePriority()
     let lock = TransactionLock()
+    let reservations = ReadReservations()
     /// The chroot, or empty.
     let root: [UInt8]
     let commitByteCountMax: Int
@@ -24,10 +25,12 @@ package final class TransactionScheduler: Sendable {
         on host: any TransactionHost, _ options: TransactionOptions, isolation: isolated (any Actor)? = #isolation,
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
-        guard options.retryLimit ?? 0 >= 0, options.turnMilliseconds >= 0 else {
-            throw AviaryError(.badArguments, "retryLimit and turnMilliseconds must not be negative")
+        guard options.retryLimit ?? 0 >= 0, options.lockMilliseconds >= 0 else {
+            throw AviaryError(.badArguments, "retryLimit and lockMilliseconds must not be negative")
         }
-        try await attempt?.refuse("transactions cannot be nested; pass the outer transaction instead")
+        if attempt?.isOfCurrentTask == true {
+            throw AviaryError(.badArguments, "transactions cannot be nested; pass the outer transaction instead")
+        }
         let run = TransactionRun(self, host, options, actor: isolation.map { ObjectIdentifier($0) })
         defer { run.end() }
         while true {

@@ -27,6 +27,11 @@ package final class WritePriority: Sendable {
         /// The local transactions that keep conflicting, oldest first. Only the first takes priority.
         var starving: [ObjectIdentifier] = []
         var holderKeepsTurn = false
+        /// The transaction that created the current ticket.
+        var ticketOwner: ObjectIdentifier?
+        var ticketCount: Int64 = 0
+        /// Limits local claims to half of the time, like tickets.
+        var budget = TicketQueue()
         var own = Pause()
         var foreign = Pause()
     }
@@ -63,7 +68,15 @@ package final class WritePriority: Sendable {
     /// Sets the claim of another store or client. A client needs no such call, because its server pauses it.
     package func setForeignClaim(_ claim: TicketClaim?) { change { $0.foreign.replace(claim) } }
 
-    func setOwnClaim(_ claim: TicketClaim?) { change { $0.own.replace(claim) } }
+    func begin(_ claim: TicketClaim, for transaction: ObjectIdentifier) {
+        change { state in
+            (state.ticketOwner, state.ticketCount) = (transaction, state.ticketCount + 1)
+            state.own.replace(
+                state.budget.holder(among: [state.ticketCount], at: TransactionRun.now).map { _ in claim })
+        }
+    }
+
+    func ownsTicket(_ transaction: ObjectIdentifier) -> Bool { state.withLock { $0.ticketOwner == transaction } }
 
     /// Queues a transaction unless it is queued already, and returns whether it is the first.
     func join(_ transaction: ObjectIdentifier, keepsTurn: Bool) -> Bool {
@@ -74,7 +87,15 @@ package final class WritePriority: Sendable {
         }
     }
 
-    func leave(_ transaction: ObjectIdentifier) { state.withLock { $0.starving.removeAll { $0 == transaction } } }
+    /// Removes a transaction from the queue, and ends its local claim.
+    func leave(_ transaction: ObjectIdentifier) {
+        change { state in
+            state.starving.removeAll { $0 == transaction }
+            guard state.ticketOwner == transaction else { return }
+            _ = state.budget.holder(among: [], at: TransactionRun.now)
+            state.own.replace(nil)
+        }
+    }
 
     private func change(_ body: (inout State) -> Void) {
         state.withLock { state in

@@ -166,7 +166,7 @@ public final class WriteTransaction: ZnodeReader, @unchecked Sendable {
         try await perform(path) { draft, path throws(ViewFailure) in try draft.perform(.delete, at: path) }
     }
 
-    /// Deletes a znode and its descendants, of which there can be about 32,000.
+    /// Deletes a znode and its descendants, at most about 32,000. A client's request holds about 10,000.
     ///
     /// - Returns: the number of znodes deleted, which is 0 if the znode did not exist.
     /// - Throws: `AviaryError`: `tooLarge`.
@@ -202,10 +202,15 @@ public final class WriteTransaction: ZnodeReader, @unchecked Sendable {
     /// The reads and writes so far; nil after the end.
     var request: CommitRequest? { lock.withLock { _ in hasEnded ? nil : draft.request } }
 
+    static let directReadHint = "; direct reads inside the closure count too, so move large ones out of it"
+
     /// Has the commit validate a read that was made outside the transaction.
     func expect(_ stat: Stat?, at path: String) {
         lock.withLock { _ in
+            guard !hasEnded else { return }
+            let hadNoFailure = failure == nil
             _ = try? attempt(path, 0) { draft, path throws(ViewFailure) in draft.expect(stat, at: path) }
+            if hadNoFailure, failure != nil { failure?.message += Self.directReadHint }
         }
     }
 

@@ -21,9 +21,10 @@ public struct ReadView: ZnodeReader {
     var region: ReadRegion?
     /// The transaction whose closure opened the view, and which validates its reads.
     var attempt: OpenAttempt?
+    private let writeCount: Int?
 
     package init(_ backend: any ViewBackend, in attempt: OpenAttempt?) {
-        (self.backend, self.attempt) = (backend, attempt)
+        (self.backend, self.attempt, writeCount) = (backend, attempt, attempt?.writeCount)
     }
 
     /// The view holds every write up to this zxid, and no later one.
@@ -109,7 +110,7 @@ public struct ReadView: ZnodeReader {
         let znode = try await backend.znode(at: path, wantsData: wantsData).map {
             Znode(data: $0.data, stat: NodeStat($0.stat), path: path)
         }
-        attempt?.noteRead(of: path, znode?.stat)
+        attempt?.noteRead(of: path, znode?.stat, writeCount: writeCount)
         return znode
     }
 
@@ -132,9 +133,12 @@ public struct ReadView: ZnodeReader {
         region?.add(path, depth: range.detail == .names ? 1 : 2)
         guard let attempt else { return try await backend.children(of: path, in: range) }
         attempt.noteRead(
-            .children, of: path, try await backend.znode(at: path, wantsData: false).map { NodeStat($0.stat) })
+            .children, of: path, try await backend.znode(at: path, wantsData: false).map { NodeStat($0.stat) },
+            writeCount: writeCount)
         let page = try await backend.children(of: path, in: range)
-        for entry in page.entries(under: path) { attempt.noteRead(of: entry.path, entry.znode.stat) }
+        for entry in page.entries(under: path) {
+            attempt.noteRead(of: entry.path, entry.znode.stat, writeCount: writeCount)
+        }
         return page
     }
 

@@ -25,6 +25,21 @@ extension ZnodeReader {
         try await childNames(of: path, after: after, before: before, limit: limit, descending: false)
     }
 
+    /// Returns the names of the first or last children.
+    @_disfavoredOverload
+    public nonisolated(nonsending) func childNames(
+        of path: String, before: String? = nil, limit: Int = .max, descending: Bool
+    ) async throws(AviaryError) -> [String] {
+        try await childNames(of: path, after: nil, before: before, limit: limit, descending: descending)
+    }
+
+    /// Reads the znodes one after another.
+    public nonisolated(nonsending) func find(_ paths: [String]) async throws(AviaryError) -> [ZnodeValue?] {
+        var values: [ZnodeValue?] = []
+        for path in paths { values.append(try await find(path)) }
+        return values
+    }
+
     /// Like `childNames`, with each child's data.
     ///
     /// - Throws: `AviaryError`: `noNode`; `notAuthorized` if a client may not read one of the children.
@@ -42,6 +57,9 @@ public struct ZnodeValue: Hashable, Sendable {
     public var path: String
     /// The data, or nil if it is null.
     public var data: [UInt8]?
+
+    /// Creates a value.
+    public init(path: String, data: [UInt8]?) { (self.path, self.data) = (path, data) }
 
     /// The last component of the path.
     public var name: String { path.lastName }

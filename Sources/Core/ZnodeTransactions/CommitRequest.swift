@@ -77,13 +77,16 @@ package struct CommitRequest: Sendable {
     }
 
     /// The data of a priority ticket for this transaction. Its size is limited, so it begins with the paths that have
-    /// conflicted, and then has the lists of children, which conflict most often.
-    package func claim(conflicts: [[UInt8]]) -> [UInt8] {
-        let lists = reads.filter { $0.condition.children != nil }.map(\.path) + ranges.map(\.path) + stats.map(\.path)
+    /// conflicted, and then has the lists of children, which conflict most often. A range claims its whole list, and so
+    /// only after it has conflicted.
+    package func claim(conflicts: [[UInt8]], byteCountMax: Int = TicketQueue.claimByteCountMax) -> [UInt8] {
+        let lists =
+            reads.filter { $0.condition.children != nil }.map(\.path)
+            + ranges.map(\.path).filter { conflicts.contains($0) } + stats.map(\.path)
         let entries = lists.map { ($0, TicketQueue.entry(forChildrenOf: $0)) } + checkedPaths.map { ($0, $0) }
         let all = (entries.filter { conflicts.contains($0.0) } + entries).map(\.1)
         var bytes: [UInt8] = []
-        for entry in all where bytes.count + entry.count < TicketQueue.claimByteCountMax {
+        for entry in all where bytes.count + entry.count < byteCountMax {
             bytes += entry + [UInt8(ascii: "\n")]
         }
         return bytes

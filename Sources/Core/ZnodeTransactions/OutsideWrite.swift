@@ -6,16 +6,18 @@ package struct OutsideWrite: Sendable {
     private let effect: WriteOperation.Effect
     package let path: [UInt8]
     private var isSequential = false
+    /// Truncated, because conditions compare only short committed data.
     private var data: [UInt8]?
 
     package static func all(in request: OpCode, _ body: RawSpan) -> [OutsideWrite] {
         var operations = RequestOperations(request, body: body)
         var writes: [OutsideWrite] = []
         while let operation = operations.next() {
+            guard operation.effect != .check else { continue }
             var write = OutsideWrite(operation.effect, at: [UInt8](copying: body.extracting(operation.path)))
             var reader = JuteReader(body.extracting(operation.fields))
             if write.effect == .setData, let set = try? SetDataRequest(from: &reader), let data = set.data {
-                write.data = [UInt8](copying: data)
+                write.data = [UInt8](copying: data.extracting(first: 128))
             } else if write.effect == .create, let create = try? CreateRequest(from: &reader, hasTTL: false) {
                 write.isSequential = CreateMode(rawValue: create.flags)?.isSequential == true
             }

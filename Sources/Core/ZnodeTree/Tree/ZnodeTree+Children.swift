@@ -73,11 +73,13 @@ extension ZnodeTree {
     /// Calls `body` with the children of a znode in key order until it returns false. Key order equals name order,
     /// except among long names with the same prefix.
     ///
-    /// - Parameter after: iteration starts after this name, which need not exist.
+    /// - Parameters:
+    ///   - after: iteration starts after this name, which need not exist.
+    ///   - end: for a command. The scan skips no deleted row from this key on, and is charged to the step.
     /// - Complexity: O(log children) to reach the first child, then O(1) per child. The first listing of a znode with n
     ///   changed children costs O(n log n).
     mutating func forEachChild(
-        of parent: Znode, after: [UInt8], _ body: (borrowing ChildView) -> Bool
+        of parent: Znode, after: [UInt8], end: [UInt8]? = nil, _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) {
         guard parent.childCount > 0 else { return }
         let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
@@ -93,7 +95,9 @@ extension ZnodeTree {
                 unsafe ZnodeKey.appendKeyName(of: after.span.bytes, to: start)
             }
             var overlay = makeOverlay(of: parent.id, behind: start.bytes)
+            overlay.end = end
             try merge(&overlay, with: parent.id, behind: start.bytes, body)
+            if end != nil { large.cost += overlay.visitedCount }
             guard after.isEmpty, !isHeadThere, overlay.passedCount >= ChildHeads.passedCountMin else { return }
             if let first = overlay.first { heads.note(first, of: parent.id) }
         } catch {
@@ -111,6 +115,15 @@ extension ZnodeTree {
         /// key. They decide whether to cache the child in `ChildHeads`.
         var passedCount = 0
         var first: [UInt8]?
+        var end: [UInt8]?
+        var visitedCount = 0
+
+        /// Counts a row, and returns whether it precedes `end`.
+        mutating func visit(_ keyName: RawSpan) -> Bool {
+            guard let end else { return true }
+            visitedCount += 1
+            return unsafe keyName.precedes(end.span.bytes)
+        }
     }
 
     private mutating func makeOverlay(of parent: NodeID, behind keyName: RawSpan) -> Overlay {
@@ -154,6 +167,7 @@ extension ZnodeTree {
         func emitEntries(_ overlay: inout Overlay, before keyName: RawSpan, isBounded: Bool) {
             while !isDone, let entry = overlay.current {
                 if isBounded, unsafe !RawSpan(entry.keyName).precedes(keyName) { return }
+                guard unsafe overlay.visit(RawSpan(entry.keyName)) else { return }
                 if !isDeleted(entry) {
                     overlay.first = unsafe overlay.first ?? [UInt8](copying: RawSpan(entry.keyName))
                     isDone = !body(ZnodeTree.found(entry).view)
@@ -165,7 +179,7 @@ extension ZnodeTree {
         }
         try scanBase(parent, behind: start) { keyName in
             emitEntries(&overlay, before: keyName, isBounded: true)
-            if isDone { return .last }
+            guard !isDone, overlay.visit(keyName) else { return .last }
             if let entry = overlay.current, unsafe RawSpan(entry.keyName).equals(keyName) { return .passed }
             overlay.first = overlay.first ?? [UInt8](copying: keyName)
             return .wanted

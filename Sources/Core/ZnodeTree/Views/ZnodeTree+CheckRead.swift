@@ -17,12 +17,11 @@ extension ZnodeTree {
         let parent = try readable(path, identities, wantsData: false).node
         let end = expected.before ?? [.max]
         var found = RangeCondition(after: expected.after, before: expected.before)
-        try forEachChild(of: parent, after: expected.after ?? []) { child in
+        try forEachChild(of: parent, after: expected.after ?? [], end: end) { child in
             guard unsafe child.name.precedes(end.span.bytes) else { return false }
             found.add(child.name)
             return found.count <= expected.count
         }
-        large.cost += found.count
         guard found == expected else { throw .refused(.badVersion) }
     }
 

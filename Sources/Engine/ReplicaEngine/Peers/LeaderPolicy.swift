@@ -103,9 +103,9 @@ final class LeaderPolicy {
     /// within three seconds.
     private static let leaderlessMillisecondsMax: UInt64 = 1_500
 
-    /// After this many returns, each within `returnMillisecondsMax`, a configured preference is suspended.
+    /// After this many returns, each within `relockMillisecondsMax`, a configured preference is suspended.
     private static let returnCountMax = 2
-    private static let returnMillisecondsMax: UInt64 = 60_000
+    private static let relockMillisecondsMax: UInt64 = 60_000
 
     /// If the leadership returns within this time, the other voters' links are no better.
     private static let linkOfferMilliseconds: UInt64 = 10_000
@@ -238,7 +238,7 @@ final class LeaderPolicy {
         guard cluster.listedServers == nil else { return resumePreference() }
         guard let offered = preferredAt, consensus.leadingSince > offered else { return }
         preferredAt = nil
-        let isSoon = consensus.leadingSince < offered.adding(milliseconds: Self.returnMillisecondsMax)
+        let isSoon = consensus.leadingSince < offered.adding(milliseconds: Self.relockMillisecondsMax)
         returnCount = isSoon ? returnCount + 1 : 0
         guard returnCount == Self.returnCountMax else { return }
         diagnostics.log(
