@@ -43,7 +43,7 @@ public final class StoppedStore: Sendable {
     public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode {
         try reading(path) { tree, bytes throws(EngineError) in
             let (data, stat) = try tree.contents(of: bytes)
-            return Znode(data: data, stat: NodeStat(stat))
+            return Znode(data: data, stat: NodeStat(stat), path: path)
         }
     }
 
@@ -78,7 +78,7 @@ public final class StoppedStore: Sendable {
             }
             guard body(next, stat) else { return }
             let prefix = next == "/" ? "/" : next + "/"
-            waiting += names.reversed().map { prefix + String(decoding: $0, as: UTF8.self) }
+            waiting += names.sorted { $1.precedes($0) }.map { prefix + String(decoding: $0, as: UTF8.self) }
         }
     }
 

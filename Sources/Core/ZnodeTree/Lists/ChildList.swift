@@ -55,7 +55,7 @@ package final class ChildList {
     /// Applies changes, oldest first, in one pass that copies the unchanged names in bulk.
     init(_ old: ChildList, applying changes: ArraySlice<Change>, of parent: Znode) {
         // The sort is stable, so the last change of a name decides.
-        let changes = changes.sorted { unsafe $0.name.span.bytes.precedes($1.name.span.bytes) }
+        let changes = changes.sorted { $0.name.precedes($1.name) }
         let encoded = ByteBuilder(
             capacity: changes.reduce(old.byteCount) { $0 + ($1.isCreation ? 4 + $1.name.count : 0) })
         encoded.append(juteVectorCount: Int(parent.childCount))
