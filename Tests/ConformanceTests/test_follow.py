@@ -5,14 +5,16 @@ import json
 import random
 import shutil
 import threading
+import time
 
 import pytest
 
 from support.clients import kazoo
+from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json
 from support.ensemble import Follower, Move, write_snapshot
-from support.server import Aviary, ZooKeeper
-from support.wire import EPHEMERAL, Wire
+from support.server import Aviary, ZooKeeper, wait_until
+from support.wire import EPHEMERAL, Op, Wire, create_body
 from test_zookeeper_data import write, znodes
 
 pytestmark = pytest.mark.slow
@@ -63,8 +65,10 @@ def test_the_cutover_adds_what_the_copy_lacks_or_refuses(tmp_path):
             assert reader.exists("/late-11").body.ephemeral_owner == wire.opened.session_id
 
         made = aviaryctl_json("import-zookeeper", lagging.old.data, third.old.data, tmp_path / "offline")
-        assert (made["source"], made["last_zxid"], made["warnings"]) == (str(third.old.data), last, [])
-        assert "writes may be missing" in aviaryctl("import-zookeeper", leader.data, tmp_path / "one")
+        assert (made["source"], made["last_zxid"]) == (str(third.old.data), last)
+        twice = (leader.data, f"{leader.data}/", tmp_path / "twice")
+        assert "from 1 of 3 voters" in aviaryctl("import-zookeeper", *twice, status=65)
+        assert "writes may be missing" in aviaryctl("import-zookeeper", lagging.old.data, tmp_path / "one")
 
 
 def test_following_over_tls_survives_elections_and_a_truncation(tmp_path, keys):
@@ -80,6 +84,7 @@ def test_following_over_tls_survives_elections_and_a_truncation(tmp_path, keys):
             write(wire, seed=1, count=300)
             shutil.copytree(member.data, tmp_path / "earlier")
         member.kill()
+        stale = follower.tail()
         with connect(move.start_zookeeper()) as wire:
             status = follower.wait_for(zxid=wire.create("/dropped").zxid)
             assert (status["snapshots"], status["digest"], status["zxid"] >> 32) == (1, "matches", 2)
@@ -91,6 +96,7 @@ def test_following_over_tls_survives_elections_and_a_truncation(tmp_path, keys):
         assert (member.data / "version-2/acceptedEpoch").read_text() == "2", "the follower's epoch has no influence"
         before = znodes(member.port)
         member.kill()
+        assert "has run since" in follower.refusal(stale)
         follower.cut_over(follower.tail())
         follower.new.launch().wait_for_output("serving ", seconds=60)
         assert znodes(member.port) == before and "/dropped" not in before
@@ -164,7 +170,8 @@ def test_a_standalone_server_is_followed_and_checked(tmp_path):
             found = json.loads(follower.run("check-zookeeper", "--json", "-D", "jute.maxbuffer=4096", status=1).stdout)
             for text in ("authProvider.1", '/custom: an ACL entry with the scheme "key"', "65535 bytes", "jute.max"):
                 assert text in "\n".join(found["problems"])
-            assert "ignoring preAllocSize" in "\n".join(found["notes"])
+            for text in ("ignoring preAllocSize", "jute.maxbuffer is a system property"):
+                assert text in "\n".join(found["notes"])
         old.kill()
         assert "invalid znode path" in follower.refusal(follower.tail(), status=65)
         with connect(old.start()) as wire:
@@ -178,6 +185,43 @@ def test_a_standalone_server_is_followed_and_checked(tmp_path):
         assert znodes(new.start().port) == before
         with Wire(new.port) as again:
             assert again.attach(wire.opened).session_id == wire.opened.session_id
+
+
+@pytest.mark.parametrize("has_quota", [False, True])
+def test_skip_acl_and_short_sessions_survive_both_imports(tmp_path, has_quota):
+    with (
+        ZooKeeper(tmp_path / "zookeeper") as old,
+        Aviary(tmp_path / "followed") as followed,
+        Aviary(tmp_path / "offline") as offline,
+        Follower(old, followed) as follower,
+    ):
+        old.start()
+        follower.launch().wait_for()
+        with Wire(old.port) as wire:
+            session = wire.connect(timeout=4_000)
+            wire.create("/private", acl=[(31, "digest", "app:hash")])
+            for name in ("", "/zookeeper_limits", "/zookeeper_stats") * has_quota:
+                wire.create(f"/zookeeper/quota/private{name}", b"count=9,bytes=-1")
+        old.kill()
+        expiry = time.monotonic() + 4
+        follower.cut_over(follower.tail())
+        aviaryctl("import-zookeeper", old.data, offline.data)
+        time.sleep(max(expiry - time.monotonic(), 0))
+        for server in (followed, offline):
+            server.settings["skipACL"] = "yes"
+            with Wire(server.start().port) as wire:
+                assert wire.attach(session).session_id == session.session_id
+                assert wire.set("/private", b"open").error == 0
+
+
+def test_an_export_reports_writes_that_may_have_been_committed(tmp_path):
+    with Cluster(tmp_path, 2) as cluster, connect(leader := cluster.start().leader()) as wire:
+        assert wire.create("/acknowledged").error == 0
+        cluster.followers()[0].pause()
+        wire.submit(Op.CREATE, create_body("/undecided"))
+        wait_until(lambda: leader.mode != "leader", 30, "the leader misses its quorum")
+        leader.kill()
+        assert "writes may be missing" in aviaryctl("export-zookeeper", leader.data, tmp_path / "export")
 
 
 def test_quorum_sasl_is_refused_with_a_remedy(tmp_path):

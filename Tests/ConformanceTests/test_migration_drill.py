@@ -106,7 +106,7 @@ class Drill(contextlib.ExitStack):
         self.move.followers[0].run("check-zookeeper")
         self.catch_up()
 
-    def cut_over(self, kills: bool):
+    def cut_over(self, kills: bool, elects: bool):
         def stop(follower):
             if follower.old is victim:
                 victim.kill()
@@ -115,9 +115,14 @@ class Drill(contextlib.ExitStack):
             return follower.tail()
 
         victim = self.move.leader() if kills else None
+        if elects:
+            victim.kill()
+            self.move.leader()
+            self.writer.wait_for_writes()
         begun = time.time()
         tails = in_parallel(stop, self.move.followers)
         stopped = time.time()
+        in_parallel(lambda follower: follower.run("cutover --dry-run", input=b"".join(tails)), self.move.followers)
         results = in_parallel(lambda follower: follower.cut_over(*tails), self.move.followers)
         launched = time.time()
         # Not in parallel, because a server ends with the thread that has started it.
@@ -177,13 +182,13 @@ def snapshots():
 
 @pytest.fixture
 def drill(tmp_path, tmp_path_factory, snapshots, report):
-    def run(version: str, count: int, kills: bool, goes_back: bool):
+    def run(version: str, count: int, kills: bool, goes_back: bool, elects=False):
         if count not in snapshots:
             snapshots[count] = write_snapshot(tmp_path_factory.mktemp("snapshot"), count)
         with Drill(tmp_path, version, count, report) as steps:
             steps.start(snapshots[count])
             steps.follow(kills)
-            steps.cut_over(kills)
+            steps.cut_over(kills, elects)
             steps.compare()
             if goes_back:
                 steps.go_back()
@@ -194,7 +199,7 @@ def drill(tmp_path, tmp_path_factory, snapshots, report):
 
 @pytest.mark.slow
 def test_a_small_move_and_the_way_back(drill):
-    drill("3.9", 2_000, kills=True, goes_back=True)
+    drill("3.9", 2_000, kills=True, goes_back=True, elects=True)
 
 
 @pytest.mark.campaign

@@ -37,6 +37,12 @@ def test_counters_and_zxids_survive_every_import(tmp_path):
             assert client.exists("/locks").pzxid > lost[-1]
 
 
+def test_an_added_name_raises_a_given_counter(tmp_path):
+    parent = {"path": "/q", "czxid": 1, "cversion": 10, "children": 0}
+    aviaryctl("import", "-", tmp_path, input=lines(parent, {"path": "/q/n-0000000007"}))
+    assert znodes(tmp_path)["/q"]["cversion"] == 2 * 8 - 1
+
+
 def test_a_container_keeps_the_children_that_precede_it(tmp_path):
     aviaryctl("import", "-", tmp_path, input=lines({"path": "/a/b"}, {"path": "/a", "container": True}))
     found = znodes(tmp_path)
@@ -69,10 +75,12 @@ def test_a_restored_name_does_not_block_its_parents_sequence(tmp_path):
 
 
 def test_a_large_znode_is_restored_or_nothing_is(tmp_path):
-    (tmp_path / "dump").write_text(lines({"path": "/a"}, {"path": "/a/large", "data": "x" * 1_500_000}))
+    unrelated = {"path": "/other", "acl": [{"scheme": "custom", "id": "1", "permissions": "r"}]}
+    (tmp_path / "dump").write_text(lines(unrelated, {"path": "/a"}, {"path": "/a/large", "data": "x" * 1_500_000}))
     with Aviary(tmp_path) as server:
         command = ("restore-subtree", tmp_path / "dump", "/a", "-s", server.start().hosts)
         assert "raise jute.maxbuffer" in aviaryctl(*command, status=1)
         server.stop()
-        server.start(["--max-frame-bytes", "2000000"])
+        # The exact size of the request.
+        server.start(["--max-frame-bytes", str(1_500_000 + 73)])
         assert "2 created" in aviaryctl(*command)

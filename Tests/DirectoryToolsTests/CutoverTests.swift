@@ -55,6 +55,9 @@ struct CutoverTests {
         let elected = try await tail(3, epoch: 2, [101, 102])
         #expect(plan([deposed, short], at: 101) == "[102, 103]")
         #expect(plan([deposed, elected], at: 101) == "[102]")
+        // ZooKeeper may write currentEpoch before it logs the transactions of the sync.
+        let syncing = try await tail(2, epoch: 2, [101])
+        #expect(plan([syncing, try await tail(1, epoch: 2, [102, 103])], at: 101) == "[102, 103]")
         #expect(plan([elected, deposed], at: 200) == "[]")
         #expect(plan([deposed, elected], at: 103).contains("another history"))
         #expect(plan([deposed, short], at: 200).contains("ends at"))
@@ -88,7 +91,7 @@ struct CutoverTests {
             let (copy, source) = (
                 try FollowedDirectory(new, feed: feed), ZooKeeperDirectory(files.folder, logSource: nil)
             )
-            let follower = ZooKeeperLogFollower(feed, after: nil, folder: new.followPath)
+            let follower = ZooKeeperLogFollower(feed, after: nil, time: .zero, folder: new.followPath)
             try follower.poll(source)
             let create = { (bytes: ByteBuilder) in
                 ZooKeeperFiles.create("/a", parentCount: 1)(bytes)
@@ -100,10 +103,40 @@ struct CutoverTests {
             #expect((feed.status.digest == .differs) == isApplied)
             var tail = try ZooKeeperTail(of: source, isStandalone: true, byteCount: 1)
             tail.readAt = WallClock.now
-            let error = #expect(throws: EngineError.self) { try copy.cutOver(try copy.plan([tail], quorum: nil)) }
+            let error = #expect(throws: EngineError.self) { try copy.addTail(try copy.plan([tail], quorum: nil)) }
             #expect(error?.description.contains("digest") == true)
+            try copy.advance()
+            #expect(try (copy.tree().znode(at: Array("/a".utf8)) != nil) == isApplied)
+            let (tree, offline) = (
+                NewDirectory("\(scratch)/offline", logDirectory: nil), ZooKeeperImport([source], scratch: scratch)
+            )
+            #expect(try offline.run(into: tree) { _ in }.digest == .differs)
             // This accepts only an incomplete directory.
-            try new.refuseContents()
+            try tree.refuseContents()
+        }
+    }
+
+    @Test("a standalone copy drops what ZooKeeper has lost, and refuses a tail from before that")
+    func truncation() async throws {
+        try await withScratchDirectory { scratch in
+            let files = try ZooKeeperFiles("\(scratch)/zookeeper")
+            try files.writeSnapshot(zxid: 1, [])
+            try files.writeLog([2, 3])
+            let (new, feed) = (NewDirectory("\(scratch)/new", logDirectory: nil), FollowFeed(byteCountMax: 4_096))
+            let copy = try FollowedDirectory(new, feed: feed)
+            let source = ZooKeeperDirectory(files.folder, logSource: nil)
+            let follower = ZooKeeperLogFollower(feed, after: nil, time: .zero, folder: new.followPath)
+            for _ in 0..<2 { try follower.poll(source) }
+            try copy.advance()
+            var tail = try ZooKeeperTail(of: source, isStandalone: true, byteCount: 1)
+            tail.readAt = WallClock.now
+            #expect(try copy.plan([tail], quorum: nil).transactionCount == 0)
+            try files.writeLog([2])
+            #expect(throws: EngineError.self) { try follower.poll(source) }
+            try follower.poll(source)
+            try copy.advance()
+            #expect(try copy.tree().znode(at: Array("/n3".utf8)) == nil)
+            #expect(throws: tail.outdated) { try copy.plan([tail], quorum: nil) }
         }
     }
 

@@ -62,6 +62,9 @@ struct ZooKeeperObserverTests {
         #expect(gap.count == 1 && gap.reason.contains("requesting a snapshot"))
     }
 
+    @Test("a snapshot that was not requested does not replace the copy")
+    func unwantedSnapshot() { #expect(follow(Script([(17, 0), (15, 9)])).reason.contains("no longer offers")) }
+
     @Test("a lagging observer disconnects")
     func lag() {
         let packets = sync + [(8, 3), (8, 4), (8, 5), (8, 6)]

@@ -46,7 +46,8 @@ struct ImportCommand: ParsableCommand {
                     }
                     let data = try znode.bytes(at: lines.place)
                     try maker.add(
-                        Array(znode.path.utf8), data, znode.aclEntries, owner: znode.owner, znode.stat,
+                        Array(znode.path.utf8), data, try znode.validACL(at: lines.place), owner: znode.owner,
+                        znode.stat,
                         counter: znode.counter)
                     count += 1
                     progress.note("importing", UInt64(count), of: nil, "znodes")

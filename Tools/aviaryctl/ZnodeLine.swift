@@ -75,12 +75,6 @@ struct ZnodeLine: Decodable {
     private var flaw: String? {
         if data != nil, dataBase64 != nil { return "it has both data and data_base64" }
         if ttlMs != nil, owner.ttlMilliseconds == nil { return "ttl_ms is out of range, or set for a container" }
-        if let acl, !(1...Limits.aclEntryCountMax).contains(acl.count) {
-            return "acl must have 1 to \(Limits.aclEntryCountMax) entries, or be left out to allow everyone"
-        }
-        if let entry = aclEntries.first(where: { !ZnodeTree.accepts($0) }) {
-            return "the ACL scheme \"\(shown(entry.scheme))\" is unknown, or its ID is invalid"
-        }
         let letters = (acl ?? []).flatMap(\.permissions)
         return letters.allSatisfy { "cdrwa".contains($0) } ? nil : "a permission is not one of the letters cdrwa"
     }
@@ -108,7 +102,21 @@ struct ZnodeLine: Decodable {
         container == true ? .container : ttlMs.flatMap { ZnodeOwner(ttlMilliseconds: $0) } ?? .none
     }
 
-    var aclEntries: [ACLEntry] {
+    /// The ACL, if a client could set it.
+    func validACL(at place: String) throws(EngineError) -> [ACLEntry] {
+        let entries = aclEntries
+        guard (1...Limits.aclEntryCountMax).contains(entries.count) else {
+            throw EngineError(
+                .damaged,
+                "\(place): acl must have 1 to \(Limits.aclEntryCountMax) entries; leave it out to allow everyone")
+        }
+        guard let entry = entries.first(where: { !ZnodeTree.accepts($0) }) else { return entries }
+        throw EngineError(
+            .damaged,
+            "\(place): the ACL scheme \"\(shown(entry.scheme))\" is unknown, or its ID is invalid; correct the entry")
+    }
+
+    private var aclEntries: [ACLEntry] {
         guard let acl else { return ACL.worldAnyoneAll.entries }
         return acl.map { entry in
             ACLEntry(

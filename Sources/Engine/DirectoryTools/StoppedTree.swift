@@ -174,6 +174,9 @@ package final class StoppedTree {
         }
     }
 
+    /// The slots after `lastSlot` that this replica accepted but does not know to be chosen.
+    package var laterSlotCount: UInt64 { (source as? OwnLog)?.laterSlotCount ?? 0 }
+
     /// The last slot that can be applied.
     package var lastSlot: Slot { source?.lastSlot ?? checkpointSlot }
 

@@ -41,7 +41,7 @@ struct TailZooKeeperCommand: AsyncParsableCommand {
             var output = LineBuffer()
             output.write(tail.encoded)
             printError(
-                "server \(tail.server): currentEpoch \(tail.currentEpoch), zxid \(hexadecimal(tail.end.rawValue))")
+                "server \(tail.server): currentEpoch \(tail.currentEpoch), zxid \(hexadecimal(tail.last.rawValue))")
         }
     }
 }
@@ -63,6 +63,7 @@ struct CutoverCommand: AsyncParsableCommand {
 
     @Argument(help: "The directory of a running \"aviaryctl import-zookeeper --follow\".") var directory: String
     @Argument(help: "Files with one or more tails each, or - for standard input.") var tails: [String]
+    @Flag(help: "Check the tails against the copy, and change nothing.") var dryRun = false
     @Flag(help: "Print one JSON object.") var json = false
 
     private static let byteCountMax = 8 << 30
@@ -71,20 +72,16 @@ struct CutoverCommand: AsyncParsableCommand {
         try await exitingOnMigrationError {
             let folder = NewDirectory(directory, logDirectory: nil).followPath
             guard access(folder.string, F_OK) == 0 || errno != ENOENT else {
-                throw EngineError(.directoryNotUsable, "\(directory) does not follow ZooKeeper, or is cut over already")
+                throw EngineError(
+                    .directoryNotUsable,
+                    "\(directory) does not follow ZooKeeper, or is cut over already; start Aviary "
+                        + "from it only if ZooKeeper has not run since that cutover")
             }
             var random = SystemRandomNumberGenerator()
             let name = "tails-\(Identifier128(using: &random))"
             try copyTails(to: folder.appending(name))
-            do {
-                report(
-                    try await FollowProcess.ask(ControlMessage(("command", "cutover"), ("tails", name)), in: directory))
-            } catch {
-                printError(
-                    "aviaryctl: not cut over; unless Aviary has served, you can stop every aviaryd and restart ZooKeeper"
-                )
-                throw error
-            }
+            let request = ControlMessage(("command", "cutover"), ("tails", name), ("dry-run", "\(dryRun)"))
+            report(try await FollowProcess.ask(request, in: directory))
         }
     }
 
@@ -111,9 +108,13 @@ struct CutoverCommand: AsyncParsableCommand {
     private func report(_ response: ControlMessage) {
         func number(_ name: String) -> UInt64 { response[name].flatMap { UInt64($0) } ?? 0 }
         let base = response["base"] ?? ""
+        let numbers = ["server", "transactions", "last_zxid"].map { ($0, JSONValue.number(number($0))) }
+        if dryRun {
+            return print(
+                json ? jsonObject(numbers) : "\(directory): dry run: would add \(number("transactions")) transactions")
+        }
         if json {
-            let numbers = ["server", "transactions", "last_zxid", "sessions"].map { ($0, JSONValue.number(number($0))) }
-            print(jsonObject(numbers + [("base", .text(base))]))
+            print(jsonObject(numbers + [("sessions", .number(number("sessions"))), ("base", .text(base))]))
         } else {
             print(
                 "added \(number("transactions")) transactions from server \(number("server")), up to zxid "

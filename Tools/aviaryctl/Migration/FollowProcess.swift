@@ -35,8 +35,12 @@ final class FollowProcess: Sendable {
         if isStandalone { _ = try configuration.directory() }
         let directory = try FollowedDirectory(new, feed: feed)
         let listener = try await ControlListener.start(in: source.folder.string, on: loop) { self.enqueue($0) }
-        DedicatedThread(name: "receiver") { [source, position = directory.position] in
-            if isStandalone { source.followFiles(after: position) } else { source.followLeaders(after: position) }
+        DedicatedThread(name: "receiver") { [source, position = directory.position, time = directory.time] in
+            if isStandalone {
+                source.followFiles(after: position, time: time)
+            } else {
+                source.followLeaders(after: position)
+            }
         }.detach()
         DedicatedThread(name: "status") { [feed] in FollowReport(json: json).run(feed) }.detach()
         let result = Result { try serve(directory) }
@@ -70,12 +74,19 @@ final class FollowProcess: Sendable {
                     continue
                 }
                 let plan = try plan(request, directory)
+                var fields: [(name: String, value: String)] = [
+                    ("server", "\(plan.tail.server)"), ("transactions", "\(plan.transactionCount)"),
+                    ("last_zxid", "\(plan.lastZxid.rawValue)"),
+                ]
+                guard request["dry-run"] == "false" else {
+                    response.succeed(ControlResponse(ControlMessage(fields)))
+                    continue
+                }
+                try directory.addTail(plan)
                 isFinal = true
                 let (base, sessionCount) = try directory.cutOver(plan)
-                let result = ControlMessage(
-                    ("server", "\(plan.tail.server)"), ("transactions", "\(plan.transactionCount)"),
-                    ("last_zxid", "\(plan.lastZxid.rawValue)"), ("sessions", "\(sessionCount)"), ("base", base.text))
-                return response.succeed(ControlResponse(result))
+                fields += [("sessions", "\(sessionCount)"), ("base", base.text)]
+                return response.succeed(ControlResponse(ControlMessage(fields)))
             } catch {
                 response.succeed(ControlResponse(ControlMessage(error)))
                 if isFinal { throw error }
@@ -87,6 +98,10 @@ final class FollowProcess: Sendable {
         let configuration = try source.configuration()
         try configuration.refuseRunningServers()
         let tails = try ZooKeeperTail.all(in: source.folder.appending(request["tails"] ?? ""))
+        // A new machine has no ZooKeeper directory.
+        if let own = try? configuration.ownEntry(), let files = try? configuration.directory() {
+            for tail in tails where tail.server == own.member.id.rawValue { try tail.requireCurrent(in: files) }
+        }
         return try directory.plan(tails, quorum: configuration.quorum)
     }
 
@@ -95,11 +110,12 @@ final class FollowProcess: Sendable {
             throw EngineError(.stopped, "unknown request; use the aviaryctl that runs the import")
         }
         let check = MigrationCheck(frameByteCountMax: limit, hasSASL: request["sasl"] == "true")
-        var problems = try check.problems(in: try directory.tree())
+        var problems = try check.problems(in: try directory.tree()) { requests.withLock { !$0.isEmpty } }
         let status = feed.status
         if status.link != .following { problems.append("the copy is not current: \(status.link): \(status.detail)") }
         if status.digest == .differs {
-            problems.append("the copy does not match ZooKeeper's digest; follow again into an empty directory")
+            problems.append(
+                "the copy does not match ZooKeeper's digest; if that lasts, follow again into an empty directory")
         }
         return ControlMessage(problems.map { ("problem", $0) })
     }

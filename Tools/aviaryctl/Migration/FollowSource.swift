@@ -17,8 +17,8 @@ struct FollowSource: Sendable {
     /// A new leader keeps only 500 transactions in memory, so a later reconnection may cost a snapshot.
     private static let retryMicroseconds: UInt32 = 50_000
 
-    func followFiles(after position: Zxid?) -> Never {
-        let follower = ZooKeeperLogFollower(feed, after: position, folder: folder)
+    func followFiles(after position: Zxid?, time: WallClockTime) -> Never {
+        let follower = ZooKeeperLogFollower(feed, after: position, time: time, folder: folder)
         while true {
             do {
                 try follower.poll(try configuration().directory())
@@ -34,8 +34,10 @@ struct FollowSource: Sendable {
         let observer = ZooKeeperObserver(feed, after: position, folder: folder) { WallClock.now }
         var failureCount: UInt32 = 0
         var last: ConfiguredServer?
+        var reloads: [ContinuousClock.Instant] = []
         while true {
             var prefix = ""
+            var hadCopy = observer.position != nil
             do {
                 let configuration = try configuration()
                 let (socket, server) = try findLeader(configuration, after: last)
@@ -44,8 +46,16 @@ struct FollowSource: Sendable {
                 failureCount = min(failureCount + 1, 10)
                 try observer.follow(try QuorumConnection(socket, to: server, configuration))
             } catch {
-                if feed.status.link == .following { failureCount = 0 }
+                if feed.status.link == .following { (failureCount, hadCopy) = (0, true) }
                 report(prefix + "\(error)")
+            }
+            if hadCopy, observer.position == nil {
+                // A snapshot replaces the copy, which a cutover in progress needs. It also loads the leader.
+                reloads.removeAll { $0 < .now - .seconds(3_600) }
+                let seconds: UInt32 = 10 << min(reloads.count, 6)
+                reloads.append(.now)
+                report(feed.status.detail + " in \(seconds) s")
+                sleep(seconds)
             }
             // Each failed attempt may have cost the leader a snapshot, so back off.
             usleep(Self.retryMicroseconds << (prefix.isEmpty ? 0 : failureCount))

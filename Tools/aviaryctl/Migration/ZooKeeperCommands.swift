@@ -210,7 +210,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             """
                 + "\(hexadecimal(report.lastZxid.rawValue)), \(TimeText.text(report.lastTime))",
             digest,
-            "\(directory): imported; ready to start; base \(report.base?.text ?? ""), which must match on every server of a cluster",
+            report.base == nil
+                ? "\(directory): not imported"
+                : "\(directory): imported; ready to start; base \(report.base?.text ?? ""), which must match on every server of a cluster",
         ]
     }
 
@@ -258,6 +260,14 @@ struct ExportZooKeeperCommand: ParsableCommand {
             let written = try ZooKeeperExport(tree).run(into: target) {
                 progress.note("writing the snapshot", $0, of: total, "znodes")
             }
+            let laterCount = place.moment.point == .end ? tree.laterSlotCount : 0
+            if laterCount > 0 {
+                printError(
+                    "warning: \(laterCount) slots are left out, because this server does not know whether they were "
+                        + "committed; unless all servers stopped cleanly and you use all their exports, acknowledged "
+                        + "writes may be missing: start the cluster, stop it cleanly and export again, or use aviaryctl "
+                        + "recover-quorum")
+            }
             let endedCount = tree.tree.sessionCount - written.sessionCount
             if json {
                 return print(
@@ -266,7 +276,7 @@ struct ExportZooKeeperCommand: ParsableCommand {
                         ("bytes", .number(written.byteCount)), ("last_zxid", .number(written.lastZxid.rawValue)),
                         ("with_time_to_live", .number(written.expiringCount)),
                         ("sessions", .number(UInt64(written.sessionCount))),
-                        ("ended_sessions", .number(UInt64(endedCount))),
+                        ("ended_sessions", .number(UInt64(endedCount))), ("undecided_slots", .number(laterCount)),
                     ]))
             }
             if written.expiringCount > 0 {

@@ -36,7 +36,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     private struct Totals {
         var (missing, same, changed, ephemeral): (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
         /// The largest znode to be written, if it needs a request of its own.
-        var largest: SavedZnode?
+        var largest: (path: String, byteCount: Int)?
         var conflicts: UInt64 { changed + ephemeral }
         var all: UInt64 { missing + same + conflicts }
 
@@ -89,9 +89,14 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         try await saved.forEachPage { page in
             let differences = try await comparison.differences(of: page)
             totals.add(differences)
-            if page[0].byteCount > totals.largest?.byteCount ?? SavedSubtree.pageByteCountMax {
-                if case .missing = differences[0] { totals.largest = page[0] }
-                if case .changed = differences[0], onConflict == .overwrite { totals.largest = page[0] }
+            let byteCount =
+                switch differences[0] {
+                case .missing: page[0].byteCount
+                case .changed(_, data: true, _) where onConflict == .overwrite: page[0].setByteCount
+                default: 0
+                }
+            if byteCount > totals.largest?.byteCount ?? SavedSubtree.pageByteCountMax {
+                totals.largest = (page[0].path, byteCount)
             }
             for case let line? in zip(page, differences).map(line) { _ = lines.add(line) }
             lines.flush()
@@ -105,9 +110,10 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     }
 
     /// Sends a request of a znode's size that cannot succeed, because a server does not reveal its limit.
-    private func requireRoom(for znode: SavedZnode, _ client: ZooKeeperClient) async throws {
+    private func requireRoom(for znode: (path: String, byteCount: Int), _ client: ZooKeeperClient) async throws {
         let path = "/zookeeper/" + SubtreeCounters.placeholder
-        let data = [UInt8](repeating: 0, count: znode.byteCount - path.utf8.count)
+        // A `setData` request has 20 bytes besides its path and data.
+        let data = [UInt8](repeating: 0, count: znode.byteCount - path.utf8.count - 20)
         do {
             _ = try await server.timed { try await client.set(path, data, version: .max) }
         } catch let error as AviaryError {

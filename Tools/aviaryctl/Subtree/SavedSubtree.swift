@@ -14,6 +14,7 @@ struct SavedZnode: Sendable {
     let data: [UInt8]?
     let acl: [AccessRule]
     let mode: NodeMode
+    private let hasTTL: Bool
     /// The suffix of its next sequential child; nil if the source does not give it.
     let counter: Int32?
 
@@ -28,13 +29,16 @@ struct SavedZnode: Sendable {
         }
         mode =
             owner.isContainer ? .container : owner.ttlMilliseconds.map { .timeToLive(milliseconds: $0) } ?? .persistent
-        self.counter = counter
+        (self.counter, hasTTL) = (counter, owner.isTTL)
     }
 
-    /// An upper bound on its size in a request.
+    /// The size of a `multi` request that only sets its data.
+    var setByteCount: Int { path.utf8.count + (data?.count ?? 0) + 38 }
+
+    /// The size of a `multi` request that only creates it.
     var byteCount: Int {
         let aclByteCount = acl.reduce(0) { $0 + $1.scheme.utf8.count + $1.identity.utf8.count + 12 }
-        return path.utf8.count + (data?.count ?? 0) + aclByteCount + 40
+        return setByteCount + 4 + aclByteCount + (hasTTL ? 8 : 0)
     }
 }
 
@@ -98,7 +102,7 @@ struct SavedSubtree {
                 let line = try ZnodeLine.read(text, at: place)
                 guard line.session == nil, let path = moved(line.path) else { continue }
                 return SavedZnode(
-                    path, try line.bytes(at: place), line.aclEntries, line.owner,
+                    path, try line.bytes(at: place), try line.validACL(at: place), line.owner,
                     counter: line.counter)
             }
             return nil

@@ -15,8 +15,6 @@ struct SubtreeCounters {
     private var needed: [[UInt8]: [Int32]] = [:]
 
     static let placeholder = "aviary-restore-placeholder"
-    /// A number further above the counter is more likely a timestamp than a sequence number.
-    private static let gapMax = 1_000_000
 
     init(_ client: ZooKeeperClient, _ server: ServerOptions) {
         self.client = client
@@ -42,7 +40,7 @@ struct SubtreeCounters {
             for case (let path, let stat?) in zip(page, stats) {
                 var target = max(stat.sequenceCounter, saved[path] ?? 0)
                 for next in needed[path]?.sorted() ?? [] where next > target {
-                    guard next - target <= Self.gapMax else {
+                    guard next - target <= SequenceCounter.gapMax else {
                         printError(
                             "aviaryctl: warning: \(shown(path)): the sequence counter stays at \(target), far below a "
                                 + "restored name that ends in \(next - 1); if that is a sequence number, restore this "

@@ -11,7 +11,8 @@ extension ZnodeTree {
         guard header.version >= CommandVersion.fifth, let setting = header.aclSetting else { return }
         // A tree is new if no client can have written to it yet. That still holds after slot 1: an import leaves the
         // tree at slot 1, and in any other tree slot 1 can at most have opened sessions.
-        let isNewTree = meta.commandVersion == 1 && meta.appliedSlot.rawValue <= 1
+        // A tree with imported IDs starts at version 2 if it has quotas.
+        let isNewTree = (meta.commandVersion == 1 || hasImportedIDs) && meta.appliedSlot.rawValue <= 1
         meta.aclState = meta.aclState.applying(setting, isNewTree: isNewTree)
     }
 

@@ -97,9 +97,16 @@ extension ZnodeTree {
         return true
     }
 
-    /// Leaves the unused node IDs below `end` to the caller of `importZnode`, who may use them in any order.
-    package mutating func reserveImportedIDs(below end: NodeID) {
-        meta.nextNodeID = max(meta.nextNodeID, end)
+    /// In a tree that has followed ZooKeeper, the importer chose the node IDs below this one.
+    package static let importedIDsEnd = NodeID(rawValue: 1 << 62)
+    /// The slot of an unfinished import's checkpoint that `markImport` has marked.
+    package static let resumableSlot = Slot(rawValue: 2)
+
+    var hasImportedIDs: Bool { meta.nextNodeID >= Self.importedIDsEnd }
+
+    /// Leaves the unused node IDs below `importedIDsEnd` to the caller of `importZnode`, who may use them in any order.
+    package mutating func reserveImportedIDs() {
+        meta.nextNodeID = max(meta.nextNodeID, Self.importedIDsEnd)
         firstNodeNotInBase = meta.nextNodeID
     }
 
@@ -109,11 +116,11 @@ extension ZnodeTree {
     }
 
     /// Sets the usage in a quota's `zookeeper_stats` znode. Call it for every quota or for none, because the first
-    /// start then counts no subtree.
+    /// start of a tree with imported IDs then counts no subtree.
     package mutating func importUsage(_ path: RawSpan, nodeCount: Int64, byteCount: Int64) throws(TreeFailure) {
         guard let index = try existing(path) else { return }
         setUsage(QuotaUsage(nodeCount: nodeCount, byteCount: byteCount), in: index)
-        meta.commandVersion = max(meta.commandVersion, CommandVersion.second)
+        if hasImportedIDs { meta.commandVersion = CommandVersion.second }
     }
 
     /// Changes the Stat of an existing znode.
@@ -207,11 +214,13 @@ extension ZnodeTree {
 
     /// Records that the tree is the source's exact state at `zxid`, so that an import can resume from the next
     /// checkpoint.
-    package mutating func markImport(at zxid: Zxid) { (meta.appliedSlot, meta.lastZxid) = (Slot.none.next, zxid) }
+    package mutating func markImport(at zxid: Zxid, time: WallClockTime) {
+        (meta.appliedSlot, meta.lastZxid, meta.lastTime) = (Self.resumableSlot, zxid, time)
+    }
 
-    /// Finishes the import in a slot of its own, and sets the zxid and time from which the tree continues.
+    /// Finishes the import at slot 1, and sets the zxid and time from which the tree continues.
     package mutating func endImport(lastZxid: Zxid, lastTime: WallClockTime) {
-        (meta.appliedSlot, meta.lastZxid, meta.lastTime) = (meta.appliedSlot.next, lastZxid, lastTime)
+        (meta.appliedSlot, meta.lastZxid, meta.lastTime) = (Slot.none.next, lastZxid, lastTime)
         // Closed sessions are left out, because two imports of one state may have seen different ones.
         for session in sessions.open { meta.highestSessions.note(session.id) }
     }

@@ -13,7 +13,7 @@ package struct CutoverPlan {
     private static let ageMillisecondsMax: Int64 = 300_000
 
     package var transactionCount: Int { missing.count }
-    package var lastZxid: Zxid { tail.records.last?.zxid ?? tail.end }
+    package var lastZxid: Zxid { tail.last }
 
     /// - Parameters:
     ///   - known: the quorums in the follower's configuration and from the last leader; empty if it follows files.

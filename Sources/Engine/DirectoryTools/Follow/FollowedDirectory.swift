@@ -5,27 +5,29 @@ internal import ZnodeTree
 
 /// An incomplete data directory whose store is kept current with a running ZooKeeper.
 ///
-/// Invariant: a checkpoint at slot 1 is ZooKeeper's exact state after the committed transaction with the store's last
+/// Invariant: a checkpoint at slot 2 is ZooKeeper's exact state after the committed transaction with the store's last
 /// zxid. Any other checkpoint is discarded when the directory is opened.
 package final class FollowedDirectory {
     private let new: NewDirectory
     private let directory: DataDirectory
     private let feed: FollowFeed
-    /// The checkpoint of an earlier run, until `advance` has read it.
-    private var resumed: ImportedTree?
+    /// Whether `advance` must read the copy from its checkpoint.
+    private var mustResume = false
+    /// The quorum that the last leader reported, while there is no builder.
+    private var savedQuorum: ZooKeeperQuorum?
+    /// When the tails of earlier requests were read, and whether a leader has appeared since.
+    private var seenTails: [Int: (readAt: WallClockTime, isOutdated: Bool)] = [:]
     private var builder: ZooKeeperTreeBuilder?
     /// The last transaction in the copy; nil without a copy.
     package private(set) var position: Zxid?
+    /// The time of that transaction; zero if it came in a snapshot.
+    package private(set) var time = WallClockTime.zero
     /// The epoch of the last leader; nil while the copy is fuzzy.
     private var syncedEpoch: UInt64?
-    private var mismatchCount = 0
     private var checkpointDue: Tick?
 
     /// Bounds the changes that remain to be written at the cutover.
     private static let checkpointMilliseconds: UInt64 = 1_000
-    /// A leader predicts each digest from those of its outstanding proposals, so one wrong prediction can affect as many
-    /// transactions as its default `globalOutstandingLimit`.
-    private static let mismatchCountMax = 1_000
 
     package init(_ new: NewDirectory, feed: FollowFeed) throws(EngineError) {
         try new.refuseContents()
@@ -33,14 +35,15 @@ package final class FollowedDirectory {
         (self.new, self.directory, self.feed) = (new, directory, feed)
         let found = try EngineError.unlessCorrupt { () throws(EngineError) in try ImportedTree(in: directory.storePath)
         }
-        guard let found, found.stored.tree.appliedSlot == Slot.none.next else { return }
-        (resumed, position, syncedEpoch) = (found, found.stored.tree.lastZxid, 0)
+        guard let found, found.stored.tree.appliedSlot == ZnodeTree.resumableSlot else { return }
+        (mustResume, syncedEpoch) = (true, 0)
+        (position, time) = (found.stored.tree.lastZxid, found.stored.tree.lastTime)
         feed.update { $0.isLoading = true }
     }
 
     /// Applies the feed's events. After an error, the copy must not be used.
     package func advance() throws(EngineError) {
-        if resumed != nil { try resume() }
+        if mustResume { try resume() }
         try feed.drain { events throws(EngineError) in
             for event in events { try apply(event) }
             guard let builder, let position, syncedEpoch != nil else { return }
@@ -54,7 +57,9 @@ package final class FollowedDirectory {
     }
 
     private func resume() throws(EngineError) {
-        if let tree = resumed.take() { builder = try ZooKeeperTreeBuilder(tree, ids: StableNodeIDs()) }
+        builder = try ZooKeeperTreeBuilder(try ImportedTree(in: directory.storePath), ids: StableNodeIDs())
+        builder?.quorum = savedQuorum
+        mustResume = false
     }
 
     private func apply(_ event: FollowFeed.Event) throws(EngineError) {
@@ -62,7 +67,8 @@ package final class FollowedDirectory {
         switch event {
         case .snapshot(let path, let zxid, _):
             feed.update { ($0.isLoading, $0.snapshotCount) = (true, $0.snapshotCount + 1) }
-            try discard()
+            (builder, syncedEpoch, time) = (nil, nil, .zero)
+            try new.removeStore(of: directory)
             builder = try ZooKeeperTreeBuilder(try ImportedTree(in: directory.storePath), ids: StableNodeIDs())
             try builder?.add(ZooKeeperSnapshot(path: path), lastZxid: zxid)
             try builder?.imported.stored.writeCheckpoint()
@@ -70,33 +76,18 @@ package final class FollowedDirectory {
         case .transaction(let record):
             let transaction = try record.decoded()
             try builder?.add(transaction)
-            (position, changeCount) = (record.zxid, transaction.changes.count)
+            (position, time, changeCount) = (record.zxid, record.time, transaction.changes.count)
         case .synced(let epoch, let quorum):
             try builder?.settle()
             builder?.quorum = quorum
             syncedEpoch = epoch
+            seenTails = seenTails.mapValues { ($0.readAt, true) }
         }
         if let position, syncedEpoch != nil {
-            if builder?.digest.verdict == .matches { mismatchCount = 0 }
-            if builder?.digest.verdict == .differs { mismatchCount += 1 }
-            if mismatchCount > Self.mismatchCountMax { try failDigest(at: position) }
-            builder?.imported.stored.tree.markImport(at: position)
+            builder?.imported.stored.tree.markImport(at: position, time: time)
             checkpointDue = checkpointDue ?? MonotonicClock.tick.adding(milliseconds: Self.checkpointMilliseconds)
         }
         try builder?.imported.stored.writeCheckpointIfLarge(after: changeCount)
-    }
-
-    private func discard() throws(EngineError) {
-        (builder, position, syncedEpoch, mismatchCount) = (nil, nil, nil, 0)
-        try new.removeStore(of: directory)
-    }
-
-    private func failDigest(at zxid: Zxid) throws(EngineError) -> Never {
-        try discard()
-        throw EngineError(
-            .damaged,
-            "the copy does not match ZooKeeper's digest at zxid \(zxid.text), and was discarded; follow again, and if "
-                + "that fails too, check digest_mismatches_count on ZooKeeper's servers")
     }
 
     private func exactCopy() throws(EngineError) -> (builder: ZooKeeperTreeBuilder, position: Zxid) {
@@ -109,14 +100,47 @@ package final class FollowedDirectory {
     /// The copy, for reading.
     package func tree() throws(EngineError) -> StoppedTree { try exactCopy().builder.imported.stored }
 
-    /// Decides how to cut over, or refuses. Changes nothing.
+    /// Decides how to cut over, or refuses. Leaves the copy unchanged. No server may be running.
     ///
     /// - Parameter quorum: from the configuration; nil for a standalone ZooKeeper.
     package func plan(_ tails: [ZooKeeperTail], quorum: ZooKeeperQuorum?) throws(EngineError) -> CutoverPlan {
         let (builder, position) = try exactCopy()
         try builder.refuseOverlongPaths()
+        for tail in tails {
+            let seen = seenTails[tail.server]
+            if let seen, seen.isOutdated, tail.readAt <= seen.readAt { throw tail.outdated }
+        }
+        for tail in tails { seenTails[tail.server] = (tail.readAt, false) }
         let known = quorum.map { [$0, builder.quorum ?? $0] } ?? []
-        return try CutoverPlan(tails, known: known, position: position, digest: builder.digest.sum, now: WallClock.now)
+        let plan = try CutoverPlan(
+            tails, known: known, position: position, digest: builder.digest.sum, now: WallClock.now)
+        if time != .zero, let twin = plan.tail.records.last(where: { $0.zxid == self.position }), twin.time != time {
+            throw EngineError(
+                .damaged, "the copy has a transaction that ZooKeeper has lost; follow again into an empty directory")
+        }
+        return plan
+    }
+
+    /// Adds the plan's transactions in memory, because a restarted ZooKeeper could drop them. Call `cutOver` next. After
+    /// an error, the copy continues without them.
+    package func addTail(_ plan: CutoverPlan) throws(EngineError) {
+        let copy = try exactCopy().builder
+        if !plan.missing.isEmpty { try copy.imported.stored.writeCheckpoint() }
+        savedQuorum = copy.quorum
+        do throws(EngineError) {
+            for transaction in plan.missing { try copy.add(transaction) }
+            try copy.refuseOverlongPaths()
+            guard copy.digest.verdict == .differs else { return }
+            throw EngineError(
+                .damaged,
+                "the copy does not match ZooKeeper's digest at zxid \(plan.lastZxid.text); restart ZooKeeper, and if "
+                    + "the digest keeps differing, follow again into an empty directory")
+        } catch {
+            guard !plan.missing.isEmpty else { throw error }
+            (builder, mustResume) = (nil, true)
+            feed.update { $0.isLoading = true }
+            throw error
+        }
     }
 
     /// Completes the directory, and unlocks it for a server. Do not use this object afterwards.
@@ -130,9 +154,6 @@ package final class FollowedDirectory {
 
     private func finishStore(_ plan: CutoverPlan) throws(EngineError) -> (base: RestoredBase, sessionCount: Int) {
         let builder = try exactCopy().builder
-        // A restarted ZooKeeper could drop these transactions, so only the final checkpoint may hold them.
-        for transaction in plan.missing { try builder.add(transaction) }
-        if builder.digest.verdict == .differs { try failDigest(at: plan.lastZxid) }
         let time = plan.tail.records.last?.time ?? .zero
         builder.imported.note(plan.tail.end)
         builder.imported.lastTime = time

@@ -16,11 +16,12 @@ package struct MigrationCheck {
     }
 
     /// Returns one line for each kind of problem, with a count and examples.
-    package func problems(in tree: StoppedTree) throws(EngineError) -> [String] {
+    package func problems(in tree: StoppedTree, isCancelled: () -> Bool = { false }) throws(EngineError) -> [String] {
         var found: [String: (count: Int, examples: [String])] = [:]
         var walk = try ZnodeWalk(tree, from: .rootPath)
         let open = ACL.worldAnyoneAll.entries
         while let place = try walk.next() {
+            if isCancelled() { throw EngineError(.stopped, "the check gave way to another request; run it again") }
             let acl = try tree.acl(of: place.path)
             for text in problems(of: place, tree) + (acl == open ? [] : problems(of: acl)) {
                 let kind = found[text] == nil && found.count >= Self.kindCountMax ? "further problems" : text

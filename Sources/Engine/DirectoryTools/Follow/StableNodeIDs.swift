@@ -7,13 +7,11 @@ internal import ZnodeTree
 /// Rows contain node IDs, and all servers must start from equal rows. IDs from a counter would depend on when each
 /// server began to follow.
 struct StableNodeIDs {
-    /// The IDs of later znodes begin here.
-    static let end = NodeID(rawValue: 1 << 62)
-
     private var used: Set<NodeID> = [.none]
 
     mutating func take(for path: [UInt8], czxid: Zxid) throws(EngineError) -> NodeID {
-        let id = NodeID(rawValue: unsafe hash64(path.span.bytes, seed: czxid.rawValue) % Self.end.rawValue)
+        let id = NodeID(
+            rawValue: unsafe hash64(path.span.bytes, seed: czxid.rawValue) % ZnodeTree.importedIDsEnd.rawValue)
         if used.insert(id).inserted { return id }
         throw EngineError(
             .damaged,

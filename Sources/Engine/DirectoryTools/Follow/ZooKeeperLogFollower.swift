@@ -8,25 +8,32 @@ package final class ZooKeeperLogFollower {
     private let folder: FilePath
     /// The last zxid in the feed; nil if a snapshot is needed.
     private var position: Zxid?
-    /// Where the next record is expected.
+    /// The time of that transaction; zero if it came in a snapshot.
+    private var time: WallClockTime
+    /// Where the last record begins.
     private var cursor: (path: FilePath, offset: UInt64)?
     private var isSynced = false
 
     /// - Parameter folder: where a snapshot is decompressed.
-    package init(_ feed: FollowFeed, after position: Zxid?, folder: FilePath) {
-        (self.feed, self.position, self.folder) = (feed, position, folder)
+    package init(_ feed: FollowFeed, after position: Zxid?, time: WallClockTime, folder: FilePath) {
+        (self.feed, self.position, self.time, self.folder) = (feed, position, time, folder)
     }
 
     /// Reads until the log ends or the feed is full. An error may be temporary, because ZooKeeper changes the files.
     package func poll(_ directory: ZooKeeperDirectory) throws(EngineError) {
         var last = if let position { position } else { try loadSnapshot(directory) }
         let files = try directory.files("log.", in: directory.logs)
-        for file in files[(files.lastIndex { $0.zxid <= last.next.rawValue } ?? 0)...] {
+        // ZooKeeper reuses zxids after it has lost the end of its log, so find the last record again.
+        var isConfirmed = time == .zero
+        let start = cursor.take()
+        reading: for file in files[(files.lastIndex { $0.zxid <= last.rawValue } ?? 0)...] {
             let log = ZooKeeperLog(path: file.path)
             guard let stream = try log.open() else { continue }
-            if let cursor, cursor.path == file.path { stream.seek(to: cursor.offset) }
-            while let record = try log.next(stream) {
-                if feed.isFull { return }
+            if let start, start.path == file.path { stream.seek(to: start.offset) }
+            while case let offset = stream.offset, let record = try log.next(stream) {
+                if record.zxid == last, record.time == time { isConfirmed = true }
+                if record.zxid > last, !isConfirmed { break reading }
+                if record.zxid > last, feed.isFull { return }
                 guard record.zxid.continues(after: last) else {
                     if try directory.files("snapshot.", in: directory.snapshots).last?.zxid ?? 0 > last.rawValue {
                         position = nil
@@ -34,10 +41,16 @@ package final class ZooKeeperLogFollower {
                     throw EngineError(
                         .damaged, "the log lacks the transactions after \(last.text); waiting for a snapshot")
                 }
-                if record.zxid > last { feed.push([.transaction(record)]) }
-                last = max(last, record.zxid)
-                (position, cursor) = (last, (file.path, stream.offset))
+                if record.zxid > last {
+                    feed.push([.transaction(record)])
+                    (last, time) = (record.zxid, record.time)
+                }
+                (position, cursor) = (last, (file.path, offset))
             }
+        }
+        guard isConfirmed else {
+            position = nil
+            throw EngineError(.damaged, "the log no longer has transaction \(last.text); loading a snapshot")
         }
         // A standalone server logs a transaction before it applies it, so the log now covers the snapshot.
         if !isSynced { feed.push([.synced(epoch: 0, nil)]) }
@@ -53,7 +66,7 @@ package final class ZooKeeperLogFollower {
         }
         let zxid = Zxid(rawValue: file.zxid)
         feed.push([.snapshot(file.path, zxid, scratch)])
-        (position, cursor, isSynced) = (zxid, nil, false)
+        (position, time, cursor, isSynced) = (zxid, .zero, nil, false)
         return zxid
     }
 }

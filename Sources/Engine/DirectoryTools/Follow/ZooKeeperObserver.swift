@@ -35,7 +35,7 @@ package final class ZooKeeperObserver {
     private let folder: FilePath
     private let now: () -> WallClockTime
     /// The last zxid in the feed; nil if a snapshot is needed.
-    private var position: Zxid?
+    package private(set) var position: Zxid?
 
     /// - Parameter folder: where a snapshot is kept until it is loaded.
     package init(_ feed: FollowFeed, after position: Zxid?, folder: FilePath, now: @escaping () -> WallClockTime) {
@@ -60,7 +60,10 @@ package final class ZooKeeperObserver {
                 fastest = min(fastest, delay)
                 transit = delay &- fastest
                 guard !feed.isFull, transit <= Self.transitMillisecondsMax else {
-                    throw EngineError(.stopped, "the copy is lagging; disconnected to keep the leader's queue short")
+                    throw EngineError(
+                        .stopped,
+                        "the copy is lagging; disconnected to keep the leader's queue short; if this repeats, "
+                            + "raise --max-lag-megabytes")
                 }
                 feed.push([.transaction(record)])
             }
@@ -96,6 +99,10 @@ package final class ZooKeeperObserver {
         -> Zxid
     {
         let first = try read(leader, stream)
+        // The caller decides when to give up a copy that a cutover could still complete.
+        if first.kind == .snapshot, position != nil {
+            throw restart("the leader no longer offers the missed transactions")
+        }
         guard var last = first.kind == .snapshot ? first.zxid : first.kind == .diff ? position : nil else {
             throw restart(first.kind == .truncate ? "the leader truncated its history" : "the leader sent no history")
         }

@@ -11,15 +11,17 @@ package struct ZooKeeperTail: Equatable, Sendable {
     package var readAt = WallClockTime.zero
     package private(set) var currentEpoch: UInt64 = 0
     private(set) var acceptedEpoch: UInt64 = 0
-    /// The server's last zxid, or the start of its current epoch if that is later.
-    package private(set) var end = Zxid.zero
+    /// The server's last zxid in its log or snapshots.
+    package private(set) var last = Zxid.zero
     /// All transactions after `start`.
     private(set) var records: [ZooKeeperLog.Record] = []
 
     private static let magic: Int32 = 0x4156_5A54
     private static let version: Int32 = 1
 
-    var start: Zxid { records.first.map { Zxid(rawValue: $0.zxid.rawValue - 1) } ?? end }
+    /// The history covers all epochs before the current one, even if that has no transaction yet.
+    var end: Zxid { max(last, Zxid(epoch: currentEpoch)) }
+    var start: Zxid { records.first.map { Zxid(rawValue: $0.zxid.rawValue - 1) } ?? last }
 
     /// Reads about `byteCount` bytes of transactions, and no snapshot.
     package init(of directory: ZooKeeperDirectory, isStandalone: Bool, byteCount: Int) throws(EngineError) {
@@ -30,19 +32,19 @@ package struct ZooKeeperTail: Equatable, Sendable {
             logged = found + logged
         }
         let snapshots = try directory.files("snapshot.", in: directory.snapshots).map { Zxid(rawValue: $0.zxid) }
-        for record in logged where record.zxid > end {
+        for record in logged where record.zxid > last {
             // A snapshot between two records may have come from a leader. The log then lacks transactions, or has some
             // that were never committed.
-            if record.zxid != end.next,
-                !record.zxid.continues(after: end) || snapshots.contains(where: (end.next..<record.zxid).contains)
+            if record.zxid != last.next,
+                !record.zxid.continues(after: last) || snapshots.contains(where: (last.next..<record.zxid).contains)
             {
                 records = []
             }
             records.append(record)
-            end = record.zxid
+            last = record.zxid
         }
-        if let newest = snapshots.last, newest > end { (records, end) = ([], newest) }
-        currentEpoch = isStandalone ? end.epoch : directory.epoch("currentEpoch") ?? 0
+        if let newest = snapshots.last, newest > last { (records, last) = ([], newest) }
+        currentEpoch = isStandalone ? last.epoch : directory.epoch("currentEpoch") ?? 0
         acceptedEpoch = directory.epoch("acceptedEpoch") ?? 0
         guard isStandalone || currentEpoch > 0, !logged.isEmpty || !snapshots.isEmpty else {
             throw EngineError(
@@ -50,19 +52,27 @@ package struct ZooKeeperTail: Equatable, Sendable {
                 "\(directory.snapshots): this server cannot vouch for any write, because it has no data or no valid "
                     + "currentEpoch; check the path, or use the other servers")
         }
-        end = max(end, Zxid(epoch: currentEpoch))
     }
 
     /// ZooKeeper's election order. Of two equally advanced tails, the longer one wins.
     func isBehind(_ other: ZooKeeperTail) -> Bool {
-        (currentEpoch, end, other.start, server) < (other.currentEpoch, other.end, start, other.server)
+        (currentEpoch, last, other.start, server) < (other.currentEpoch, other.last, start, other.server)
+    }
+
+    /// Throws if the server has taken part in an election since this tail was read from its directory.
+    package func requireCurrent(in directory: ZooKeeperDirectory) throws(EngineError) {
+        if directory.epoch("acceptedEpoch") ?? acceptedEpoch != acceptedEpoch { throw outdated }
+    }
+
+    var outdated: EngineError {
+        EngineError(.stopped, "ZooKeeper has run since the tail of server \(server) was read; read all tails again")
     }
 
     package var encoded: [UInt8] {
         let bytes = ByteBuilder()
         for number in [Self.magic, Self.version] { bytes.append(bigEndian: number) }
         for number in [Int64(server), readAt.rawValue] { bytes.append(bigEndian: number) }
-        for number in [currentEpoch, acceptedEpoch, end.rawValue] { bytes.append(bigEndian: number) }
+        for number in [currentEpoch, acceptedEpoch, last.rawValue] { bytes.append(bigEndian: number) }
         bytes.append(juteBoolean: quorum?.needsAll ?? false)
         bytes.append(juteVectorCount: quorum?.voters.count ?? 0)
         for voter in quorum?.voters.sorted() ?? [] { bytes.append(bigEndian: Int64(voter)) }
@@ -96,7 +106,7 @@ package struct ZooKeeperTail: Equatable, Sendable {
         (server, readAt) = (Int(try stream.int64()), WallClockTime(rawValue: try stream.int64()))
         currentEpoch = UInt64(bitPattern: try stream.int64())
         acceptedEpoch = UInt64(bitPattern: try stream.int64())
-        end = Zxid(rawValue: UInt64(bitPattern: try stream.int64()))
+        last = Zxid(rawValue: UInt64(bitPattern: try stream.int64()))
         let needsAll = try stream.byte() != 0
         var voters: [Int] = []
         for _ in 0..<max(try stream.int32(), 0) { voters.append(Int(try stream.int64())) }

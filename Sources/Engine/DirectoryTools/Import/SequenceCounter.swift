@@ -1,5 +1,8 @@
 /// Derives a znode's sequence counter, the number of children ever created, from what clients can see.
 package enum SequenceCounter {
+    /// A number further above a known counter is more likely a timestamp than a sequence number.
+    package static let gapMax = 1_000_000
+
     /// `cversion` is creations plus deletions, and the child count is creations minus deletions. Their sum is unsigned,
     /// because `cversion` turns negative after about a billion creations.
     package static func of(cversion: Int32, childCount: Int) -> Int32 {

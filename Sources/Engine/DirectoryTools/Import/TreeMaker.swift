@@ -7,7 +7,7 @@ package import ZooKeeperWire
 package struct TreeMaker {
     private let tree: ImportedTree
     private let now: WallClockTime
-    /// The znodes whose sequence counter the list gives. Names never change such a counter.
+    /// The znodes whose sequence counter the list gives. Only children without a Stat can change it.
     private var counted: Set<NodeID> = []
 
     /// - Parameters:
@@ -62,7 +62,10 @@ package struct TreeMaker {
             let (isCounted, isNew) = (counted.contains(parent.id), given == nil && counter == nil)
             try tree.change(path.parentPath) { parent in
                 if isNew || !isCounted, parent.createCount < .max { parent.createCount += 1 }
-                if !isCounted { parent.createCount = max(parent.createCount, SequenceCounter.after(path)) }
+                let next = SequenceCounter.after(path)
+                if !isCounted || isNew && next - parent.createCount <= SequenceCounter.gapMax {
+                    parent.createCount = max(parent.createCount, next)
+                }
                 if given == nil { parent.pzxid = max(parent.pzxid, stat.czxid) }
             }
         }

@@ -32,6 +32,13 @@ package struct ZooKeeperDirectory: Sendable {
         return words.first.flatMap { UInt64($0) }.map { min($0, ImportedTree.zxidMax.epoch) }
     }
 
+    /// The number in `myid`; nil if the file is missing or invalid.
+    var serverID: Int? {
+        let path = snapshots.appending("../myid").followingLink()
+        let text = (try? fileSystem.readFile(path, byteCountMax: 64)) ?? []
+        return String(decoding: text, as: UTF8.self).split(whereSeparator: \.isWhitespace).first.flatMap { Int($0) }
+    }
+
     /// Lists the transaction logs, and throws if they seem to be in another directory.
     func requireLogs() throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
         let found = try files("log.", in: logs)

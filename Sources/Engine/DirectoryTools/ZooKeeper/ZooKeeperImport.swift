@@ -50,25 +50,44 @@ package struct ZooKeeperImport {
         defer { extendLifetime(scratch) }
         let snapshot = try source.newestSnapshot(scratch, onStep)
         report.snapshot = snapshot?.name
-        let base = try directory.make { storePath throws(EngineError) in
-            let builder = try ZooKeeperTreeBuilder(try ImportedTree(in: storePath))
-            try read(source, snapshot, into: builder, &report, onStep)
-            (report.lastZxid, report.digest) = (builder.imported.lastZxid, builder.digest.verdict)
-            let base = try builder.finish(acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0)
-            let tree = builder.imported.stored
-            report.znodeCount = tree.tree.nodeCount
-            report.sessionCount = tree.tree.sessionCount
-            report.ephemeralCount = tree.tree.ephemeralCount
-            report.lastTime = tree.tree.lastTime
-            if let quorum = builder.quorum, sources.count < quorum.size {
-                report.warnings.append(
-                    "acknowledged writes may be missing, because the ensemble has \(quorum.voters.count) voters; "
-                        + "import again with the directories of at least \(quorum.size)")
-            }
-            return base
-        }
-        report.base = base
+        let locked = try directory.begin()
+        defer { locked.release() }
+        try build(in: locked.storePath, source, snapshot, &report, onStep)
+        if let base = report.base { try directory.complete(locked, base) }
         return report
+    }
+
+    /// Leaves the report without a base if the digest differs.
+    private func build(
+        in storePath: FilePath, _ source: ZooKeeperDirectory, _ snapshot: ZooKeeperDirectory.File?,
+        _ report: inout Report, _ onStep: (String) -> Void
+    ) throws(EngineError) {
+        let builder = try ZooKeeperTreeBuilder(try ImportedTree(in: storePath))
+        try read(source, snapshot, into: builder, &report, onStep)
+        (report.lastZxid, report.digest) = (builder.imported.lastZxid, builder.digest.verdict)
+        if source.epoch("currentEpoch") != nil { report.warnings = try check(builder.quorum) }
+        let base = try builder.finish(acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0)
+        let tree = builder.imported.stored
+        report.znodeCount = tree.tree.nodeCount
+        report.sessionCount = tree.tree.sessionCount
+        report.ephemeralCount = tree.tree.ephemeralCount
+        report.lastTime = tree.tree.lastTime
+        if report.digest != .differs { report.base = base }
+    }
+
+    /// Refuses several directories that are known to be less than a quorum. Returns warnings.
+    private func check(_ quorum: ZooKeeperQuorum?) throws(EngineError) -> [String] {
+        let (ids, risk) = (Set(sources.compactMap(\.serverID)), "acknowledged writes may be missing")
+        guard let quorum else {
+            return ["\(risk) unless these \(max(ids.count, 1)) servers are a quorum; the files do not list the voters"]
+        }
+        let count = quorum.voters.intersection(ids).count
+        if count >= quorum.size { return [] }
+        let text =
+            "\(risk): by their myid files, the directories are from \(count) of \(quorum.voters.count) voters; import "
+            + "those of at least \(quorum.size)"
+        if sources.count == 1 { return [text] }
+        throw EngineError(.damaged, text + ", or only the most advanced one to accept the risk")
     }
 
     private func mostAdvanced(_ onStep: (String) -> Void) throws(EngineError) -> ZooKeeperDirectory {
@@ -77,7 +96,7 @@ package struct ZooKeeperImport {
         // Sort, so that the order of the arguments cannot break a tie.
         for source in sources.sorted(by: { $0.name < $1.name }) {
             let tail = try ZooKeeperTail(of: source, isStandalone: false, byteCount: 1)
-            onStep("\(source.name): currentEpoch \(tail.currentEpoch), zxid \(tail.end.text)")
+            onStep("\(source.name): currentEpoch \(tail.currentEpoch), zxid \(tail.last.text)")
             if best?.tail.isBehind(tail) != false { best = (source, tail) }
         }
         return best?.source ?? sources[0]

@@ -29,7 +29,7 @@ final class ZooKeeperTreeBuilder {
     /// Reads all znodes that the tree already has.
     init(_ imported: ImportedTree, ids: StableNodeIDs? = nil) throws(EngineError) {
         (self.imported, self.ids) = (imported, ids)
-        if ids != nil { tree.tree.reserveImportedIDs(below: StableNodeIDs.end) }
+        if ids != nil { tree.tree.reserveImportedIDs() }
         try countSubtree(.rootPath, sign: 1)
     }
 

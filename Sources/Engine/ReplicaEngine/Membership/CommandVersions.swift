@@ -100,7 +100,9 @@ final class CommandVersions {
     /// the tree without them. A tree imported from ZooKeeper counts as new only on the first server start, even if no
     /// client connected to an earlier run.
     var startsWithoutACLChecks: Bool {
-        options.aclSetting != .check && active == 1 && slots.applied.rawValue <= (options.isFirstStart ? 1 : 0)
+        // A tree that has followed ZooKeeper starts at version 2 if it has quotas.
+        options.aclSetting != .check && active <= (options.isFirstStart ? CommandVersion.second : 1)
+            && slots.applied.rawValue <= (options.isFirstStart ? 1 : 0)
     }
 
     private var needsVersionToSkipACLs: Bool { options.aclSetting == .skip || startsWithoutACLChecks }

@@ -57,6 +57,8 @@ package struct NewDirectory {
         } catch {
             throw EngineError(file: error, purpose: "cannot prepare the directory")
         }
+        // A signal may end the process before it releases the directory.
+        directory.permissions?.restoreOwner()
         isBegun = true
         return directory
     }
@@ -74,6 +76,7 @@ package struct NewDirectory {
 
     /// Lets a server start from the directory, whose store must be synced. Durable on return.
     package func complete(_ directory: DataDirectory, _ base: RestoredBase) throws(EngineError) {
+        directory.permissions?.restoreOwner()
         try directory.write(.restored(Self.newIdentity(), base))
         // Remove the work folders, including those of a run that was killed.
         for name in try names(in: path) where Self.isWork(name) || path.appending(name) == followPath {

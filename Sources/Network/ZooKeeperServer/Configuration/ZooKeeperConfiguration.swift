@@ -12,10 +12,12 @@ package struct ZooKeeperConfiguration: Sendable {
     package private(set) var servers: [ServerEntry] = []
     private var errors: [ConfigurationNote] = []
     private var entries: [PropertiesText.Entry]
+    private let properties: [SystemProperty]
 
     /// - Throws: if a file or a `server.N` line cannot be read, because the quorum would then be unknown.
     package init(path: String, properties: [SystemProperty]) throws(ConfigurationError) {
         let bytes = try Self.read(path)
+        self.properties = properties
         file = ConfigurationFile(unvalidated: bytes, file: path, properties: properties)
         entries = PropertiesText(parsing: PropertiesText.characters(of: bytes)).entries
         if let dynamic = file.dynamicConfigurationFile {
@@ -92,6 +94,10 @@ package struct ZooKeeperConfiguration: Sendable {
         var found = errors + file.unsupported
         if let saslRefusal { found.append(saslRefusal) }
         if let collision = servers.map(\.member.id).collision { found.append(note(0, collision)) }
+        for server in servers where server.member.id.rawValue & 255 == 255 {
+            let text = "the sessions of \(server.name) cannot be imported; give it another ID, and restart its clients"
+            found.append(note(0, text))
+        }
         if let entry = entry("localSessionsEnabled", is: "true") {
             let text =
                 "local sessions are not replicated, so they expire at the cutover; to keep all sessions, set "
@@ -104,6 +110,10 @@ package struct ZooKeeperConfiguration: Sendable {
     /// The settings that Aviary ignores, and those that its own configuration must add.
     package var remarks: [ConfigurationNote] {
         var found = file.warnings
+        for property in properties {
+            guard case .honored? = ConfigurationKey.find(property.name)?.treatment else { continue }
+            found.append(note(0, "\(property.name) is a system property; add it to Aviary's zoo.cfg"))
+        }
         if servers.isEmpty, file.clientAddressLine == 0 {
             found.append(note(0, "a standalone Aviary serves only its own machine unless clientPortAddress is set"))
         }
