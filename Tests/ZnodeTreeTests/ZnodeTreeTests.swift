@@ -57,6 +57,7 @@ final class TreeDriver {
         return output.results.first
     }
 
+    @discardableResult
     func create(_ path: String, _ mode: CreateMode = .persistent, data: [UInt8]? = [1]) throws(StorageFault)
         -> CommandResult?
     {
