@@ -166,6 +166,10 @@ package final class RunningServer: Sendable {
             // Read each socket only once per event-loop iteration. The input is then processed immediately, and no
             // second system call is wasted on finding the socket empty.
             .childChannelOption(.maxMessagesPerRead, value: 1)
+            // An idle connection keeps its first receive buffer.
+            .childChannelOption(
+                .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 1_024, maximum: 65_536)
+            )
             .childChannelOption(.writeBufferWaterMark, value: ClientChannel.unreadMarks)
             .childChannelInitializer(accept)
             .bind(host: place.address, port: place.port).get()
