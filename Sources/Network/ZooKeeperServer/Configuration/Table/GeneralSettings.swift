@@ -29,7 +29,7 @@ enum GeneralSettings {
         .honored(
             "clientPortListenBacklog",
             .number(-1...65_535, "a number of connections") { $0.server.listenBacklog = $1 }.orProperty,
-            note: "The default is 1024."),
+            note: "The default is 4096."),
         .honored(
             "tickTime",
             .number(1...3_600_000, "a number of milliseconds, for example 2000") {
