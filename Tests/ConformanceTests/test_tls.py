@@ -264,6 +264,9 @@ def test_many_watchers_and_a_slow_reader(server, keys):
             wires.append(stack.enter_context(Wire(server.secure_port, tls=context)))
             wires[-1].connect(40_000)
             wires[-1].exists("/a", watch=True)
+            # On a busy machine, the handshakes together outlast a session.
+            if len(wires) % 200 == 0:
+                assert all(wire.ping().error == 0 for wire in wires)
         writer = stack.enter_context(Wire(server.secure_port, tls=context))
         writer.connect(40_000)
         assert all(wire.ping().error == 0 for wire in wires)

@@ -2,8 +2,8 @@
 
     page.py [HISTORY]
 
-HISTORY is a file of `aviary-bench --history`. Its last `results` run first replaces the entry `results`. The other
-entries are copied by hand from the output of their commands. Times are in nanoseconds, and sizes in bytes.
+HISTORY is a file of `aviary-bench --history`. Its last `results` and `coordination` runs first replace those entries.
+The others are copied by hand from the output of their commands. Times are in nanoseconds, and sizes in bytes.
 """
 
 import json
@@ -47,6 +47,17 @@ LARGE_OPERATIONS = {
     "big-gets": "Pipelines 1 MB reads",
     "session": "Closes a session with a million ephemerals",
 }
+COORDINATION = {
+    ("lists", "list 100"): "List 100 children",
+    ("lists", "list 10000"): "List 10,000",
+    ("lists", "list the last 10 of 200000"): "List the last 10 of 200,000",
+    ("clients", "one joins and 1000 list"): "A member joins, and 1,000 clients list",
+    ("clients", "one change notifies all"): "A change notifies all clients",
+    ("clients", "one change notifies all: quiet client's longest wait"): "A quiet client's wait meanwhile",
+    ("clients", "all reconnect"): "All reconnect and restore their watches",
+    ("recipes", "lock with 100 waiters"): "Lock handovers, 100 waiters",
+    ("recipes", "queue with 10000 items and 16 consumers"): "Queue items, 16 consumers",
+}
 EMBEDDED = {"one writer": "Single writer", "64 writers": "64 writers", "gets": "Reads", "load": "Bulk load"}
 
 
@@ -58,6 +69,8 @@ def summary(record: Run) -> Run:
         if figure["rounds"]:
             row = medians.setdefault(f"{figure['subject']} | {figure['server']}", {})
             row[figure["name"]] = round(statistics.median(figure["rounds"]), 4)
+    if record["title"] == "coordination":
+        return {"command": "coordination", "label": record.get("label") or "", "medians": medians}
     words = [part for word in record["arguments"] for part in word.split("=", 1)]
     options = dict(zip(words, words[1:], strict=False))
     warnings = "\n".join(findings.get("warnings") or [])
@@ -109,6 +122,8 @@ def number(value: float | None, unit: str, scale: float = 1) -> str:
 
 
 def duration(nanoseconds: float | None) -> str:
+    if nanoseconds is not None and nanoseconds < 1e5:
+        return number(nanoseconds, " µs", 1e3)
     is_long = nanoseconds is not None and nanoseconds >= 1e9
     return number(nanoseconds, " s", 1e9) if is_long else number(nanoseconds, " ms", 1e6)
 
@@ -195,6 +210,18 @@ def comparison(run: Run) -> dict[str, str]:
     }
 
 
+def coordination(run: Run) -> dict[str, str]:
+    """The template's values that come from `aviary-bench coordination`."""
+
+    def cells(part: str, name: str) -> list[str]:
+        servers = ("aviaryd", variant(run, "zookeeper"))
+        values = [median(run, f"one server, {part}", server, name) for server in servers]
+        return [number(value, "/s") if part == "recipes" else duration(value) for value in values]
+
+    rows = [[title, *cells(*case)] for case, title in COORDINATION.items()]
+    return {"coordination": table(["One server", "Aviary", "ZooKeeper"], rows)}
+
+
 def others(runs: dict[str, Run]) -> dict[str, str]:
     """The template's values that come from the other commands."""
 
@@ -224,8 +251,6 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
     events = [
         ("Writes resume after the leader is killed (10,000 znodes)", "timeline", "leader killed"),
         ("A wiped server catches up (2.6 GiB)", "rejoin", "2000000 znodes"),
-        ("10,000 clients reconnect after a restart", "crowd", "re-attach"),
-        ("A change reaches 10,000 watchers", "crowd", "fan-out"),
     ]
     options = [
         shares("Linearizable reads", "reads", "read-index"),
@@ -251,7 +276,8 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
 def page(runs: dict[str, Run]) -> str:
     """Fills in the template, which has one line for each paragraph, and wraps the paragraphs."""
     template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
-    lines = template.substitute(comparison(runs["results"]) | others(runs)).splitlines()
+    values = comparison(runs["results"]) | coordination(runs["coordination"]) | others(runs)
+    lines = template.substitute(values).splitlines()
 
     def wrapped(line: str) -> str:
         indent = "  " if line.startswith("- ") else ""
@@ -260,12 +286,12 @@ def page(runs: dict[str, Run]) -> str:
     return "".join(f"{line if line.startswith(('|', '<!--')) else wrapped(line)}\n" for line in lines)
 
 
-def last_results(history: Path) -> Run:
+def last_runs(history: Path) -> dict[str, Run]:
     records = [json.loads(line) for line in history.read_text(encoding="utf-8").splitlines() if line.strip()]
-    found = [record for record in records if record["title"] == "results"]
+    found = {record["title"]: record for record in records if record["title"] in ("results", "coordination")}
     if not found:
         raise ValueError("it has no run of 'aviary-bench results'")
-    return summary(found[-1])
+    return {title: summary(record) for title, record in found.items()}
 
 
 def main(arguments: list[str]) -> int:
@@ -275,7 +301,7 @@ def main(arguments: list[str]) -> int:
     runs = json.loads(RECORD.read_text(encoding="utf-8"))
     for history in arguments:
         try:
-            runs["results"] = last_results(Path(history))
+            runs |= last_runs(Path(history))
         except (OSError, ValueError, LookupError, TypeError) as error:
             print(f"cannot use {history}: {error}; pass a file from 'aviary-bench results --history'", file=sys.stderr)
             return 1
