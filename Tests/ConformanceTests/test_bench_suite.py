@@ -93,6 +93,12 @@ def test_a_floor_cluster_syncs_each_write_on_two_servers(tmp_path):
     assert single >= 2 * 8_000
 
 
+def test_a_round_that_is_shorter_than_a_sync_has_a_rate(tmp_path):
+    line = f"server --servers floor --workloads set/1x1 --keys 1 --sync-delay-microseconds 250000 {BRIEF}"
+    (rate,) = figures(run_bench(tmp_path, line), "rate").values()
+    assert 0 < rate <= 4
+
+
 def test_the_latency_target_has_a_baseline_with_the_same_delays(tmp_path):
     document = run_bench(tmp_path, f"speed latency --servers aviaryd --keys 10 {BRIEF}")
     ours, baseline = figures(document, "p50").values()

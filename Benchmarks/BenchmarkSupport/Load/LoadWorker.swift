@@ -134,6 +134,8 @@ struct LoadWorker: ~Copyable {
             lastReplyAt = replies.receivedAt
             connections[index].inFlightCount -= replies.count
             inFlightCount -= replies.count
+            // A closed loop lasts until its first reply, so that a stall gives a low rate and not a rate of zero.
+            if result.completedCount == 0, schedule == nil { deadline = max(deadline, lastReplyAt + 1) }
             if lastReplyAt < deadline { result.count(replies.count, after: lastReplyAt &- startedAt) }
         }
         // A message other than a reply may need an answer, too.
