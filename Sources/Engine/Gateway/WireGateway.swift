@@ -127,7 +127,7 @@ package final class WireGateway {
             engine.processCompletions(resumes: false)
         }
         outputs.write()
-        engine.reads.loadPending(engine)
+        engine.reads.loadPending()
     }
 
     /// Whether this thread may write and sync the transaction log itself. The disk must be fast, and any active client must
@@ -148,7 +148,7 @@ package final class WireGateway {
         body()
         handToLog()
         outputs.write()
-        engine.reads.loadPending(engine)
+        engine.reads.loadPending()
         scheduler.isTurnEndScheduled = wasScheduled
         if !scheduler.due.isEmpty { scheduler.scheduleTurnEnd() }
     }
@@ -251,7 +251,7 @@ package final class WireGateway {
         connection.writes.priority.hasWaited = false
         switch result {
         case .accepted:
-            if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined(engine) }
+            if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined() }
             outstandingCount += 1
             takenByteCount += command.byteCount
             connection.writes.add(byteCount: command.byteCount + queueShare(ofRemovals: operation, command))

@@ -73,7 +73,7 @@ extension ReplicaEngine {
         guard appliedSlot < slots.chosen || delivery.isPaused, !deferred.hasYielded, stopReason == nil else { return }
         let before = appliedSlot
         notifyPeersFirst()
-        reads.loadPending(through: slots.chosen, self)
+        reads.loadPending(through: slots.chosen)
         delivery.renewBudget(stepCost: deferred.costMax, eventCountPerZnode: options.eventCountPerZnode)
         var hasWorked = delivery.isPaused
         if hasWorked {

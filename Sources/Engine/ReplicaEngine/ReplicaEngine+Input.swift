@@ -171,7 +171,7 @@ extension ReplicaEngine {
         if stopReason == nil { flushToPeers() }
         guard writesLog else {
             log.submit()
-            if !reads.isDrivenByServer { reads.loadPending(self) }
+            if !reads.isDrivenByServer { reads.loadPending() }
             return false
         }
         return log.submitAndWrite(writerCountMax: isClustered ? 1 : .max)

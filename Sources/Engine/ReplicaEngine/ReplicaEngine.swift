@@ -38,7 +38,6 @@ package final class ReplicaEngine {
     package let journal: Journal?
     /// The background threads for checkpoints, snapshots, scrubs and transfers.
     let maintenance: Maintenance
-    package let reads: BackgroundReads
     /// Signalled whenever the log or a maintenance thread makes progress. The driver waits on it during startup and
     /// shutdown.
     let progress: WakeSignal
@@ -48,9 +47,9 @@ package final class ReplicaEngine {
     let noBytes = ByteBuilder()
 
     /// Is notified of every applied slot. Used by the audit log and the simulator.
-    package weak var observer: (any ApplyObserver)?
+    private(set) weak var observer: (any ApplyObserver)?
     /// Whether the observer needs tree events even when no watches are set.
-    @safe @exclusivity(unchecked) package var keepsAllEvents = false
+    @safe @exclusivity(unchecked) private(set) var keepsAllEvents = false
 
     // The state that several components share.
     let time: DriverClock
@@ -77,6 +76,7 @@ package final class ReplicaEngine {
     let reports: ProgressReports
     let capacity: WriteCapacity
     let intake: CommandIntake
+    package let reads: BackgroundReads
     let hosts: SessionHosts
     let sender: ConsensusSender
     let forwarder: Forwarder
@@ -100,7 +100,7 @@ package final class ReplicaEngine {
     init(_ parts: EngineParts) {
         (options, isClustered, replay) = (parts.options, parts.options.cluster != nil, parts.replay)
         (directory, shared, store, log) = (parts.directory, parts.shared, parts.store, parts.log)
-        (journal, maintenance, reads, progress) = (parts.journal, parts.maintenance, parts.reads, parts.progress)
+        (journal, maintenance, progress) = (parts.journal, parts.maintenance, parts.progress)
         output.changes = parts.journal?.makeRecorder()
         time = DriverClock(now: parts.now, monotonic: options.clock)
         consensus = ConsensusDriver(parts.consensus)
@@ -130,6 +130,7 @@ package final class ReplicaEngine {
             diagnostics, faults, log, slots, cluster, records, scheduler, jobs, PeerSpace(time, links, cluster, reports)
         )
         intake = CommandIntake(consensus, cluster, gateways, records, capacity)
+        reads = BackgroundReads(time, diagnostics, faults, slots, receiver, intake, parts: parts)
         hosts = SessionHosts(shared, cluster)
         sender = ConsensusSender(options, time, faults, links, consensus, slots, cluster, records, hosts)
         forwarder = Forwarder(time, diagnostics, links, consensus, slots, cluster, intake, sender)
@@ -161,6 +162,10 @@ package final class ReplicaEngine {
         healthMonitor = HealthMonitor(parts)
         faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
+    }
+
+    package func setObserver(_ observer: (any ApplyObserver)?, needsAllEvents: Bool = false) {
+        (self.observer, keepsAllEvents) = (observer, needsAllEvents)
     }
 
     /// Gives consensus one input, and carries out the effects.

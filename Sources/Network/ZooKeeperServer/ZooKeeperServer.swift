@@ -69,8 +69,7 @@ package final class ZooKeeperServer {
         guard configuration.isAudited else { return }
         let log = AuditLog(replica: engine.identity.replica, logger: protection.auditLogger ?? logger)
         audit = log
-        engine.observer = log
-        engine.keepsAllEvents = true
+        engine.setObserver(log, needsAllEvents: true)
     }
 
     var now: Int64 { gateway.now }

@@ -47,7 +47,7 @@ final class MatrixReplica {
                 wallClock: { face.wall }, wake: {})
             engine.register(self)
             engine.connect(self)
-            engine.observer = self
+            engine.setObserver(self)
             engine.tick(now: face.tick)
             self.engine = engine
         } catch {

@@ -198,7 +198,7 @@ final class ProcessStart {
         world.agreement.started(replica.node, from: engine.appliedSlot)
         if engine.appliedSlot > .none { world.noteDigest(of: engine, at: replica) }
         engine.register(replica)
-        engine.observer = replica
+        engine.setObserver(replica)
         if world.options.hasCrowdedWatches {
             let root = Array("/".utf8)
             for _ in 0..<4 {

@@ -24,7 +24,7 @@ struct ColdRequests {
 
     /// Whether a standalone server should defer an input to the end of the event-loop iteration, for `examineTogether`.
     static func isWorthSharing(byteCount: Int, on gateway: WireGateway) -> Bool {
-        gateway.engine.reads.expectsCachedPages(gateway.engine) && gateway.traffic.isCrowded
+        gateway.engine.reads.expectsCachedPages && gateway.traffic.isCrowded
             && byteCount <= sharedByteCountMax
     }
 
@@ -39,7 +39,7 @@ struct ColdRequests {
     /// Examines the short inputs of several connections in one round, so that more CPU cache misses overlap. If any page
     /// is missing, each connection examines its input again, and only those that need the disk wait.
     static func examineTogether(_ connections: [Connection], for gateway: WireGateway) {
-        guard connections.count > 1, gateway.engine.reads.expectsCachedPages(gateway.engine) else { return }
+        guard connections.count > 1, gateway.engine.reads.expectsCachedPages else { return }
         var skippableCount = skippableCount(of: gateway)
         let missing = gateway.engine.shared.lookAhead { lookahead, tree in
             for connection in connections where connection.mayShareLookahead {

@@ -141,7 +141,7 @@ struct RequestDecoder {
         guard offset >= connection.intake.cold.examinedByteCount, engine.reads.looksAhead else { return nil }
         if exchange(&connection.intake.cold.expectsMisses, with: false) { return .poll }
         guard let lookups = connection.intake.cold.examine(bytes, from: offset, for: gateway) else { return nil }
-        engine.reads.load(lookups, engine) { [connection, gateway] in
+        engine.reads.load(lookups) { [connection, gateway] in
             connection.intake.cold.expectsMisses = true
             gateway.scheduler.wake(connection, from: .pages)
         }

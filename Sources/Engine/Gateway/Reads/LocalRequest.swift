@@ -83,7 +83,7 @@ struct LocalRequest {
         let (reservation, zxid) = (connection.outbox.reserve(isPoll: isPoll, gateway.host), engine.appliedWireZxid)
         if connection.wait == nil { gateway.scheduler.suspend(connection, on: .largeRead) }
         gateway.mark(connection)
-        engine.reads.scan(engine) { [makeBlock = gateway.host.makeBlock] () -> (any OutputBlock, TreeFailure?) in
+        engine.reads.scan { [makeBlock = gateway.host.makeBlock] () -> (any OutputBlock, TreeFailure?) in
             let bytes = ByteBuilder()
             let failure = encode(zxid, bytes)
             return (makeBlock(bytes.bytes), failure)

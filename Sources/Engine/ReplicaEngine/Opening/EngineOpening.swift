@@ -305,7 +305,6 @@ struct EngineOpening {
         var parts = EngineParts(
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
             log: log, maintenance: maintenance,
-            reads: BackgroundReads(runsThreads: options.runsMaintenanceThreads, onProgress: onOutcome),
             wake: onOutcome, consensus: consensus, progress: progress, wallClock: wallClock,
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: treeTime,
@@ -313,7 +312,7 @@ struct EngineOpening {
             nextSessionNumber: nextSessionNumber, replay: report, journal: journal)
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds
         let engine = ReplicaEngine(parts)
-        engine.observer = observer
+        engine.setObserver(observer)
         engine.shared.withLock { engine.membership.adopt($0, recovered: recovered) }
         // A log that does not start at the first slot cannot rebuild a lost store without a snapshot.
         if recovered.baseSlot > .none, parts.snapshotSlot == .none {

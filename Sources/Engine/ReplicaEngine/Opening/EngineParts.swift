@@ -12,7 +12,6 @@ struct EngineParts {
     var store: any EngineStore
     var log: DurableLog
     var maintenance: Maintenance
-    var reads: BackgroundReads
     /// Asks the driver to call `processCompletions`.
     var wake: @Sendable () -> Void
     var consensus: ConsensusReplica

@@ -5,6 +5,15 @@ package import ZnodeTree
 /// Keeps slow reads off the driver: pages that are not in the page cache, and lists of many znodes. See the
 /// articles *ColdReads* and *ZooKeeperServer*.
 package final class BackgroundReads {
+    private let time: DriverClock
+    private let diagnostics: Diagnostics
+    private let faults: Faults
+    private let slots: Slots
+    private let receiver: SnapshotReceiver
+    private let intake: CommandIntake
+    private let store: any EngineStore
+    private let shared: SharedTree
+
     private let loaders: ReadPool
     /// Has one thread, so scans finish in order and use at most one CPU.
     private let scanner: ReadPool
@@ -25,7 +34,13 @@ package final class BackgroundReads {
     /// Each scan holds a reader of the store and a copy of the active delta's names.
     private static let scanCountMax = 64
 
-    init(runsThreads: Bool, onProgress: @escaping @Sendable () -> Void) {
+    init(
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots, _ receiver: SnapshotReceiver,
+        _ intake: CommandIntake, parts: EngineParts
+    ) {
+        (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
+        (self.receiver, self.intake, store, shared) = (receiver, intake, parts.store, parts.shared)
+        let (runsThreads, onProgress) = (parts.options.runsMaintenanceThreads, parts.wake)
         // Together, the loaders get about the CPU share of one thread at niceness 6.
         loaders = ReadPool(
             name: "aviary-load", threadCountMax: runsThreads ? Self.loaderCount : 0, niceness: 19,
@@ -38,9 +53,7 @@ package final class BackgroundReads {
     package var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
     package var isWarm: Bool { warmth.isWarm }
     /// Whether a lookahead for several clients would probably find all of its pages.
-    package func expectsCachedPages(_ engine: ReplicaEngine) -> Bool {
-        looksAhead && !warmth.hasRecentMiss(now: engine.time.now)
-    }
+    package var expectsCachedPages: Bool { looksAhead && !warmth.hasRecentMiss(now: time.now) }
     package var isScanning: Bool { scanner.count > 0 }
     package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
 
@@ -51,30 +64,30 @@ package final class BackgroundReads {
     }
 
     /// Leaves the lookahead of the write that was just submitted to `loadPending`.
-    package func noteUnexamined(_ engine: ReplicaEngine) { engine.intake.proposals.current.needsLookahead = true }
+    package func noteUnexamined() { intake.proposals.current.needsLookahead = true }
 
     /// Reads the pages of `lookups` on another thread, and then calls `completion` on the driver.
-    package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {
-        warmth.noteMiss(now: engine.time.now)
-        engine.diagnostics.counters.coldLookups += UInt64(lookups.lookups.count)
+    package func load(_ lookups: LookupList, completion: @escaping () -> Void) {
+        warmth.noteMiss(now: time.now)
+        diagnostics.counters.coldLookups += UInt64(lookups.lookups.count)
         let isShareable = LoadBatch.isShareable(lookups)
         if isShareable, openBatch?.add(lookups, completion: completion) == true { return }
         let batch = LoadBatch(lookups, completion: completion)
         if isShareable { openBatch = batch }
-        start(batch, engine.store, engine.shared)
+        start(batch)
     }
 
-    private func start(_ batch: LoadBatch, _ store: any EngineStore, _ shared: SharedTree) {
+    private func start(_ batch: LoadBatch) {
         loaders.perform(batch.job(store)) { [self] in
-            for next in batch.finish(shared) { start(next, store, shared) }
+            for next in batch.finish(shared) { start(next) }
         }
     }
 
     /// Runs a long read of a view on another thread, and passes its result to `completion` on the driver.
     package func scan<Result: Sendable>(
-        _ engine: ReplicaEngine, _ job: @escaping @Sendable () -> Result, completion: @escaping (Result) -> Void
+        _ job: @escaping @Sendable () -> Result, completion: @escaping (Result) -> Void
     ) {
-        engine.diagnostics.counters.largeReads += 1
+        diagnostics.counters.largeReads += 1
         let box = ResultBox<Result>()
         let run: @Sendable () -> Void = { box.result.withLock { $0 = job() } }
         scanner.perform(run) { if let result = box.result.withLock({ $0 }) { completion(result) } }
@@ -82,13 +95,13 @@ package final class BackgroundReads {
 
     /// Requests the pages of newly accepted slots, so that the disk reads them in parallel, during the log's sync. A
     /// chosen slot is applied even if its pages have not arrived, because reads would be stale meanwhile.
-    package func loadPending(through last: Slot? = nil, _ engine: ReplicaEngine) {
-        guard looksAhead, !engine.receiver.isInstalling, engine.faults.stopReason == nil else { return }
-        let last = last ?? engine.slots.pending.lastSlot
-        requestedSlot = max(requestedSlot, engine.slots.applied)
-        while requestedSlot < last, loaders.count < Self.loadCountMax, engine.slots.pending[requestedSlot.next] != nil {
-            let cold = engine.shared.lookAhead { add(engine.slots.pending, through: last, to: &$0, &$1) }
-            if let cold { load(cold, engine) {} }
+    package func loadPending(through last: Slot? = nil) {
+        guard looksAhead, !receiver.isInstalling, faults.stopReason == nil else { return }
+        let last = last ?? slots.pending.lastSlot
+        requestedSlot = max(requestedSlot, slots.applied)
+        while requestedSlot < last, loaders.count < Self.loadCountMax, slots.pending[requestedSlot.next] != nil {
+            let cold = shared.lookAhead { add(slots.pending, through: last, to: &$0, &$1) }
+            if let cold { load(cold) {} }
         }
     }
 

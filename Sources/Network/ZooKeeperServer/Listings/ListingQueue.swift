@@ -76,7 +76,7 @@ final class ListingQueue {
     private func runOffLoop<Value: Sendable>(
         _ server: ZooKeeperServer, _ job: @escaping @Sendable () -> Value, then next: @escaping (Value) -> Void
     ) {
-        server.engine.reads.scan(server.engine, job) { value in
+        server.engine.reads.scan(job) { value in
             // The clients' large reads wait for the same thread, so they go first.
             server.gateway.load.scheduleStep()
             server.eventLoop.assumeIsolated().scheduleTask(in: .microseconds(200)) { next(value) }
