@@ -79,6 +79,12 @@ struct CollectionsCommand: AsyncParsableCommand {
                     findings.add(subject, name, "rate", .perSecond, [inserts.rate])
                 }
             }
+            for (subject, count) in [("insert in a closure", 1), ("insert in a closure, \(tasks) tasks", tasks)] {
+                let inserts = try await taskRate(taskCount: count, nanoseconds: nanoseconds) { _, _ in
+                    try await aviary.insertInClosure(next.add(1, ordering: .relaxed).oldValue)
+                }
+                findings.add(subject, "Aviary", "rate", .perSecond, [inserts.rate])
+            }
             // Otherwise the store's checkpoint would slow SQLite's next round.
             try await Task.sleep(for: .seconds(seconds))
         }

@@ -1,3 +1,4 @@
+package import CoreTypes
 internal import ReplicaEngine
 internal import Synchronization
 package import ZooKeeperWire
@@ -28,6 +29,7 @@ extension MetadataStore: TransactionalStore {
     ///
     /// Inside the closure, use the transaction, and do not wait for other work. A direct read of the store is validated at
     /// commit. A direct write that changes what the closure has read throws `badArguments`, as does a nested `write`.
+    /// A value or a view from before the closure is not validated, so do not compute an update from it.
     ///
     /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `commit`.
     @discardableResult
@@ -49,6 +51,15 @@ extension MetadataStore: TransactionalStore {
 }
 
 extension MetadataStore: TransactionHost {
+    package var transactions: TransactionScheduler { driver.transactions }
+    package var dataByteCountMax: Int { options.dataByteCountMax }
+
+    package func submitCommit(_ body: ByteBuilder) async throws(AviaryError) -> ResultBody? {
+        let outcome = try await submit(.multi, "transaction", in: own) { $0.append(body.bytes) }
+        if case .applied(.marshallingError, _) = outcome { return nil }
+        return try outcome.body(of: "transaction")
+    }
+
     package func makeAttempt() throws(AviaryError) -> any AttemptBackend {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         return EmbeddedAttempt(self)

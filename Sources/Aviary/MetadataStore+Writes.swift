@@ -103,24 +103,32 @@ extension MetadataStore {
         _ operation: OpCode, _ path: String, mode: NodeMode? = nil, in session: LocalSession,
         _ fill: (ByteBuilder) -> Void
     ) async throws(AviaryError) -> ResultBody {
-        if driver.transactions.checksWrites { try await driver.transactions.admit(operation, to: self, fill) }
-        if isReplica || CallLimit.isSet {
-            return try await limitedWrite(operation, path, mode: mode, in: session, fill)
-        }
+        var direct: OpenAttempt.DirectWrite?
+        if driver.transactions.checksWrites { direct = try await driver.transactions.admit(operation, to: self, fill) }
+        let outcome = try await submit(operation, path, in: session, fill)
+        if let direct, case .applied(let error, let reply) = outcome { direct.finish(error, reply) }
+        return try outcome.body(of: path, mode: mode)
+    }
+
+    @inline(__always)
+    func submit(
+        _ operation: OpCode, _ path: String, in session: LocalSession, _ fill: (ByteBuilder) -> Void
+    ) async throws(AviaryError) -> WriteOutcome {
+        if isReplica || CallLimit.isSet { return try await submitLimited(operation, path, in: session, fill) }
         var shouldYield = false
         let outcome = await withUnsafeContinuation { writer in
             shouldYield = driver.submit(
                 kind: operation.rawValue, session: session, completion: .writer(writer), body: fill)
         }
         if shouldYield { await driver.yield() }
-        return try outcome.body(of: path, mode: mode)
+        return outcome
     }
 
-    /// The variant of `write` for callers that can time out or be cancelled before the result arrives.
+    /// The variant of `submit` for callers that can time out or be cancelled before the result arrives.
     @inline(never)
-    private func limitedWrite(
-        _ operation: OpCode, _ path: String, mode: NodeMode?, in session: LocalSession, _ fill: (ByteBuilder) -> Void
-    ) async throws(AviaryError) -> ResultBody {
+    private func submitLimited(
+        _ operation: OpCode, _ path: String, in session: LocalSession, _ fill: (ByteBuilder) -> Void
+    ) async throws(AviaryError) -> WriteOutcome {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let mayDrive = !CallLimit.isSet
         var shouldYield = false
@@ -129,7 +137,7 @@ extension MetadataStore {
                 kind: operation.rawValue, session: session, completion: .limited(call), mayDrive: mayDrive, body: fill)
         }
         if shouldYield { await driver.yield() }
-        return try (result ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")).body(of: path, mode: mode)
+        return result ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")
     }
 
     func checkSize(_ data: [UInt8]?, _ path: String) throws(AviaryError) {

@@ -1,4 +1,5 @@
 public import AviaryCommon
+package import CoreTypes
 package import ZooKeeperWire
 
 extension ZooKeeperClient: TransactionalStore {
@@ -41,6 +42,16 @@ extension ZooKeeperClient: TransactionalStore {
 }
 
 extension ZooKeeperClient: TransactionHost {
+    package var dataByteCountMax: Int { options.requestByteCountMax }
+
+    package func submitCommit(_ body: ByteBuilder) async throws(AviaryError) -> ResultBody? {
+        // Apache ZooKeeper cannot decode a commit.
+        guard views.areSupported, !CallLimit.isOver else { return nil }
+        let outcome = await session.call(.multi, isRead: false, [UInt8](copying: body.bytes))
+        if case .reply(.marshallingError, _, _) = outcome { return nil }
+        return try outcome.body("transaction")
+    }
+
     package func makeAttempt() -> any AttemptBackend { RemoteAttempt(self) }
 
     package func post(_ operation: OpCode, _ body: [UInt8]) {

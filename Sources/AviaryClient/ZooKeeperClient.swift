@@ -60,7 +60,7 @@ public final class ZooKeeperClient: Sendable {
     let chroot: Chroot
     let options: Options
     /// Shared with the client's additional sessions.
-    let transactions: TransactionScheduler
+    package let transactions: TransactionScheduler
     let views: SharedViews
     let pipeline = RemotePipeline()
 
@@ -333,8 +333,7 @@ public final class ZooKeeperClient: Sendable {
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         let bytes = ByteBuilder()
         try chroot.serverTransaction(transaction).encode(into: bytes)
-        try await admit(.multi, bytes, "transaction")
-        let outcome = await session.call(.multi, isRead: false, [UInt8](copying: bytes.bytes))
+        let outcome = try await send(.multi, bytes, "transaction")
         // The reply to a failed multi has an error code, and also per-operation results. Prefer the results, because
         // they identify the operation that failed.
         var body = ResultBody(copying: RawSpan())
@@ -376,14 +375,22 @@ public final class ZooKeeperClient: Sendable {
         return try outcome.body(path)
     }
 
-    /// Returns when a write may be sent.
-    private func admit(_ operation: OpCode, _ bytes: ByteBuilder, _ name: String) async throws(AviaryError) {
-        if transactions.checksWrites { try await transactions.admit(operation, to: self) { $0.append(bytes.bytes) } }
-        if CallLimit.isOver { throw CallLimit.error(name.short) }
+    private func send(_ operation: OpCode, _ bytes: ByteBuilder, _ name: String) async throws(AviaryError)
+        -> CallOutcome
+    {
         let count = bytes.count + RequestHeader.byteCount
-        guard count > options.requestByteCountMax else { return }
-        throw AviaryError(
-            .tooLarge, "\(name.short): a request of \(count) bytes; the limit is \(options.requestByteCountMax)")
+        guard count <= options.requestByteCountMax else {
+            throw AviaryError(
+                .tooLarge, "\(name.short): a request of \(count) bytes; the limit is \(options.requestByteCountMax)")
+        }
+        var direct: OpenAttempt.DirectWrite?
+        if transactions.checksWrites {
+            direct = try await transactions.admit(operation, to: self) { $0.append(bytes.bytes) }
+        }
+        if CallLimit.isOver { throw CallLimit.error(name.short) }
+        let outcome = await session.call(operation, isRead: false, [UInt8](copying: bytes.bytes))
+        if let direct, case .reply(let error, let reply, _) = outcome { direct.finish(error, reply) }
+        return outcome
     }
 
     private func write(
@@ -391,8 +398,7 @@ public final class ZooKeeperClient: Sendable {
     ) async throws(AviaryError) -> ResultBody {
         let bytes = ByteBuilder()
         fill(bytes, try chroot.serverPath(path, mode: mode))
-        try await admit(operation, bytes, path)
-        return try await session.call(operation, isRead: false, [UInt8](copying: bytes.bytes)).body(path, mode: mode)
+        return try await send(operation, bytes, path).body(path, mode: mode)
     }
 }
 

@@ -115,6 +115,60 @@ struct CollectionTests {
         }
     }
 
+    @Test("inserts without a closure are atomic, and reach an index that is rebuilt", arguments: Deployment.allCases)
+    func directInserts(deployment: Deployment) async throws {
+        try await deployment.run { store, other in
+            try await User.all.insert(User(id: -1, email: "first"), into: store)
+            await expectError(.nodeExists, saying: "unique index") {
+                try await User.all.insert(
+                    contentsOf: [User(id: -2, email: "a"), User(id: -3, email: "a")], into: store)
+            }
+            await expectError(.badArguments, saying: "city") {
+                try await plain.insert(User(id: -2, email: "a"), into: store)
+            }
+            await expectError(.badArguments, saying: "nested") {
+                try await store.write { _ in try await User.all.insert(User(id: -2, email: "a"), into: store) }
+            }
+            await expectError(.tooLarge) {
+                let email = String(repeating: "x", count: 1 << 20)
+                let large = RecordCollection("/large", key: \User.id)
+                for user in [User(id: 1, email: ""), User(id: 2, email: email)] {
+                    try await large.insert(user, into: store)
+                }
+            }
+            let inserted = Count()
+            try await inParallel(5) { task in
+                guard task < 4 else {
+                    try await User.all.dropIndex(named: "city", in: other)
+                    return try await User.all.buildIndexes(in: other)
+                }
+                for id in task * 25..<(task + 1) * 25 {
+                    do {
+                        try await User.all.insert(User(id: id, email: "\(id % 50)", city: "a"), into: store)
+                        inserted.add()
+                    } catch AviaryError.Code.nodeExists {}
+                }
+            }
+            try await store.sync()
+            let view = try await store.openView()
+            #expect(try await plain.records(in: view).count == 51 && inserted.value == 50)
+            #expect(try await User.all.records(by: User.byEmail, in: view).count == 51)
+            #expect(try await User.all.records(by: User.byCity, in: view).count == 50)
+        }
+    }
+
+    @Test("an insert without a closure does not wait for the lock", arguments: [Deployment.standalone, .remote])
+    func insertBesideClosure(deployment: Deployment) async throws {
+        try await deployment.run { store, _ in
+            try await User.all.insert(User(id: 1, email: "a"), into: store)
+            try await store.write(TransactionOptions(retryLimit: 0, lockMilliseconds: .max)) { transaction in
+                try await elsewhere { try await User.all.insert(User(id: 2, email: "b"), into: store) }
+                // If the lock had been revoked, the view would have expired.
+                #expect(try await User.all.find(1, in: transaction) != nil)
+            }
+        }
+    }
+
     private struct Lowercased: Codable {
         var text: String
 

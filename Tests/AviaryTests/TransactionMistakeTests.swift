@@ -52,6 +52,33 @@ struct TransactionMistakeTests {
         }
     }
 
+    @Test("direct reads beyond the size of a commit are validated, and ignore unrelated writes", arguments: both)
+    func manyDirectReads(deployment: Deployment) async throws {
+        let (count, prefix) = deployment == .remote ? (1_100, String(repeating: "x", count: 1_000)) : (65_537, "")
+        try await deployment.run { store, other in
+            try await store.put("/n", "0")
+            let attempts = Count()
+            try await store.write(TransactionOptions(retryLimit: 1)) { transaction in
+                attempts.add()
+                for number in 0..<count { _ = try await store.exists("/\(100_000 + number)\(prefix)") }
+                try await transaction.put("/copy", store.get("/n").data)
+                try await elsewhere { try await other.put(attempts.value == 1 ? "/n" : "/unrelated", "1") }
+            }
+            #expect(try await store.get("/copy").text == "1")
+        }
+    }
+
+    @Test("a closure can restore a znode from an older view", arguments: both)
+    func olderView(deployment: Deployment) async throws {
+        try await deployment.run { store, _ in
+            try await store.put("/n", "old")
+            let view = try await store.openView()
+            try await store.set("/n", "new")
+            try await store.write(TransactionOptions(retryLimit: 0)) { try await $0.set("/n", view.get("/n").data) }
+            #expect(try await store.get("/n").text == "old")
+        }
+    }
+
     @Test("a direct write throws only if it invalidates the transaction's reads", arguments: Deployment.allCases)
     func directWrites(deployment: Deployment) async throws {
         try await deployment.run { store, _ in
@@ -85,7 +112,16 @@ struct TransactionMistakeTests {
             try await store.put("/q/0", "")
             try await store.write { transaction in
                 try await store.createIfMissing("/q/0")
+                await expectError(.badVersion) { try await store.delete("/q/0", version: 7) }
+                await expectError(.invalidAccess) { try await store.create("/q/x", [], mode: .persistent, access: []) }
+                await expectError(.noNode) {
+                    try await store.transaction {
+                        $0.create("/q/y")
+                        $0.check("/missing")
+                    }
+                }
                 let count = try await transaction.childNames(of: "/q").count
+                await expectError(.badVersion) { try await store.delete("/q/0", version: 7) }
                 if count < 3 { try await elsewhere { try await other.create("/q/\(count)") } }
                 try await transaction.create("/count", "\(count)")
             }

@@ -6,6 +6,8 @@ func checkViews(_ client: ZooKeeperClient) async throws {
     try await client.put("/counter", "0")
     if await code({ _ = try await client.openView() }) == .unsupported {
         try check(await code { try await client.write { try await $0.delete("/counter") } } == .unsupported, "write")
+        let numbers = RecordCollection<Int, Int>("/numbers") { $0 }
+        try check(await code { try await numbers.insert(1, into: client) } == .unsupported, "insert")
         let feed = client.changes(under: "/", after: 0)
         try check(await code { _ = try await feed.first { _ in true } } == .feedDisabled, "the feed")
         try check(try await client.get("/counter").text == "0", "the session continues")

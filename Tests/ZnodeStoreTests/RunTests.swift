@@ -327,6 +327,10 @@ struct RunTests {
         }
         let cost = ScanCost.ofListing(root.span.bytes, isRecursive: false, &driver.tree)
         #expect(cost > 800, "the root has one child, and its other rows are tombstones")
+        let skippedCount = try driver.store.makeReader().forEachChild(
+            of: .root, after: RawSpan(), end: Array("1100".utf8)
+        ) { _, _ in true }
+        #expect((80...100).contains(skippedCount))
         let compaction = try Compaction(of: driver.store.file, in: directory.path, options)
         try compaction.step(driver.store.file)
         #expect(compaction.position.section == .nodes)

@@ -164,9 +164,33 @@ final class PipelineTests {
             _ = try draft.childNames(of: first, in: ChildRange(after: Array("\(number)".utf8), limit: 1))
         }
         #expect(draft.request.ranges.isEmpty && draft.request.reads[0].condition.children != nil)
-        request.ranges = Array(repeating: request.ranges[0], count: RangeCondition.countMax + 1)
-        let output = try apply(version: CommandVersion.sixth, request.encode)
-        #expect(try request.outcome(output.body(of: output.results[0])) == .failed(.badArguments, path: first))
+        let tooMany = (0...RangeCondition.countMax).map {
+            (path: first, condition: RangeCondition(after: [97, UInt8($0)], before: [97, UInt8($0 + 1)]))
+        }
+        for ranges in [tooMany, request.ranges + request.ranges] {
+            request.ranges = ranges
+            let output = try apply(version: CommandVersion.sixth, request.encode)
+            #expect(try request.outcome(output.body(of: output.results[0])) == .failed(.badArguments, path: first))
+        }
+    }
+
+    @Test("a split commit still validates its own Stats, and the direct reads of what it writes", arguments: 1...3)
+    func splitCommit(changed: Int) throws {
+        try fill(1...3)
+        let paths = (0...3).map { child("\($0)".utf8) }
+        var (draft, writer) = (TransactionDraft(view), TransactionDraft(view))
+        _ = try draft.stat(at: paths[1])
+        for path in paths[2...] { draft.expect(try view.znode(at: path, wantsData: false)?.stat, at: path) }
+        try draft.perform(.set([1]), at: paths[2])
+        try writer.perform(.set([2]), at: paths[changed])
+        #expect(try commit(writer) == .committed)
+        let parts = draft.splitRequest
+        let outcomes = try [parts.checks, parts.commit].map { request in
+            let output = try apply(version: version, request.encode)
+            return try request.outcome(output.body(of: output.results[0]))
+        }
+        #expect(outcomes == [.conflict(paths[changed]), changed == 3 ? .committed : .conflict(paths[changed])])
+        #expect(parts.commit.stats.count == 1)
     }
 
     @Test("successors are predicted again only if a predecessor has failed", arguments: [false, true])

@@ -28,8 +28,12 @@ struct AviaryAccounts: AccountStore {
     let store: MetadataStore
 
     func insert(_ ids: Range<Int>) async throws {
-        let accounts = ids.map(Account.init)
-        try await store.write { for account in accounts { try await Self.accounts.insert(account, in: $0) } }
+        try await Self.accounts.insert(contentsOf: ids.map(Account.init), into: store)
+    }
+
+    func insertInClosure(_ id: Int) async throws {
+        let account = Account(id)
+        try await store.write { try await Self.accounts.insert(account, in: $0) }
     }
 
     func find(email: String) async throws -> Account? {

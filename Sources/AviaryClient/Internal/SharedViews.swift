@@ -18,6 +18,7 @@ final class SharedViews: Sendable {
     private struct State {
         var mark = 0
         var isOpening = false
+        var areSupported = false
         /// Kept while there are reservations.
         var latest: View?
         var useCount = 0
@@ -33,6 +34,9 @@ final class SharedViews: Sendable {
     private let state = Mutex(State())
 
     init(_ session: ClientSession, _ chroot: Chroot) { (self.session, self.chroot) = (session, chroot) }
+
+    /// Whether the last request for a view succeeded.
+    var areSupported: Bool { state.withLock { $0.areSupported } }
 
     /// Returns the mark. The caller must eventually call `endReservation`.
     func reserve() -> Int {
@@ -93,6 +97,7 @@ final class SharedViews: Sendable {
             let served = state.waiting.filter { $0.mark < number }
             state.waiting.removeAll { $0.mark < number }
             state.latest = state.reservationCount > 0 ? try? result.get() : nil
+            state.areSupported = (try? result.get()) != nil
             (state.isOpening, state.useCount) = (false, served.count)
             if !state.waiting.isEmpty { open(&state) }
             return served

@@ -41,6 +41,36 @@ struct CollectionWriter {
         }
     }
 
+    /// Adds records in a transaction of their own.
+    ///
+    /// Usually the catalog is complete and the keys are free. The tree checks both, so the first try reads nothing.
+    nonisolated(nonsending) func insert(_ records: [(EncodedKey, Contents)], into store: any TransactionalStore)
+        async throws
+    {
+        try layout.check()
+        if let host = store as? any TransactionHost, records.allSatisfy({ $1.data.count <= host.dataByteCountMax }),
+            try await host.transactions.commit(insertion(of: records), on: host)
+        {
+            return
+        }
+        try await store.write { transaction in
+            for (key, contents) in records { _ = try await write(contents, as: key, replaces: false, in: transaction) }
+        }
+    }
+
+    private func insertion(of records: [(EncodedKey, Contents)]) -> CommitRequest {
+        var request = CommitRequest.assuming(layout.complete.data, at: layout.catalog.bytes)
+        request.writes.reserveCapacity(records.count * (1 + layout.indexes.count))
+        for (key, contents) in records {
+            request.writes.append(
+                (layout.records.bytes(of: key), creation(contents.data, isEphemeral: layout.isEphemeral)))
+            for case let entry? in entryPaths(contents.keys, of: key) {
+                request.writes.append((entry, creation(key.bytes)))
+            }
+        }
+        return request
+    }
+
     func entryPaths(_ keys: [EncodedKey?]?, of record: EncodedKey) -> [[UInt8]?] {
         layout.indexes.indices.map {
             layout.indexes[$0].entry(keys?[$0], of: record).map(layout.entries[$0].bytes(of:))

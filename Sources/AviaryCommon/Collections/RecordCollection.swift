@@ -153,6 +153,20 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         _ = try await writer.write(contents, as: key, replaces: false, in: transaction)
     }
 
+    /// Adds a record in a transaction of its own. That is faster than `write`, because it needs no reads and no lock.
+    ///
+    /// - Throws: `nodeExists` if its primary key, or its key in a unique index, is taken; the errors of `write`.
+    public nonisolated(nonsending) func insert(_ record: Record, into store: any TransactionalStore) async throws {
+        try await writer.insert([encode(record)], into: store)
+    }
+
+    /// Like `insert(_:into:)`, for several records. Adds all of them or none.
+    public nonisolated(nonsending) func insert(
+        contentsOf records: some Sequence<Record>, into store: any TransactionalStore
+    ) async throws {
+        try await writer.insert(records.map(encode), into: store)
+    }
+
     /// Adds a record, or replaces the one with the same primary key.
     ///
     /// - Throws: `nodeExists` if another record has its key in a unique index. The closure may continue.
@@ -169,9 +183,15 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
 
     /// The keys are those of the record as it will be read, because its encoding may round or normalize it.
     private func encode(_ record: Record) throws -> (EncodedKey, CollectionWriter.Contents) {
+        if let flat = FlatRecord(record), let stored = flat.decoded(Record.self) { return keyed(stored, flat.json) }
         let data = try recordEncoder.encode(record).withUnsafeBytes { [UInt8]($0) }
-        let stored = try DataOrigin(recordsPath).decode(Record.self, from: data)
-        return (key(stored).encodedKey, (data, indexKeys.map { $0(stored) }))
+        return keyed(try DataOrigin(recordsPath).decode(Record.self, from: data), data)
+    }
+
+    private func keyed(_ stored: Record, _ data: [UInt8]) -> (EncodedKey, CollectionWriter.Contents) {
+        var keys: [EncodedKey?] = []
+        for number in 0..<indexKeys.count { keys.append(indexKeys[number](stored)) }
+        return (key(stored).encodedKey, (data, keys))
     }
 
     // MARK: Indexes

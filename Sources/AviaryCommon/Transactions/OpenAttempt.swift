@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import Synchronization
 internal import ZnodeTransactions
-internal import ZooKeeperWire
+package import ZooKeeperWire
 
 /// The task-local marker of a transaction's closure. It catches the calls that use the store directly, instead of the
 /// transaction. It applies to one store, and is inert once the closure has ended.
@@ -9,9 +9,25 @@ package final class OpenAttempt: Sendable {
     /// The part of a znode that a direct read has revealed.
     package enum Aspect { case all, children, access }
 
+    /// An admitted write. It counts as applied, unless its reply says otherwise.
+    package struct DirectWrite: Sendable {
+        fileprivate let attempt: OpenAttempt
+        fileprivate let indexes: Range<Int>
+        fileprivate let isMulti: Bool
+
+        package func finish(_ error: ErrorCode, _ reply: ResultBody) {
+            var reader = JuteReader(reply.bytes)
+            let header = try? MultiHeader(from: &reader)
+            if error != .ok || isMulti && header?.operation == .error { forget() }
+        }
+
+        func forget() { attempt.state.withLock { state in for index in indexes { state.writes[index] = nil } } }
+    }
+
     private struct State {
         var transaction: WriteTransaction?
-        var writes: [OutsideWrite] = []
+        /// Nil for a write that has failed.
+        var writes: [OutsideWrite?] = []
         /// For each path that was read directly, the number of `writes` that all those reads have seen.
         var seenCounts: [String: Int] = [:]
     }
@@ -65,31 +81,43 @@ package final class OpenAttempt: Sendable {
         // A server synthesizes these replies, so the tree cannot validate them.
         if path == "/zookeeper/config" || stat?.createdZxid == 0 && path.hasPrefix("/keeper/") { return }
         state.withLock { state in
-            guard state.transaction != nil, state.seenCounts.count < Limits.multiOperationCountMax else { return }
+            guard state.transaction != nil else { return }
             state.seenCounts[path] = min(state.seenCounts[path] ?? .max, writeCount ?? state.writes.count)
         }
         transaction?.expect(stat.map { Stat(aspect, of: $0) }, at: path)
     }
 
-    func admit(_ operation: OpCode, _ body: ByteBuilder, to store: any CoordinationStore) async throws(AviaryError) {
-        guard let request = transaction?.request?.rooted(at: scheduler.root) else { return }
+    func admit(_ operation: OpCode, _ body: ByteBuilder, to store: any CoordinationStore) async throws(AviaryError)
+        -> DirectWrite?
+    {
+        guard let request = transaction?.request?.rooted(at: scheduler.root) else { return nil }
         let writes = OutsideWrite.all(in: operation, body.bytes)
-        // A write that fails invalidates nothing. `put` and `createIfMissing` make such writes.
-        if let first = writes.first, let needsZnode = first.needsZnode,
-            (try? await store.existsUnvalidated(scheduler.clientPath(first.path))) == !needsZnode
-        {
-            return
-        }
         for write in writes {
             guard let read = write.invalidatedPath(in: request) else { continue }
+            if await willFail(writes[0], in: store) { break }
             let path = scheduler.clientPath(write.path)
-            return try await refuse(
+            try await refuse(
                 """
                 \(path.short): not written, because the enclosing transaction has read \(scheduler.clientPath(read).short) \
                 and could never commit; write through the transaction instead
                 """)
+            return nil
         }
-        state.withLock { $0.writes += writes.prefix(Self.writeCountMax - $0.writes.count) }
+        return state.withLock { state in
+            let start = state.writes.count
+            for write in writes.prefix(Self.writeCountMax - start) { state.writes.append(write) }
+            return DirectWrite(attempt: self, indexes: start..<state.writes.count, isMulti: operation == .multi)
+        }
+    }
+
+    /// A write that fails invalidates nothing. `put` and `createIfMissing` make such writes.
+    private func willFail(_ write: OutsideWrite, in store: any CoordinationStore) async -> Bool {
+        do throws(AviaryError) {
+            let stat = try await store.statUnvalidated(scheduler.clientPath(write.path))
+            return write.fails(on: stat.map { ($0.version, $0.accessVersion) })
+        } catch {
+            return false
+        }
     }
 
     /// Whether a direct write has caused a conflict, because the transaction read the path only afterwards.
@@ -100,7 +128,9 @@ package final class OpenAttempt: Sendable {
             own.stats.removeAll { $0.stat?.ctime ?? -1 == -1 }
             let seenCount = state.seenCounts[scheduler.clientPath(path)] ?? 0
             return state.writes.count == Self.writeCountMax
-                || state.writes.enumerated().contains { $1.invalidatedPath(in: $0 < seenCount ? own : request) == path }
+                || state.writes.enumerated().contains {
+                    $1?.invalidatedPath(in: $0 < seenCount ? own : request) == path
+                }
         }
     }
 

@@ -16,6 +16,8 @@ final class ReadReservations: Sendable {
 
     private let all = Mutex<[Reservation]>([])
 
+    var isEmpty: Bool { all.withLock { $0.isEmpty } }
+
     /// Makes a reservation that ends after `lifetime`, or adds to the owner's present one.
     func reserve(_ claim: TicketClaim, for owner: ObjectIdentifier, lifetime: Duration) {
         all.withLock { all in
@@ -38,7 +40,7 @@ final class ReadReservations: Sendable {
 
     /// Returns the call to wait for, or nil if the commit may proceed.
     func pause(for commit: ByteBuilder, of owner: ObjectIdentifier) -> LimitedCall<Bool>? {
-        if all.withLock({ $0.isEmpty }) { return nil }
+        if isEmpty { return nil }
         let (call, bytes) = (LimitedCall<Bool>(), [UInt8](copying: commit.bytes))
         return all.withLock { all in
             let index = all.prefix { $0.owner != owner }.lastIndex { reservation in

@@ -3,7 +3,12 @@ package import ZooKeeperWire
 
 /// What transactions need from an embedded store or a client.
 package protocol TransactionHost: CoordinationStore {
+    var transactions: TransactionScheduler { get }
+    var dataByteCountMax: Int { get }
+
     func makeAttempt() throws(AviaryError) -> any AttemptBackend
+    /// Submits a commit outside any attempt. Returns its reply, or nil if the tree may not support transactions.
+    func submitCommit(_ body: ByteBuilder) async throws(AviaryError) -> ResultBody?
     /// Submits a write without waiting for it. Neither the chroot nor priority applies.
     func post(_ operation: OpCode, _ body: [UInt8])
 }

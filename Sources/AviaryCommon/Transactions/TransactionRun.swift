@@ -22,6 +22,7 @@ final class TransactionRun: @unchecked Sendable {
     private var conflictCount = 0
     private var recentConflicts: [[UInt8]] = []
     private var hasConflictedWithItself = false
+    private var hasReservation = false
     private var priority: PriorityRequest?
 
     /// After this many conflicts, a transaction waits for its predecessors. They may fail in a way that the pipeline cannot
@@ -69,11 +70,21 @@ final class TransactionRun: @unchecked Sendable {
         backend.closeView()
         let duration = start.map { Self.now - $0 }
         guard try mayCommit(transaction) else { return false }
-        var request = transaction.draft.request.rooted(at: scheduler.root)
+        let whole = transaction.draft.request.rooted(at: scheduler.root)
+        var (checks, request) = ([CommitRequest](), whole)
         let isSpeculative = transaction.draft.isSpeculative
         if request.writes.isEmpty, request.stats.isEmpty, backend.isViewCurrent, !isSpeculative { return true }
         let body = ByteBuilder(capacity: 1_024)
-        let sizeError = encode(request, into: body)
+        var sizeError = encode(request, into: body)
+        if sizeError != nil, !whole.stats.isEmpty {
+            let parts = transaction.draft.splitRequest
+            checks = parts.checks.rooted(at: scheduler.root).statBatches(byteCountMax: scheduler.commitByteCountMax)
+            request = parts.commit.rooted(at: scheduler.root)
+            sizeError = encode(request, into: body)
+            // The checks take too long for the lock.
+            reserveReads(of: whole)
+            turn.take()?.end()
+        }
         if sizeError != nil {
             // A commit includes the uncommitted data that it has read. It may fit once its predecessors have committed.
             if isSpeculative, !exchange(&awaitsCommits, with: true) { return false }
@@ -82,42 +93,64 @@ final class TransactionRun: @unchecked Sendable {
             request.writes = []
             if let error = encode(request, into: body) { throw error }
         }
-        let writer: WritePriority.Writer = priority?.hasTicket == true ? .holder : keepsTurn ? .inTurn : .other
+        let writer: WritePriority.Writer = priority?.hasTicket == true ? .holder : turn != nil ? .inTurn : .other
+        var direct: OpenAttempt.DirectWrite?
         if let outer = scheduler.attempt {
             // For the closure that started this task, the commit is a direct write.
             turn.take()?.end()
-            try await outer.admit(.multi, body, to: host)
+            direct = try await outer.admit(.multi, body, to: host)
         } else if let pause = scheduler.reservations.pause(for: body, of: ObjectIdentifier(self))
             ?? scheduler.priority.pause(for: .multi, body, by: writer)
         {
             turn.take()?.end()
             _ = await pause.value()
         }
-        if CallLimit.isSet, CallLimit.isOver { throw CallLimit.error("transaction") }
-        let (reply, zxid) = try await backend.commit(
-            transaction, as: body, isReadOnly: request.writes.isEmpty, turn: turn.take())
-        guard let path = try conflict(of: request, in: reply) else {
+        var conflicting: [UInt8]?
+        for check in checks where conflicting == nil { conflicting = try await validate(check, transaction, backend) }
+        if conflicting == nil {
+            if CallLimit.isSet, CallLimit.isOver { throw CallLimit.error("transaction") }
+            let (reply, zxid) = try await backend.commit(
+                transaction, as: body, isReadOnly: request.writes.isEmpty, turn: turn.take())
+            direct?.finish(.ok, reply)
+            (conflicting, transaction.zxid) = (try conflict(of: request, in: reply), zxid)
+        }
+        guard let path = conflicting else {
             if let sizeError { throw sizeError }
-            transaction.zxid = zxid
             return true
         }
-        try countConflict(at: path, isOwn: attempt.hasInvalidated(path, in: request))
-        if !keepsTurn, options.lockMilliseconds > 0 {
-            scheduler.reservations.reserve(
-                TicketClaim(request.claim(conflicts: recentConflicts, byteCountMax: .max)), for: ObjectIdentifier(self),
-                lifetime: .milliseconds(min(scheduler.viewLifetimeMilliseconds, 1 << 40)))
-        }
+        direct?.forget()
+        try countConflict(at: path, isOwn: attempt.hasInvalidated(path, in: whole))
+        if !keepsTurn { reserveReads(of: whole) }
         guard let duration else { return false }
         priority = priority ?? PriorityRequest(scheduler.priority, host)
         await priority?.update(
-            claiming: request.claim(conflicts: recentConflicts), conflict: path, duration: duration,
-            keepsTurn: keepsTurn)
+            claiming: whole.claim(conflicts: recentConflicts), conflict: path, duration: duration,
+            keepsTurn: keepsTurn && checks.isEmpty)
         return false
     }
 
     func end() {
         priority?.end()
-        if conflictCount > 0 { scheduler.reservations.end(ObjectIdentifier(self)) }
+        if hasReservation { scheduler.reservations.end(ObjectIdentifier(self)) }
+    }
+
+    private func reserveReads(of request: CommitRequest) {
+        guard options.lockMilliseconds > 0 else { return }
+        hasReservation = true
+        scheduler.reservations.reserve(
+            TicketClaim(request.claim(conflicts: recentConflicts, byteCountMax: .max)), for: ObjectIdentifier(self),
+            lifetime: .milliseconds(min(scheduler.viewLifetimeMilliseconds, 1 << 40)))
+    }
+
+    /// Submits a request without writes, and returns the path of its conflict.
+    private func validate(
+        _ request: CommitRequest, _ transaction: WriteTransaction, _ backend: any AttemptBackend
+    ) async throws(AviaryError) -> [UInt8]? {
+        if CallLimit.isOver { throw CallLimit.error("transaction") }
+        let body = ByteBuilder()
+        if let error = encode(request, into: body) { throw error }
+        return try conflict(
+            of: request, in: await backend.commit(transaction, as: body, isReadOnly: true, turn: nil).reply)
     }
 
     private func mayCommit(_ transaction: WriteTransaction) throws -> Bool {
@@ -131,12 +164,17 @@ final class TransactionRun: @unchecked Sendable {
 
     /// Returns an error if the request is too large.
     private func encode(_ request: CommitRequest, into body: ByteBuilder) -> AviaryError? {
+        guard request.operationCount <= Limits.multiOperationCountMax else {
+            return AviaryError(
+                .tooLarge,
+                "transaction: \(request.operationCount) paths and writes; the limit is \(Limits.multiOperationCountMax)"
+            )
+        }
         body.removeAll()
         request.encode(into: body)
         let limit = scheduler.commitByteCountMax
         guard body.count > limit else { return nil }
-        let hint = request.stats.isEmpty ? "" : WriteTransaction.directReadHint
-        return AviaryError(.tooLarge, "transaction: a commit of \(body.count) bytes; the limit is \(limit)" + hint)
+        return AviaryError(.tooLarge, "transaction: a commit of \(body.count) bytes; the limit is \(limit)")
     }
 
     private func conflict(of request: CommitRequest, in reply: ResultBody) throws(AviaryError) -> [UInt8]? {

@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import ZnodeTransactions
 package import ZooKeeperWire
 
 /// Coordinates the transactions of one store or client with each other, and with its direct reads and writes.
@@ -52,20 +53,37 @@ package final class TransactionScheduler: Sendable {
         }
     }
 
+    /// Commits a request that was built without a view, and so needs no lock.
+    ///
+    /// - Returns: false if nothing was written. The caller then uses `run`, which also finds the precise error.
+    func commit(_ request: CommitRequest, on host: any TransactionHost) async throws(AviaryError) -> Bool {
+        guard !checksWrites, reservations.isEmpty, request.operationCount <= Limits.multiOperationCountMax else {
+            return false
+        }
+        let body = ByteBuilder(capacity: 512)
+        request.rooted(at: root).encode(into: body)
+        guard body.count <= commitByteCountMax, let reply = try await host.submitCommit(body) else { return false }
+        guard let outcome = try? request.outcome(reply.bytes) else {
+            throw AviaryError(.system, "cannot decode the result of the transaction")
+        }
+        return outcome == .committed
+    }
+
     /// Whether a direct write must call `admit`.
     package var checksWrites: Bool { priority.isHeld || attempt != nil }
 
-    /// Returns when a direct write may be submitted.
+    /// Returns when a direct write may be submitted. The caller passes its reply to the result.
     ///
     /// - Throws: `badArguments` if the write would make the enclosing transaction conflict.
     @inline(never)
     package func admit(_ operation: OpCode, to store: any CoordinationStore, _ fill: (ByteBuilder) -> Void)
-        async throws(AviaryError)
+        async throws(AviaryError) -> OpenAttempt.DirectWrite?
     {
         let (body, attempt) = (ByteBuilder(), attempt)
         fill(body)
-        try await attempt?.admit(operation, body, to: store)
+        let direct = try await attempt?.admit(operation, body, to: store)
         _ = await priority.pause(for: operation, body, by: attempt == nil ? .other : .holder)?.value()
+        return direct
     }
 
     func clientPath(_ path: [UInt8]) -> String {

@@ -202,16 +202,9 @@ public final class WriteTransaction: ZnodeReader, @unchecked Sendable {
     /// The reads and writes so far; nil after the end.
     var request: CommitRequest? { lock.withLock { _ in hasEnded ? nil : draft.request } }
 
-    static let directReadHint = "; direct reads inside the closure count too, so move large ones out of it"
-
     /// Has the commit validate a read that was made outside the transaction.
     func expect(_ stat: Stat?, at path: String) {
-        lock.withLock { _ in
-            guard !hasEnded else { return }
-            let hadNoFailure = failure == nil
-            _ = try? attempt(path, 0) { draft, path throws(ViewFailure) in draft.expect(stat, at: path) }
-            if hadNoFailure, failure != nil { failure?.message += Self.directReadHint }
-        }
+        lock.withLock { _ in if !hasEnded { _ = draft.expect(stat, at: Array(path.utf8)) } }
     }
 
     /// Lets a client fetch znodes in one round trip. The reads that follow report any error.

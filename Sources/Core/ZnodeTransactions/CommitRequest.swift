@@ -27,6 +27,13 @@ package struct CommitRequest: Sendable {
 
     package var operationCount: Int { reads.count + ranges.count + stats.count + writes.count }
 
+    /// A request that depends only on the data of one znode.
+    package static func assuming(_ data: [UInt8], at path: [UInt8]) -> CommitRequest {
+        var condition = ReadCondition(.persistent)
+        condition.content = .bytes(data)
+        return CommitRequest(reads: [(path, condition)])
+    }
+
     /// The same request for a client with a chroot.
     package func rooted(at root: [UInt8]) -> CommitRequest {
         guard !root.isEmpty else { return self }
@@ -34,6 +41,22 @@ package struct CommitRequest: Sendable {
         return CommitRequest(
             reads: reads.map { (full($0), $1) }, ranges: ranges.map { (full($0), $1) },
             stats: stats.map { (full($0), $1) }, writes: writes.map { (full($0), $1) })
+    }
+
+    /// Divides `stats` among requests that each fit the size limit, and one step of the tree.
+    package func statBatches(byteCountMax: Int) -> [CommitRequest] {
+        let (countMax, overheadByteCount) = (1_024, 96)
+        var (batches, byteCount) = ([CommitRequest](), 0)
+        for check in stats {
+            let size = check.path.count + overheadByteCount
+            if batches.last?.stats.count ?? countMax == countMax || byteCount + size > byteCountMax {
+                batches.append(CommitRequest())
+                byteCount = 0
+            }
+            batches[batches.count - 1].stats.append(check)
+            byteCount += size
+        }
+        return batches
     }
 
     /// Appends the body of the multi.

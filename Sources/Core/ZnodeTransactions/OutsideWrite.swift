@@ -6,6 +6,7 @@ package struct OutsideWrite: Sendable {
     private let effect: WriteOperation.Effect
     package let path: [UInt8]
     private var isSequential = false
+    private var version: Int32 = -1
     /// Truncated, because conditions compare only short committed data.
     private var data: [UInt8]?
 
@@ -21,6 +22,9 @@ package struct OutsideWrite: Sendable {
             } else if write.effect == .create, let create = try? CreateRequest(from: &reader, hasTTL: false) {
                 write.isSequential = CreateMode(rawValue: create.flags)?.isSequential == true
             }
+            if [.setData, .setACL, .delete].contains(write.effect) {
+                write.version = body.integer(bigEndianAt: operation.fields.upperBound - 4, Int32.self)
+            }
             writes.append(write)
         }
         return writes
@@ -28,8 +32,12 @@ package struct OutsideWrite: Sendable {
 
     private init(_ effect: WriteOperation.Effect, at path: [UInt8]) { (self.effect, self.path) = (effect, path) }
 
-    /// Whether the znode must exist for the write to succeed; nil if that does not matter.
-    package var needsZnode: Bool? { isSequential ? nil : effect != .create }
+    /// Whether the write fails on a znode with these versions, which are nil if it is absent.
+    package func fails(on versions: (data: Int32, acl: Int32)?) -> Bool {
+        if effect == .create { return versions != nil && !isSequential }
+        guard let versions else { return true }
+        return version != -1 && version != (effect == .setACL ? versions.acl : versions.data)
+    }
 
     /// The path of a read that this write makes out of date, if any.
     package func invalidatedPath(in request: CommitRequest) -> [UInt8]? {

@@ -12,6 +12,7 @@ package struct TransactionDraft {
     private struct Origin {
         /// Nil once this transaction has created or deleted the znode, which determines its children.
         var children: ChildSet?
+        let modifiedZxid: Int64?
         var isDataOverwritten = false
         /// The index in `listings`.
         var listing: Int?
@@ -33,6 +34,8 @@ package struct TransactionDraft {
     private var listings: [ChildListings] = []
     /// The indexes in `recorded.stats`, by the hash of their paths.
     private var statIndexes = HashTable<Int, Int>()
+    /// The indexes in `recorded.stats` of the Stats that were read from the view. The others are from direct reads.
+    private var viewedStats: [Int] = []
     /// Whether the tree can validate ranges. Otherwise a listing depends on all children.
     package var checksRanges = true
     /// Whether the transaction has read a znode that an uncommitted predecessor changed.
@@ -49,7 +52,8 @@ package struct TransactionDraft {
         recorded.writes.reserveCapacity(6)
     }
 
-    package var operationCount: Int { recorded.operationCount }
+    /// Direct reads do not count; see `splitRequest`.
+    package var operationCount: Int { recorded.operationCount - recorded.stats.count + viewedStats.count }
 
     package var request: CommitRequest {
         var (request, childCount) = (recorded, 0)
@@ -67,6 +71,29 @@ package struct TransactionDraft {
             request.ranges += conditions.map { (recorded.reads[listing.parent].path, $0) }
         }
         return request
+    }
+
+    /// Replaces a `request` that is too large. `checks` has the direct reads, and must succeed before `commit` is submitted.
+    /// The commit still validates those of the znodes that the transaction has touched, so no update is lost.
+    package var splitRequest: (checks: CommitRequest, commit: CommitRequest) {
+        var (checks, commit) = (CommitRequest(), request)
+        checks.stats = exchange(&commit.stats, with: viewedStats.map { recorded.stats[$0] })
+        for (path, stat) in checks.stats {
+            guard let index = own.index(of: path) else { continue }
+            let condition = commit.reads[index].condition
+            // Where possible, the znode's `checkRead` covers the direct read, so that the commit hardly grows.
+            var isCovered = (stat == nil) == (condition.presence == .absent)
+            if let stat, stat.mzxid != -1 {
+                isCovered = origins[index].modifiedZxid == stat.mzxid
+                if isCovered, condition.content == .unread {
+                    commit.reads[index].condition.content = .modified(stat.mzxid)
+                }
+            } else if let stat, stat.pzxid != -1 {
+                isCovered = condition.children != nil
+            }
+            if !isCovered { commit.stats.append((path, stat)) }
+        }
+        return (checks, commit)
     }
 
     // MARK: Reads
@@ -99,16 +126,27 @@ package struct TransactionDraft {
     package mutating func stat(at path: [UInt8]) throws(ViewFailure) -> Stat? {
         guard predecessors.index(of: path) == nil else { throw .uncommitted }
         let stat = try source.znode(at: path, wantsData: false)?.stat
-        expect(stat, at: path)
+        if expect(stat, at: path) {
+            viewedStats.append(recorded.stats.count - 1)
+        } else if stat == nil {
+            // The equal read may have been a direct one.
+            _ = try touch(path)
+        }
         return stat
     }
 
     /// Makes the commit depend on a Stat, which may be from outside the view. See `CommitRequest.stats`.
-    package mutating func expect(_ stat: Stat?, at path: [UInt8]) {
+    ///
+    /// - Returns: false if it already does.
+    @discardableResult
+    package mutating func expect(_ stat: Stat?, at path: [UInt8]) -> Bool {
         let hash = unsafe hash64(path.span.bytes)
-        guard statIndexes.value(hash: hash, matches: { recorded.stats[$0] == (path, stat) }) == nil else { return }
+        guard statIndexes.value(hash: hash, matches: { recorded.stats[$0] == (path, stat) }) == nil else {
+            return false
+        }
         statIndexes.insert(hash: hash, key: recorded.stats.count, value: recorded.stats.count)
         recorded.stats.append((path, stat))
+        return true
     }
 
     /// Whether an uncommitted predecessor changes a Stat on which the commit depends.
@@ -281,7 +319,7 @@ package struct TransactionDraft {
                 presence: znode.stat.ephemeralOwner == 0 ? .persistent : .ephemeral,
                 data: wantsData ? .some(znode.data) : .none, modifiedZxid: znode.stat.mzxid, children: znode.children)
         }
-        origins.append(Origin(children: state.children))
+        origins.append(Origin(children: state.children, modifiedZxid: state.modifiedZxid))
         recorded.reads.append((path, ReadCondition(state.presence)))
         return own.append(path, state)
     }

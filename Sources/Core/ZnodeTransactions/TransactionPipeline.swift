@@ -11,6 +11,8 @@ package struct TransactionPipeline {
     /// `effects` is nil if the request is predicted to conflict.
     private var inFlight: [(request: CommitRequest, effects: ZnodeOverlay?)] = []
     private var overlay = ZnodeOverlay()
+    /// The effects of the last `append`. They join `overlay` only if the next transaction can reuse that.
+    private var latest: ZnodeOverlay?
     /// The zxid of the view on which `overlay` was computed, or nil if it must be computed again.
     private var zxid: Int64?
 
@@ -23,7 +25,11 @@ package struct TransactionPipeline {
     ///   - commitCount: if the view has applied all of those, the growth of `TransactionCounts.commits` since the last view.
     package mutating func begin(_ view: any ViewSource, settledCount: Int, commitCount: Int? = nil) -> TransactionDraft
     {
-        guard settledCount > 0 || zxid != view.zxid else { return TransactionDraft(view, after: overlay) }
+        let unmerged = latest.take()
+        guard settledCount > 0 || zxid != view.zxid else {
+            if let unmerged { overlay.merge(unmerged) }
+            return TransactionDraft(view, after: overlay)
+        }
         // If only the predicted commits have changed the tree, the predictions of their successors still hold.
         let isAsPredicted =
             commitCount == settledCount && zxid == view.zxid - Int64(settledCount)
@@ -43,9 +49,9 @@ package struct TransactionPipeline {
     /// Records a transaction that the caller submits, in the same order. The draft must not be read afterwards.
     package mutating func append(_ draft: inout TransactionDraft) {
         inFlight.append((draft.request, draft.own))
-        // Drop the draft's reference first, so that the overlay changes in place.
+        // Drop the draft's reference, so that the overlay changes in place.
         draft.predecessors = ZnodeOverlay()
-        overlay.merge(draft.own)
+        latest = draft.own
     }
 
     /// Returns false if the view cannot be read.

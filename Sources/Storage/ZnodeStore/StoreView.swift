@@ -159,21 +159,29 @@ struct StoreView: ~Copyable {
     }
 
     /// Calls `body` with the row of each child after `keyName`, in key order, until it returns false.
+    @discardableResult
     func forEachChild(
-        of parent: NodeID, after keyName: RawSpan,
+        of parent: NodeID, after keyName: RawSpan, end: [UInt8]? = nil,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
-    ) throws(StorageFault) {
+    ) throws(StorageFault) -> Int {
         // Use a separate key buffer, because `body` may read through this view.
         let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
         ZnodeKey.append(parent: parent, keyName: keyName, to: start)
         let first = start.bytes
         let prefix = first.extracting(0..<8)
-        try forEachNode(from: first, in: runs?.databases(withChildrenOf: prefix) ?? [], within: prefix) {
+        let (unmerged, bound) = (runs?.databases(withChildrenOf: prefix) ?? [], end ?? [])
+        var skippedCount = 0
+        try forEachNode(from: first, in: unmerged, within: prefix, includingTombstones: true) {
             key, value throws(StorageFault) in
             guard key.begins(with: prefix) else { return false }
             if key.equals(first) { return true }
-            return try body(key.extracting(8..<key.byteCount), value)
+            let name = key.extracting(8..<key.byteCount)
+            guard !unmerged.isEmpty, Tombstone.matches(key: key, value: value) else { return try body(name, value) }
+            if end != nil, unsafe !name.precedes(bound.span.bytes) { return false }
+            skippedCount += 1
+            return true
         }
+        return skippedCount
     }
 
     /// Ignores read faults, which the list itself reports.

@@ -47,8 +47,15 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         of parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        unsafe try view.forEachChild(of: parent, after: keyName, body)
-        look()
+        _ = try forEachChild(of: parent, after: keyName, end: nil, body)
+    }
+
+    package func forEachChild(
+        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+        _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) -> Int {
+        defer { look() }
+        return unsafe try view.forEachChild(of: parent, after: keyName, end: end, body)
     }
 
     package func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]]

@@ -38,6 +38,14 @@ package protocol ZnodeBaseReader: AnyObject {
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault)
 
+    /// Like `forEachChild(of:after:_:)`, but also stops at the first tombstone from `end` on.
+    ///
+    /// - Returns: the number of tombstones that it has skipped.
+    func forEachChild(
+        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+        _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) -> Int
+
     /// Returns candidates for the last children before a key, or before the end for nil, in any order. The keys of
     /// deleted children may be among them. No child is missing from the span of the highest `count` distinct keys.
     func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]]
@@ -67,6 +75,14 @@ package protocol ZnodeBaseReader: AnyObject {
 
 /// A store in memory has no runs, and never waits for the disk.
 extension ZnodeBaseReader {
+    package func forEachChild(
+        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+        _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) -> Int {
+        try forEachChild(of: parent, after: keyName, body)
+        return 0
+    }
+
     package func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int { 0 }
     package func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool)
         -> Int

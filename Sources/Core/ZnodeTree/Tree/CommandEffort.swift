@@ -1,3 +1,5 @@
+internal import CoreTypes
+
 /// Tracks how many znodes one command visits besides those named in its request, as in a recursive delete or the
 /// initial count of a quota. This keeps a small request from causing unbounded work. The accounting is deterministic,
 /// so all replicas reject the same commands.
@@ -7,8 +9,8 @@ struct CommandEffort {
     /// The number of znodes removed by recursive deletes, and the total size of their paths.
     var removedCount = 0
     var removedByteCount = 0
-    /// The number of `checkRange` operations, and of the children that they expect.
-    var rangeCount = 0
+    /// The ends of the `checkRange` operations, and the number of children that they expect.
+    var rangeEnds: [(parent: NodeID, name: [UInt8])] = []
     var rangeChildCount = 0
 
     var hasCounted: Bool { countedCount > 0 }

@@ -173,7 +173,7 @@ extension ZnodeTree {
                 advance(&overlay)
             }
         }
-        try scanBase(parent, behind: start) { keyName in
+        let tombstoneCount = try scanBase(parent, behind: start, end: overlay.end) { keyName in
             emitEntries(&overlay, before: keyName, isBounded: true)
             guard !isDone, overlay.visit(keyName) else { return .last }
             if let entry = overlay.current, unsafe RawSpan(entry.keyName).equals(keyName) { return .passed }
@@ -183,6 +183,7 @@ extension ZnodeTree {
             isDone = !body(child)
             return !isDone
         }
+        overlay.visitedCount += tombstoneCount
         emitEntries(&overlay, before: RawSpan(), isBounded: false)
     }
 
@@ -199,15 +200,17 @@ extension ZnodeTree {
     /// Calls `body` with the children of `parent` that are in the store, in key order, until it returns false.
     ///
     /// - Parameter choose: decides for each key whether to skip the row, read it, or stop.
+    /// - Returns: the number of the store's tombstones that the scan has skipped, all of which precede `end`.
+    @discardableResult
     private func scanBase(
-        _ parent: NodeID, behind start: RawSpan, _ choose: (_ keyName: RawSpan) -> BaseChoice,
+        _ parent: NodeID, behind start: RawSpan, end: [UInt8]? = nil, _ choose: (_ keyName: RawSpan) -> BaseChoice,
         body: (borrowing ChildView) -> Bool
-    ) throws(StorageFault) {
-        guard parent < firstNodeNotInBase else { return }
+    ) throws(StorageFault) -> Int {
+        guard parent < firstNodeNotInBase else { return 0 }
         let key = ByteBuilder(capacity: ZnodeKey.byteCountMax)
         let buffer = ZnodeBuffer()
         let reader = reader
-        try reader.forEachChild(of: parent, after: start) { keyName, value throws(StorageFault) in
+        return try reader.forEachChild(of: parent, after: start, end: end) { keyName, value throws(StorageFault) in
             switch choose(keyName) {
             case .passed: return true
             case .last: return false

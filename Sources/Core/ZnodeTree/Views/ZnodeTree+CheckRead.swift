@@ -9,15 +9,19 @@ extension ZnodeTree {
 
     /// The `checkRange` of a multi, which validates a range of children. It needs command version 6.
     mutating func checkRange(_ expected: RangeCondition, at path: RawSpan, identities: RawSpan) throws(TreeFailure) {
-        effort.rangeCount += 1
         effort.rangeChildCount += expected.count
-        guard expected.hasShortBounds, effort.rangeCount <= RangeCondition.countMax,
+        guard expected.hasShortBounds, effort.rangeEnds.count < RangeCondition.countMax,
             effort.rangeChildCount <= RangeCondition.childCountMax
         else { throw .refused(.badArguments) }
         let parent = try readable(path, identities, wantsData: false).node
-        let end = expected.before ?? [.max]
+        let (start, end) = (expected.after ?? [], expected.before ?? [.max])
+        // The ranges of a parent ascend, so that a multi passes each deleted row at most once.
+        if effort.rangeEnds.contains(where: { $0.parent == parent.id && start.precedes($0.name) }) {
+            throw .refused(.badArguments)
+        }
+        effort.rangeEnds.append((parent.id, end))
         var found = RangeCondition(after: expected.after, before: expected.before)
-        try forEachChild(of: parent, after: expected.after ?? [], end: end) { child in
+        try forEachChild(of: parent, after: start, end: end) { child in
             guard unsafe child.name.precedes(end.span.bytes) else { return false }
             found.add(child.name)
             return found.count <= expected.count
