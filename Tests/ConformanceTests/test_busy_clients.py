@@ -97,7 +97,7 @@ def test_only_administrators_are_served_on_the_client_port(server, tmp_path):
             assert owner.call(ADMINISTER, request).rest == b"\0\0\0\x26aviary-control 1\nserver 0\nlevel info\n\n"
             assert owner.call(ADMINISTER, Writer().string("nonsense").bytes).error == -5
             snapshot = Writer().string("aviary-control 1\ncommand snapshot\n\n").bytes
-            assert b"unknown command" in owner.call(ADMINISTER, snapshot).rest
+            assert owner.call(ADMINISTER, snapshot).error == -102
         assert victim.ping().error == 0
         for command in commands:
             aviaryctl(*command, "-s", server.hosts, *login)

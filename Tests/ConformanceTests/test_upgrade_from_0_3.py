@@ -2,6 +2,7 @@
 
 import contextlib
 import pathlib
+import re
 import threading
 import time
 
@@ -11,8 +12,13 @@ from kazoo.exceptions import ConnectionLoss
 
 from support.clients import kazoo
 from support.cluster import Cluster
+from support.control import aviaryctl, aviaryctl_json
+from support.disturbances import Load, judge
 from support.expiry import expiry_bound, open_session, transfer_leadership
 from support.server import wait_until
+from test_compaction import wait_for_run, write_scattered
+from test_held_upgrade import HOLD, versions
+from test_upgrade import exchange
 
 TIMEOUT = 6
 RETRY = {"max_tries": -1, "delay": 0.05, "max_delay": 0.3}
@@ -159,3 +165,56 @@ def test_a_standalone_server_rolls_back_until_its_first_ttl_znode(server, former
     assert server.stop() == 0
     server.program = former
     assert "version 6" in server.refuse()
+
+
+def rewrite_all_files(server):
+    for command in ("snapshot", "compact", "scrub"):
+        aviaryctl(command, server.data)
+
+
+def test_a_held_upgrade_is_rolled_back_under_load_then_repeated_and_finalized(cluster, former, tmp_path, report):
+    def releases():
+        return [server["release"] for server in aviaryctl_json("cluster", "status", cluster[1].data)["servers"]]
+
+    for replica in cluster:
+        replica.settings |= HOLD | {"snapCount": 500, "aviary.feedRetentionMinutes": 60}
+    new = aviaryctl("--version").split()[1]
+    with contextlib.closing(Load(cluster, tmp_path, 3, seed=69)) as load:
+        load.start()
+        steps = [exchange(cluster, cluster[1], None)]
+        assert releases() == [new, "0.3", "0.3"]
+        assert "another release" in aviaryctl("cluster", "finalize", cluster[1].data, status=1)
+        steps += [exchange(cluster, cluster[number], None) for number in (2, 3)]
+        create_ttls(cluster[1], {"/lasting": 3600, "/brief": 0.5})
+        aviaryctl("cluster", "set", cluster[1].data, "group.east=1:2")
+        for replica in cluster:
+            rewrite_all_files(replica)
+        assert releases() == [new] * 3 and [versions(replica) for replica in cluster] == [[5, 1, 1]] * 3
+        steps += [exchange(cluster, replica, program) for program in (former, None) for replica in cluster]
+        assert [versions(replica) for replica in cluster] == [[5, 1, 1]] * 3
+        aviaryctl("cluster", "finalize", cluster.followers()[0].data)
+        wait_until(lambda: all(versions(replica) == [6, 0, 0] for replica in cluster), 20, "version 6 is active")
+        assert_expire_in_time(cluster[2], create_ttls(cluster[2], {"/after": 2}))
+        load.stop()
+        judge(cluster, load, steps, report)
+    assert not any(re.search("corrupt|unreadable", replica.output) for replica in cluster)
+    cluster[1].program = former
+    assert "version 6" in cluster[1].refuse()
+
+
+def test_a_held_standalone_server_rolls_back_with_ttl_znodes_and_runs_after_a_crash(server, former):
+    server.program = former
+    server.settings |= HOLD | {"snapCount": 2, "aviary.feedRetentionMinutes": 60}
+    create_ttls(server.start(), {"/lasting": 3600})
+    assert server.stop() == 0
+    server.program = None
+    assert_expire_in_time(server.start(), create_ttls(server, {"/held": 2}))
+    rewrite_all_files(server)
+    changed = write_scattered(server)
+    wait_for_run(server)
+    server.kill()
+    server.program = former
+    with kazoo(server.start()) as client:
+        assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
+        assert client.exists("/lasting") and not client.exists("/held")
+    assert not re.search("corrupt|unreadable", server.output)

@@ -70,6 +70,14 @@ struct RandomSample {
         case .snapshotPiece: return Sample(.snapshotPiece(name(), offset: number()), [1, 2, 3])
         case .admission: return Sample(.admission)
         case .lowSpace: return Sample(.lowSpace)
+        case .profile:
+            let profile = ServerProfile(
+                release: UInt32(truncatingIfNeeded: number()), holdsUpgrades: flag(),
+                clientCount: UInt32(truncatingIfNeeded: number()), acceptsClients: flag())
+            return Sample(.admin(.profile(profile)))
+        case .finalize: return Sample(.admin(.finalize(version: UInt16(truncatingIfNeeded: number()))))
+        case .rebalance:
+            return Sample(.admin(.rebalance(keptCount: UInt32(clamping: number()), rate: UInt32(clamping: number()))))
         case .directory:
             let incarnation = Incarnation(Identifier128(high: number(), low: number()))
             let identity = ReplicaIdentity(replica: ballot().replica, incarnation: incarnation)
@@ -116,7 +124,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .lowSpace,
+            .lowSpace, .profile, .finalize, .rebalance,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
             .probe, .probeReply, .probeRequest:
             return .readIndexReply(

@@ -144,6 +144,15 @@ extension Sample {
         ("noSnapshot", Sample(.snapshotPiece(.none, offset: 0))),
         ("admission", Sample(.admission)),
         ("lowSpace", Sample(.lowSpace)),
+        (
+            "profile",
+            Sample(
+                .admin(
+                    .profile(ServerProfile(release: 4_000, holdsUpgrades: true, clientCount: 21, acceptsClients: false))
+                ))
+        ),
+        ("finalize", Sample(.admin(.finalize(version: 6)))),
+        ("rebalance", Sample(.admin(.rebalance(keptCount: 20, rate: 50)))),
         ("refusedDirectory", Sample(.directory(directory, .refused))),
         ("duplicateDirectory", Sample(.directory(directory, .duplicate))),
         ("formerVoter", Sample(.directory(directory, .formerVoter))),

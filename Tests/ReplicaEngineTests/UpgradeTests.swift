@@ -19,6 +19,8 @@ struct UpgradeTests {
     private final class Programs {
         let cluster: TestCluster
         private(set) var versions: [UInt16]
+        /// The replicas that hold upgrades from their next start on.
+        var holders: [UInt8] = []
 
         init(_ versions: [UInt16], adjust: @escaping (inout EngineOptions) -> Void = { _ in }) throws {
             self.versions = versions
@@ -39,7 +41,8 @@ struct UpgradeTests {
             cluster.wait("a leader of the others") { cluster.leader != nil }
             write("without-\(number)-\(version)")
             beforeStart()
-            replica.adjust = { $0.commandVersionMax = version }
+            let holds = holders.contains(number)
+            replica.adjust = { ($0.commandVersionMax, $0.holdsUpgrades) = (version, holds) }
             try replica.start(now: cluster.now)
             versions[Int(number) - 1] = version
             connect(replica)
@@ -163,6 +166,38 @@ struct UpgradeTests {
         // Restarts still work once the new version is active.
         try programs.exchange(1, for: next)
         programs.check(inForce: next)
+    }
+
+    @Test("any one member holds an upgrade, and finalizing covers one release", arguments: [1, 2, 3] as [UInt8])
+    func hold(holder: UInt8) throws {
+        let programs = try Programs([4, 4, 4])
+        let cluster = programs.cluster
+        programs.write("before")
+        programs.holders = [holder]
+        for version in [5, 6] as [UInt16] {
+            for binary in [version, version - 1, version] {
+                for number in [1, 2, 3] as [UInt8] { try programs.exchange(number, for: binary) }
+                programs.check(inForce: version - 1)
+            }
+            let engines = cluster.replicas.compactMap(\.engine)
+            #expect(engines.allSatisfy { $0.isUpgradeHeld && $0.isRollbackPossible })
+            engines.first { $0.mode == .follower }?.requestFinalize()
+            cluster.wait("the activation") { engines.allSatisfy { $0.commandVersion == version } }
+            #expect(!engines.contains { $0.isUpgradeHeld || $0.isRollbackPossible })
+        }
+    }
+
+    @Test("a leader waits until each member has said whether it holds, and forgets a premature request to finalize")
+    func unknownHold() throws {
+        let programs = try Programs([5, 5, 5])
+        let cluster = programs.cluster
+        programs.write("before")
+        for number in [1, 2] as [UInt8] { try programs.exchange(number, for: 6) }
+        #expect(cluster[1].engine?.finalizeRefusal?.contains("server 3 runs another release") == true)
+        programs.holders = [3]
+        cluster.loses = { sender, _, body in sender.rawValue == 3 && body.first == 86 }
+        try programs.exchange(3, for: 6) { cluster.leader?.engine?.requestFinalize() }
+        programs.check(inForce: 5)
     }
 
     @Test("a disconnected member delays the activation of a new version")

@@ -241,7 +241,7 @@ struct WorldTests {
             "snapshots", "snapshots installed", "installations cut", "damaged snapshots", "tampered pieces",
             "pieces or snapshots refused", "starts without room", "starts refused for a block", "tears denied",
             "faulty answers", "damaged segment headers", "lost directories that came back", "starts behind an upgrade",
-            "stores rebuilt from a snapshot",
+            "stores rebuilt from a snapshot", "rollbacks of a held upgrade", "upgrades finalized",
         ]
         var missing: [String] = []
         for seed: UInt64 in 21...100 {

@@ -58,7 +58,7 @@ struct AviaryControl: AsyncParsableCommand {
                 name: "Server",
                 subcommands: [
                     StatusCommand.self, ClusterCommand.self, LeaderCommand.self, CompactCommand.self, ScrubCommand.self,
-                    JobsCommand.self,
+                    JobsCommand.self, ReloadCommand.self,
                 ]),
             CommandGroup(
                 name: "Diagnostic", subcommands: [TopCommand.self, SessionCommand.self, LogLevelCommand.self]),

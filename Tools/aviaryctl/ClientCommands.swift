@@ -7,12 +7,13 @@ import ToolOutput
 
 /// The connection options of the client commands.
 struct ServerOptions: ParsableArguments {
-    static let defaultServers = "127.0.0.1:2181"
     static var readOnlyHelp: ArgumentHelp { "Accept a server in read-only mode, whose data may be stale." }
 
     @Option(
-        name: [.customShort("s"), .customLong("server")], help: "The servers, as a comma-separated list of host:port.")
-    var servers = defaultServers
+        name: [.customShort("s"), .customLong("server")],
+        help: "The servers, as a comma-separated list of host:port. (default for client commands: 127.0.0.1:2181)")
+    var givenServers: String?
+    var servers: String { givenServers ?? "127.0.0.1:2181" }
     @Option(help: "How long to wait for a response, in seconds.")
     var timeout: Double = 10
 
@@ -26,7 +27,9 @@ struct ServerOptions: ParsableArguments {
         help: ArgumentHelp("Authenticate with the user:password in this file. Repeatable.", valueName: "file"))
     var login: [String] = []
 
-    private func clientOptions(readOnly: Bool) throws -> ZooKeeperClient.Options {
+    var addresses: [String] { servers.prefix { $0 != "/" }.split(separator: ",").map(String.init) }
+
+    func clientOptions(readOnly: Bool) throws -> ZooKeeperClient.Options {
         var options = ZooKeeperClient.Options()
         options.readOnlyServers = readOnly ? .accept : .report
         options.tls = tls.map { access($0 + "/.", F_OK) == 0 ? TLSFiles(directory: $0) : TLSFiles(trustStore: $0) }
@@ -49,11 +52,11 @@ struct ServerOptions: ParsableArguments {
     ///
     /// - Parameter readOnly: whether a server in read-only mode may serve the session.
     func run(
-        readOnly: Bool = false, requestByteCountMax: Int = Limits.frameByteCountDefault,
+        readOnly: Bool = false, isAdmin: Bool = false, requestByteCountMax: Int = Limits.frameByteCountDefault,
         _ body: (ZooKeeperClient) async throws -> Void
     ) async throws {
         var options = try clientOptions(readOnly: readOnly)
-        options.requestByteCountMax = requestByteCountMax
+        (options.requestByteCountMax, options.isAdmin) = (requestByteCountMax, isAdmin)
         do {
             let client = try await MetadataStore.withTimeout(.seconds(timeout)) {
                 try await ZooKeeperClient.connect(servers, options: options)
@@ -70,13 +73,7 @@ struct ServerOptions: ParsableArguments {
             // The command has succeeded, so an error from closing does not matter.
             try? await client.close()
         } catch let error as AviaryError {
-            printError("aviaryctl: \(error.message)")
-            switch error.code {
-            case .noNode: throw ExitCode(66)
-            case .timedOut, .system, .notReady, .stopped, .closed, .outcomeUnknown: throw ExitCode.unavailable
-            case .badArguments: throw ExitCode(64)
-            default: throw ExitCode(1)
-            }
+            throw ExitCode.reporting(error)
         }
     }
 
@@ -88,6 +85,19 @@ struct ServerOptions: ParsableArguments {
     /// Applies `--timeout` to the requests of `body`.
     func timed<Value>(_ body: () async throws -> Value) async rethrows -> Value {
         try await MetadataStore.withTimeout(.seconds(timeout), body)
+    }
+}
+
+extension ExitCode {
+    /// Prints a client's error, and returns its exit code.
+    static func reporting(_ error: AviaryError) -> ExitCode {
+        printError("aviaryctl: \(error.message)")
+        switch error.code {
+        case .noNode: return ExitCode(66)
+        case .timedOut, .system, .notReady, .stopped, .closed, .outcomeUnknown: return ExitCode.unavailable
+        case .badArguments: return ExitCode(64)
+        default: return ExitCode(1)
+        }
     }
 }
 

@@ -10,9 +10,9 @@ struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Show and reconfigure the servers of a running cluster.",
         discussion: """
-            These commands reach a server on this machine through its data directory. Run them as that server's \
-            user or as root. A change prints its plan, asks for confirmation on a terminal, and returns when it \
-            is complete.
+            \(ServerTarget.discussion)
+
+            A change prints its plan, asks for confirmation on a terminal, and returns when it is complete.
 
             Before adding a server, start it with an empty data directory and a configuration that lists the \
             existing servers and itself. It catches up as a guest (a non-member), and serves no clients until it \
@@ -20,6 +20,7 @@ struct ClusterCommand: AsyncParsableCommand {
 
             Examples:
               aviaryctl cluster status /var/lib/aviary
+              aviaryctl cluster status --server zk1:2181,zk2:2181 --login admin.txt
               aviaryctl cluster add /var/lib/aviary '4=zk4:2888;2181'
               aviaryctl cluster replace /var/lib/aviary 2 '5=zk5:2888;2181'
               aviaryctl cluster remove /var/lib/aviary 3 --dry-run
@@ -27,26 +28,26 @@ struct ClusterCommand: AsyncParsableCommand {
             """,
         subcommands: [
             Status.self, Add.self, Remove.self, Replace.self, Promote.self, Demote.self, Policy.self, Leader.self,
-            DiscardTornWritesCommand.self,
+            DiscardTornWritesCommand.self, FinalizeCommand.self, DrainCommand.self, RebalanceCommand.self,
         ])
 
     private static let serverHelp: ArgumentHelp = "N=host:peerPort[:observer][;clientPort]"
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print each server's role and health, and any pending reconfiguration.",
+            abstract: "Print each server's role, health and release, and any pending upgrade or reconfiguration.",
             discussion: """
                 Roles: a learner becomes a voter when it has caught up; a leaving server still votes; a guest is \
                 connected but is not a member. Health: current (up to date with the leader), behind, or away \
-                (unreachable). The health conditions at the end are those of the local server.
+                (unreachable). The lag is in slots. The health conditions at the end are those of the reporting server.
 
                 Exits with 69 if the cluster cannot accept writes, for example without a quorum.
                 """)
-        @Argument(help: "The data directory of a running server.") var directory: String
+        @OptionGroup var target: ServerTarget
         @Flag(help: "Print one JSON object.") var json = false
 
         func run() async throws {
-            let view = try await ClusterView(directory)
+            let view = try await ClusterView(target.connect(anyOfList: true))
             print(json ? jsonObject(view.members) : view.text)
             if view.outage != nil { throw ExitCode.unavailable }
         }
@@ -56,53 +57,58 @@ struct ClusterCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Add servers, or change the address of an existing server ID.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: serverHelp) var servers: [String]
+        @Argument(help: serverHelp) var servers: [String] = []
 
-        func run() async throws { try await change.make(joining: servers) }
+        func run() async throws { try await change.make(joining: change.operands(servers)) }
     }
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove servers. When the command succeeds, you can stop and erase them.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "The IDs of the servers.") var numbers: [UInt64]
+        @Argument(help: "The IDs of the servers.") var numbers: [String] = []
 
-        func run() async throws { try await change.make(leaving: numbers) }
+        func run() async throws { try await change.make(leaving: change.ids(numbers)) }
     }
 
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Replace one server with a new one.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "The ID of the server to remove.") var number: UInt64
-        @Argument(help: serverHelp) var server: String
+        @Argument(
+            help: "The ID of the server to remove, then the new server as N=host:peerPort[:observer][;clientPort].")
+        var servers: [String] = []
 
-        func validate() throws {
-            guard server.hasPrefix("\(number)=") || server.hasPrefix("server.\(number)=") else { return }
-            throw ValidationError(
-                """
-                the new server needs its own ID; to reuse the ID, stop the old server and change its address \
-                with \"cluster add\"
-                """)
+        func run() async throws {
+            let operands = try change.operands(servers)
+            guard operands.count == 2, let number = UInt64(operands[0]) else {
+                throw ValidationError("give the ID of the server to remove, then the new server")
+            }
+            guard !operands[1].hasPrefix("\(number)="), !operands[1].hasPrefix("server.\(number)=") else {
+                throw ValidationError(
+                    """
+                    the new server needs its own ID; to reuse the ID, stop the old server and change its address \
+                    with \"cluster add\"
+                    """)
+            }
+            try await change.make(joining: [operands[1]], leaving: [number])
         }
-
-        func run() async throws { try await change.make(joining: [server], leaving: [number]) }
     }
 
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Turn observers into voters.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "The IDs of the observers.") var numbers: [UInt64]
+        @Argument(help: "The IDs of the observers.") var numbers: [String] = []
 
-        func run() async throws { try await change.make(numbers, observers: false) }
+        func run() async throws { try await change.make(change.ids(numbers), observers: false) }
     }
 
     struct Demote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Turn voters into observers. Their clients stay connected.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "The IDs of the voters.") var numbers: [UInt64]
+        @Argument(help: "The IDs of the voters.") var numbers: [String] = []
 
-        func run() async throws { try await change.make(numbers, observers: true) }
+        func run() async throws { try await change.make(change.ids(numbers), observers: true) }
     }
 
     struct Policy: AsyncParsableCommand {
@@ -117,10 +123,10 @@ struct ClusterCommand: AsyncParsableCommand {
                 An empty value clears a setting.
                 """)
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "KEY=VALUE") var settings: [String]
+        @Argument(help: "KEY=VALUE") var settings: [String] = []
 
         func run() async throws {
-            let lines = settings.map { $0.hasPrefix("aviary.") ? $0 : "aviary." + $0 }
+            let lines = try change.operands(settings).map { $0.hasPrefix("aviary.") ? $0 : "aviary." + $0 }
             for line in lines where !line.contains("=") || !ClusterPolicy.knows(String(line.prefix { $0 != "=" })) {
                 throw ValidationError(
                     """
@@ -135,12 +141,13 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Leader: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Print the leader's ID, or transfer leadership with --to.")
-        @Argument(help: "The data directory of a running server.") var directory: String
+        @OptionGroup var target: ServerTarget
         @Option(help: "The ID of the new leader. Run the command on the current leader.") var to: UInt64?
 
         func run() async throws {
-            let leader = try await ClusterView(directory).leader
-            if let to, to != leader { return try await LeaderCommand.Move.move(directory, to: to) }
+            let link = try await target.connect(anyOfList: to == nil)
+            let leader = try await ClusterView(link).leader
+            if let to, to != leader { return try await LeaderCommand.Move.move(link, to: to) }
             guard let leader else {
                 printError("aviaryctl: this server knows of no leader")
                 throw ExitCode.unavailable
@@ -152,7 +159,7 @@ struct ClusterCommand: AsyncParsableCommand {
 
 /// The options and workflow that all reconfiguration commands share.
 struct ChangeOptions: ParsableArguments {
-    @Argument(help: "The data directory of a running server.") var directory: String
+    @OptionGroup var target: ServerTarget
     @Flag(help: "Print the plan and change nothing.") var dryRun = false
     @Flag(name: .shortAndLong, help: "Do not ask for confirmation.") var yes = false
     @Flag(
@@ -167,35 +174,61 @@ struct ChangeOptions: ParsableArguments {
     var wait: UInt32 = 600
     @Flag(help: "Print one JSON object with the steps and the resulting cluster.") var json = false
 
+    /// The arguments after the data directory. With `--server`, the parser has taken the first one for the directory.
+    func operands(_ rest: [String]) throws -> [String] {
+        let first = isRemote ? target.directory : nil
+        guard first?.contains("/") != true else {
+            throw ValidationError("a data directory cannot be used with --server; give only one of them")
+        }
+        guard first != nil || !rest.isEmpty else {
+            throw ValidationError("give a data directory or --server, and the servers or settings to change")
+        }
+        return [first].compactMap { $0 } + rest
+    }
+
+    func ids(_ rest: [String]) throws -> [UInt64] {
+        try operands(rest).map { text in
+            guard let id = UInt64(text) else { throw ValidationError("\(shown(text.utf8)) is not a server ID") }
+            return id
+        }
+    }
+
+    private var isRemote: Bool { target.server.givenServers != nil }
+
+    private func connect() async throws -> ServerLink {
+        try await ServerLink(directory: isRemote ? nil : target.directory, target.server, anyOfList: true)
+    }
+
     func make(_ numbers: [UInt64], observers: Bool) async throws {
-        var entries = try await ClusterView(directory).entries(numbers)
+        var entries = try await ClusterView(connect()).entries(numbers)
         for index in entries.indices { entries[index].member.isObserver = observers }
         try await make(joining: entries.map(\.text))
     }
 
     func make(joining: [String] = [], leaving: [UInt64] = []) async throws {
-        var view = try await ClusterView(directory)
+        let link = try await connect()
+        var view = try await ClusterView(link)
         _ = try view.entries(leaving)
         var fields = [("command", "change-cluster")] + joining.map { ("joining", $0) }
         fields += leaving.map { ("leaving", "\($0)") }
         if riskOutage { fields.append(("risk", "outage")) }
-        let plan = try await ask(ControlMessage(fields), directory, waiting: dryRun ? 0 : wait)
+        let plan = try await link.ask(ControlMessage(fields), waiting: dryRun ? 0 : wait)
         let steps = plan.values("step")
         for step in steps { if json { printError(step) } else { print(step) } }
         if !dryRun {
             if !yes, isatty(STDIN_FILENO) == 1 { try confirm() }
-            _ = try await ask(ControlMessage(fields + [("version", plan["version"] ?? "0")]), directory, waiting: wait)
-            view = try await completion()
+            _ = try await link.ask(ControlMessage(fields + [("version", plan["version"] ?? "0")]), waiting: wait)
+            view = try await completion(link)
         }
         if json { return print(jsonObject([("steps", .list(steps.map { .text($0) }))] + view.members)) }
         print(dryRun ? "nothing was changed" : "\n" + view.text)
     }
 
-    private func completion() async throws -> ClusterView {
+    private func completion(_ link: ServerLink) async throws -> ClusterView {
         let begun = ContinuousClock.now
         var told = begun
         while true {
-            let view = try await ClusterView(directory)
+            let view = try await ClusterView(link)
             guard let awaited = view.awaited, wait > 0 else { return view }
             guard ContinuousClock.now - begun < .seconds(wait) else {
                 printError(
@@ -221,90 +254,4 @@ func confirm() throws {
     if ["y", "yes"].contains(readLine()?.lowercased()) { return }
     printError("aviaryctl: nothing was changed")
     throw ExitCode(1)
-}
-
-/// The state of a cluster, as one of its servers reports it.
-private struct ClusterView {
-    private let answer: ControlMessage
-    /// One row per server: ID, role, health and address.
-    private let rows: [[String]]
-
-    init(_ directory: String) async throws {
-        answer = try await ask(ControlMessage(("command", "cluster")), directory)
-        rows = answer.values("server").map { $0.split(separator: " ", maxSplits: 3).map(String.init) }.filter {
-            $0.count == 4
-        }
-    }
-
-    var leader: UInt64? { answer["leader"].flatMap { UInt64($0) } }
-    var outage: String? { answer["outage"] }
-    /// Why the reporting server is not ready, even if the rest of the cluster is.
-    private var notReady: String? { answer["not_ready"] }
-    var awaited: String? { answer["waiting"] }
-    private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
-
-    /// The reporting server's health conditions. Servers up to release 0.3 send none.
-    private var conditions: [(name: String, severity: String, since: String, cause: String, remedy: String)] {
-        zip(answer.values("condition"), zip(answer.values("cause"), answer.values("remedy"))).compactMap { head, text in
-            let words = head.split(separator: " ").map(String.init)
-            guard words.count >= 3 else { return nil }
-            return (words[0], words[1], words[2], text.0, text.1)
-        }
-    }
-
-    /// Returns the entries for the given IDs. An unlisted ID is probably a typo, so it is an error.
-    func entries(_ numbers: [UInt64]) throws -> [ServerEntry] {
-        let listed = rows.compactMap { try? ServerEntry(number: $0[0], value: $0[3], file: "", line: 1) }
-        return try numbers.map { number in
-            if let entry = listed.first(where: { $0.member.id.rawValue == number }) { return entry }
-            printError("aviaryctl: there is no server \(number): the servers are \(listed.map(\.member.id).listed)")
-            throw ExitCode(1)
-        }
-    }
-
-    var text: String {
-        var lines = ["server list version \(String(version, radix: 16)), reported by server \(answer["own"] ?? "?")"]
-        for var row in [["server", "role", "health", "address"]] + rows {
-            if row[0] == answer["leader"], row[1] == "voter" { row[1] = "leader" }
-            lines.append(
-                row.dropLast().map { $0 + String(repeating: " ", count: max(10 - $0.count, 1)) }.joined() + row[3])
-        }
-        lines += answer.values("policy")
-        if leader == nil { lines.append("no leader") }
-        if let outage {
-            lines.append("unavailable: \(outage)")
-        } else if let awaited {
-            lines.append("waiting: \(awaited)")
-        }
-        if outage == nil, let notReady { lines.append("not ready: \(notReady)") }
-        for condition in conditions {
-            let text = "\(condition.cause); \(condition.remedy)"
-            let detail = text == (outage ?? notReady) ? "" : ": \(text)"
-            lines.append("condition \(condition.name), \(condition.severity) since \(condition.since)\(detail)")
-        }
-        return lines.map { shown($0.utf8) }.joined(separator: "\n")
-    }
-
-    var members: [(name: String, value: JSONValue)] {
-        let servers: [JSONValue] = rows.map { row in
-            .object([
-                ("number", .number(UInt64(row[0]) ?? 0)), ("role", .text(row[1])), ("health", .text(row[2])),
-                ("address", row[3] == "-" ? .none : .text(row[3])),
-            ])
-        }
-        let conditions: [JSONValue] = conditions.map { condition in
-            .object([
-                ("name", .text(condition.name)), ("severity", .text(condition.severity)),
-                ("since", .text(condition.since)), ("cause", .text(condition.cause)),
-                ("remedy", .text(condition.remedy)),
-            ])
-        }
-        return [
-            ("version", .number(version)), ("leader", leader.map { .number($0) } ?? JSONValue.none),
-            ("waiting", awaited.map { .text($0) } ?? JSONValue.none), ("servers", .list(servers)),
-            ("outage", outage.map { .text($0) } ?? JSONValue.none),
-            ("not_ready", notReady.map { .text($0) } ?? JSONValue.none),
-            ("policy", .list(answer.values("policy").map { .text($0) })), ("conditions", .list(conditions)),
-        ]
-    }
 }

@@ -24,15 +24,16 @@ struct DiscardTornWritesCommand: AsyncParsableCommand {
             Example:
               aviaryctl cluster discard-torn-writes /var/lib/aviary --dry-run
             """)
-    @Argument(help: "The data directory of the running leader.") var directory: String
+    @OptionGroup var target: ServerTarget
     @Flag(help: "Print the writes and the risk, and change nothing.") var dryRun = false
     @Flag(name: .shortAndLong, help: "Accept the risk without confirmation.") var yes = false
     @Option(help: "Seconds to wait for the leader to serve; 0 returns at once.") var wait: UInt32 = 60
     @Flag(help: "Print one JSON object.") var json = false
 
     func run() async throws {
+        let link = try await target.connect()
         let command = [("command", "discard-torn-writes")]
-        let torn = try await ask(ControlMessage(command), directory)
+        let torn = try await link.ask(ControlMessage(command))
         let (slots, missing) = (torn.values("slot"), torn.values("missing"))
         let servers = missing.joined(separator: ", ")
         let plan = """
@@ -48,8 +49,8 @@ struct DiscardTornWritesCommand: AsyncParsableCommand {
                 throw ExitCode(1).printing("nothing was changed: there is no terminal to confirm on; pass --yes")
             }
             if !yes { try confirm() }
-            _ = try await ask(ControlMessage(command + torn.fields.map { ($0.name, $0.value) }), directory)
-            try await awaitService()
+            _ = try await link.ask(ControlMessage(command + torn.fields.map { ($0.name, $0.value) }))
+            try await awaitService(link)
         }
         guard json else { return print(dryRun ? "nothing was changed" : "the torn writes are discarded") }
         func numbers(_ texts: [String]) -> JSONValue { .list(texts.map { .number(UInt64($0) ?? 0) }) }
@@ -59,9 +60,9 @@ struct DiscardTornWritesCommand: AsyncParsableCommand {
             ]))
     }
 
-    private func awaitService() async throws {
+    private func awaitService(_ link: ServerLink) async throws {
         let deadline = ContinuousClock.now + .seconds(wait)
-        while wait > 0, let reason = try await ask(ControlMessage(("command", "cluster")), directory)["not_ready"] {
+        while wait > 0, let reason = try await link.ask(ControlMessage(("command", "cluster")))["not_ready"] {
             guard ContinuousClock.now < deadline else {
                 throw ExitCode.unavailable.printing(
                     "the request was accepted, but the server does not serve yet: \(reason)")

@@ -12,16 +12,18 @@ struct CompactCommand: AsyncParsableCommand {
         discussion: """
             The server copies its store into a new file while it keeps serving, so the disk needs room for that copy. \
             It does the same by itself when about half of the file is free. Interrupting this command does not stop \
-            the compaction; see "aviaryctl jobs". Run it as the server's user or as root.
+            the compaction; see "aviaryctl jobs".
+
+            \(ServerTarget.discussion)
 
             Example:
               aviaryctl compact /var/lib/aviary
             """)
-    @Argument(help: "The server's data directory.") var directory: String
+    @OptionGroup var target: ServerTarget
     @Flag(help: "Print one JSON object: before_bytes, after_bytes.") var json = false
 
     func run() async throws {
-        let answer = try await runJob(.compaction, command: "compact", in: directory)
+        let answer = try await runJob(.compaction, command: "compact", on: target.connect())
         let (before, after) = (
             answer["before"].flatMap { UInt64($0) } ?? 0, answer["after"].flatMap { UInt64($0) } ?? 0
         )
@@ -37,16 +39,18 @@ struct ScrubCommand: AsyncParsableCommand {
         discussion: """
             The server reads its store, transaction log and snapshots at 16 MiB per second, and handles corruption as \
             after its daily scrub. The exit status is 65 if a file is corrupt. Interrupting this command does not stop \
-            the scrub; see "aviaryctl jobs". Run it as the server's user or as root.
+            the scrub; see "aviaryctl jobs".
+
+            \(ServerTarget.discussion)
 
             Example:
               aviaryctl scrub /var/lib/aviary
             """)
-    @Argument(help: "The server's data directory.") var directory: String
+    @OptionGroup var target: ServerTarget
     @Flag(help: "Print one JSON object: findings.") var json = false
 
     func run() async throws {
-        let findings = try await runJob(.scrub, command: "scrub", in: directory).values("finding")
+        let findings = try await runJob(.scrub, command: "scrub", on: target.connect()).values("finding")
         if json {
             print(jsonObject([("findings", .list(findings.map { .text($0) }))]))
         } else {
@@ -61,22 +65,24 @@ struct JobsCommand: AsyncParsableCommand {
         commandName: "jobs",
         abstract: "Show the progress and the last error of a running server's background jobs, or cancel one.",
         discussion: """
-            Cancelling loses no data. If the job is still due, it starts again after a pause. Run this command as the \
-            server's user or as root.
+            Cancelling loses no data. If the job is still due, it starts again after a pause.
+
+            \(ServerTarget.discussion)
 
             Example:
               aviaryctl jobs /var/lib/aviary --cancel compaction
             """)
-    @Argument(help: "The server's data directory.") var directory: String
+    @OptionGroup var target: ServerTarget
     @Option(help: ArgumentHelp("Cancel this job.", valueName: "job")) var cancel: Job?
     @Flag(help: "Print one JSON object with a member for each job: running, percent, last_error.") var json = false
 
     func run() async throws {
+        let link = try await target.connect()
         if let cancel {
-            _ = try await ask(ControlMessage(("command", "jobs"), ("cancel", cancel.rawValue)), directory)
+            _ = try await link.ask(ControlMessage(("command", "jobs"), ("cancel", cancel.rawValue)))
             return print(json ? "\(jsonObject([("cancelled", .text(cancel.rawValue))]))" : "cancelled the \(cancel)")
         }
-        let answer = try await ask(ControlMessage(("command", "jobs")), directory)
+        let answer = try await link.ask(ControlMessage(("command", "jobs")))
         var members: [(name: String, value: JSONValue)] = []
         for job in Job.allCases {
             let (percent, error) = (answer["\(job)-percent"].flatMap { UInt64($0) }, answer["\(job)-error"])
@@ -95,14 +101,14 @@ struct JobsCommand: AsyncParsableCommand {
 extension Job: ExpressibleByArgument {}
 
 /// Sends the command that starts a job, and prints the job's progress until the server responds.
-private func runJob(_ job: Job, command: String, in directory: String) async throws -> ControlMessage {
+private func runJob(_ job: Job, command: String, on link: ServerLink) async throws -> ControlMessage {
     let progress = Task {
         for seconds in stride(from: 2, to: Int.max, by: 2) {
             try await Task.sleep(for: .seconds(2))
-            let answer = try await ControlClient.ask(ControlMessage(("command", "jobs")), in: directory)
+            let answer = try await link.send(ControlMessage(("command", "jobs")))
             printError("\(job): \(answer["\(job)-percent"].map { "\($0)%" } ?? "waiting") after \(seconds) s")
         }
     }
     defer { progress.cancel() }
-    return try await ask(ControlMessage(("command", command)), directory)
+    return try await link.ask(ControlMessage(("command", command)))
 }

@@ -27,7 +27,9 @@ struct CreateSnapshot: AsyncParsableCommand {
         discussion: """
             A running server keeps serving, and writes the snapshot among its own, of which it retains only the \
             newest. With --to, this command then saves a copy, which holds every write that the cluster \
-            acknowledged before the request. Run it as the server's user or as root.
+            acknowledged before the request.
+
+            \(ServerTarget.discussion)
 
             A stopped server and an archive need --to. With --to, the snapshot can also be of an earlier zxid or \
             time, as far back as the directory's snapshots and log reach. The directory is not changed. The \
@@ -35,11 +37,18 @@ struct CreateSnapshot: AsyncParsableCommand {
 
             Examples:
               aviaryctl snapshot /var/lib/aviary --to /backup/today
+              aviaryctl snapshot --server zk1:2181,zk2:2181 --login admin.txt --to /backup/today
               aviaryctl snapshot /var/lib/aviary --to - | gzip > today.gz
               aviaryctl snapshot /var/lib/aviary --to before --to-time 2026-03-01T04:05:06
             """)
 
-    @OptionGroup var place: DirectoryOptions
+    @Argument(help: "The data directory, which contains the file \"identity\". Omit it with --server.")
+    var directory: String?
+    @Option(
+        name: .customLong("log-dir"),
+        help: "The transaction log directory (dataLogDir), if it is separate from the data directory.")
+    var logDirectory: String?
+    @OptionGroup(title: "Remote server") var server: ServerOptions
     @Option(
         name: .customLong("to"),
         help:
@@ -57,14 +66,16 @@ struct CreateSnapshot: AsyncParsableCommand {
 
     private typealias Members = [(name: String, value: JSONValue)]
 
-    private var directory: String { place.directory }
-
     /// How long to wait for a quorum to confirm that the server is up to date. An election fits into it.
     private static let confirmationTimeout = Duration.seconds(10)
 
     func validate() throws {
         guard path != nil || !past.isGiven else {
             throw ValidationError("--to is required with these options; specify where to write the snapshot")
+        }
+        if server.givenServers != nil, past.isGiven || logDirectory != nil {
+            throw ValidationError(
+                "these options read the server's files, so they need its data directory, not --server")
         }
         if path == "" { throw ValidationError("--to must not be empty") }
         if path?.contains(where: \.isNewline) == true { throw ValidationError("--to must not contain line breaks") }
@@ -75,14 +86,17 @@ struct CreateSnapshot: AsyncParsableCommand {
 
     func run() async throws {
         do {
-            if let path { return try await backUp(to: try BackupTarget(path)) }
-            let (file, response) = try await requestSnapshot(ControlMessage(("command", "snapshot"))) { _ in }
+            let target = try path.map { try BackupTarget($0) }
+            let link = try await ServerLink(directory: directory, server, anyOfList: true)
+            if let target { return try await backUp(link, to: target) }
+            let (file, response) = try await requestSnapshot(ControlMessage(("command", "snapshot")), link) { _ in }
             report(file, members(of: response))
         } catch let error as ControlClient.NoServer {
-            throw unavailable(error, in: directory, remedy: "start the server, or check the path of its data directory")
+            throw unavailable(
+                error, in: directory ?? "", remedy: "start the server, or check the path of its data directory")
         } catch let error as Refusal {
             let reason = error.response["failure"] ?? "unexpected response from the server"
-            printError("aviaryctl: the snapshot failed: \(reason)")
+            printError("aviaryctl: the snapshot failed: \(shown(reason.utf8))")
             throw ExitCode(73)
         } catch let error as EngineError {
             printError("aviaryctl: \(error)")
@@ -93,19 +107,23 @@ struct CreateSnapshot: AsyncParsableCommand {
         }
     }
 
-    private func backUp(to target: BackupTarget) async throws {
-        guard past.moment.point == .end else { return try await build(target) }
+    private func backUp(_ link: ServerLink, to target: BackupTarget) async throws {
+        guard let directory else {
+            if !allowStale { _ = try await waitUntilCurrent(link) }
+            return report(absolute(target.name), try await download(link, to: target))
+        }
+        guard past.moment.point == .end else { return try await build(target, from: directory) }
         var status: ControlMessage
         do {
-            status = try await readStatus()
+            status = try await readStatus(link)
         } catch {
             guard past.isGiven || access(directory, F_OK) == 0 else { throw error }
-            return try await build(target, warnsIfRunning: !allowStale)
+            return try await build(target, from: directory, warnsIfRunning: !allowStale)
         }
-        if !allowStale, status["server_state"] != "standalone" { status = try await waitUntilCurrent() }
-        if past.isGiven { return try await build(target) }
+        if !allowStale, status["server_state"] != "standalone" { status = try await waitUntilCurrent(link) }
+        if past.isGiven { return try await build(target, from: directory) }
         do {
-            report(absolute(target.name), try await download(to: target))
+            report(absolute(target.name), try await download(link, to: target))
         } catch let refusal as Refusal {
             let failure = refusal.response["failure"] ?? ""
             // A server of 0.3 or earlier gives no slot if only the snapshot lacks space.
@@ -113,22 +131,23 @@ struct CreateSnapshot: AsyncParsableCommand {
             let slot = refusal.response["slot"] ?? (isFull ? status["applied_slot"] : nil)
             guard let slot = slot.flatMap({ UInt64($0) }) else { throw refusal }
             printError("the server reports: \(failure)\nbuilding the snapshot from its transaction log instead")
-            try await build(target, through: Slot(rawValue: slot), logDirectory: refusal.response["log"])
+            try await build(
+                target, from: directory, through: Slot(rawValue: slot), logDirectory: refusal.response["log"])
         }
     }
 
-    private func readStatus() async throws -> ControlMessage {
-        try await ControlClient.ask(ControlMessage(("command", "status")), in: directory)
+    private func readStatus(_ link: ServerLink) async throws -> ControlMessage {
+        try await link.send(ControlMessage(("command", "status")))
     }
 
     /// Returns the server's status once it has every write that the cluster acknowledged before this call.
-    private func waitUntilCurrent() async throws -> ControlMessage {
+    private func waitUntilCurrent(_ link: ServerLink) async throws -> ControlMessage {
         let start = ContinuousClock.now
         while true {
             // The server measures the age at its last tick, which this pause allows for.
             let elapsed = ContinuousClock.now - start
             try await Task.sleep(for: .milliseconds(50))
-            let status = try await readStatus()
+            let status = try await readStatus(link)
             let age = status["state_age_ms"].flatMap { Int($0) } ?? 0
             if .milliseconds(age) < elapsed { return status }
             guard elapsed > Self.confirmationTimeout else { continue }
@@ -141,25 +160,27 @@ struct CreateSnapshot: AsyncParsableCommand {
         }
     }
 
-    private func download(to target: BackupTarget) async throws -> Members {
+    private func download(_ link: ServerLink, to target: BackupTarget) async throws -> Members {
         try await target.write { append in
             let request = ControlMessage(("command", "snapshot"), ("stream", "yes"))
-            let (file, response) = try await requestSnapshot(request) { try append($0) }
+            let (file, response) = try await requestSnapshot(request, link) { try append($0) }
             // A server of 0.3 or earlier sends only the name of its file.
             if response.bodyByteCount == nil {
+                guard directory != nil else { throw Refusal(response: response) }
                 try Backup.read(RealFileSystem().open(FilePath(file), []), into: append)
             }
             return members(of: response)
         }
     }
 
-    private func requestSnapshot(_ request: ControlMessage, consume: ([UInt8]) throws -> Void) async throws
+    private func requestSnapshot(_ request: ControlMessage, _ link: ServerLink, consume: ([UInt8]) throws -> Void)
+        async throws
         -> (file: String, response: ControlMessage)
     {
         let waiting = Task { try await reportElapsedTime("the server is writing the snapshot") }
         defer { waiting.cancel() }
         let progress = WorkProgress.bytes("copying the snapshot")
-        let response = try await ControlClient.download(request, in: directory) { bytes in
+        let response = try await link.send(request) { bytes in
             waiting.cancel()
             try consume(bytes)
             _ = progress(bytes.count)
@@ -167,7 +188,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         guard let name = response["file"].flatMap({ FilePath($0).lastComponent }) else {
             throw Refusal(response: response)
         }
-        return ("\(directory)/snapshots/\(name.string)", response)
+        return ((directory.map { "\($0)/" } ?? "") + "snapshots/\(name.string)", response)
     }
 
     /// Builds the snapshot from the directory's files.
@@ -176,7 +197,8 @@ struct CreateSnapshot: AsyncParsableCommand {
     ///   - slot: the last slot that the running server has applied.
     ///   - logDirectory: the running server's `dataLogDir`.
     private func build(
-        _ target: BackupTarget, through slot: Slot = .none, logDirectory: String? = nil, warnsIfRunning: Bool = false
+        _ target: BackupTarget, from directory: String, through slot: Slot = .none, logDirectory: String? = nil,
+        warnsIfRunning: Bool = false
     ) async throws {
         let scratch = target.isStream ? try ScratchDirectory(ScratchOptions.defaultPrefix) : nil
         defer { withExtendedLifetime(scratch) {} }
@@ -185,7 +207,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         // The directory is locked only within this scope, so a stalled reader cannot keep a server from starting.
         do {
             let source = try StoppedDirectory.history(
-                at: directory, logDirectory: place.logDirectory ?? logDirectory, archive: past.archive.archive,
+                at: directory, logDirectory: self.logDirectory ?? logDirectory, archive: past.archive.archive,
                 scratch: FilePath("\(file).scratch"))
             if warnsIfRunning, source.isRunning, !source.state.isSoleVoter {
                 printError("warning: the backup may be stale: \(directory) is in use, but no server responds there")

@@ -85,10 +85,21 @@ struct Aviaryd: AsyncParsableCommand {
                     --client-address
                     """)
             }
-            try await runUntilSignal(ServerService(settings: settings, logger: logger))
+            try await runUntilSignal(ServerService(settings: settings, logger: logger, reread: reread))
         } catch let failure as StartFailure {
             output.write("aviaryd: \(failure.text)")
             throw ExitCode(failure.status.rawValue)
+        }
+    }
+
+    private var reread: LiveSettings.Source {
+        { [place, clients, cluster, isUnsafe] in
+            do throws(StartFailure) {
+                let settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
+                return LiveSettings(settings.server, secret: settings.cluster?.secret, warnings: settings.warnings)
+            } catch {
+                throw LiveSettings.Invalid(error.text)
+            }
         }
     }
 

@@ -11,6 +11,7 @@ import ZooKeeperServer
 struct ServerService {
     let settings: Settings
     let logger: Logger
+    let reread: LiveSettings.Source
     let manager = ServiceManager()
 
     /// Returns after a requested shutdown, when the data is checkpointed and marked clean.
@@ -136,7 +137,7 @@ struct ServerService {
         do {
             let server = try await RunningServer.start(
                 configuration: settings.server, protection: settings.protection, cluster: try cluster(), on: eventLoop,
-                logger: logger,
+                logger: logger, reread: reread,
                 openEngine: { [settings, manager] replication, wake in
                     manager?.noteOpening()
                     var options = settings.engine

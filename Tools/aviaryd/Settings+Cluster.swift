@@ -160,6 +160,12 @@ extension Settings {
 
     private func secret(_ options: ClusterOptions, _ file: ConfigurationFile?) throws(StartFailure) -> PeerSecret? {
         guard let path = options.peerSecretFile ?? file?.peerSecretFile else { return nil }
+        var secret = try secret(at: path)
+        if let path = file?.acceptedPeerSecretFile { secret.acceptedBytes = try self.secret(at: path).bytes }
+        return secret
+    }
+
+    private func secret(at path: String) throws(StartFailure) -> PeerSecret {
         let bytes: [UInt8]
         do throws(TextFileError) {
             // Allow for a trailing CR LF.

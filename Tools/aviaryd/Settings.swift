@@ -73,6 +73,7 @@ struct Settings {
         engine.reservesDiskSpace = file?.reservesDiskSpace ?? true
         engine.derivesSessionPasswords = file?.derivesSessionPasswords ?? false
         engine.aclSetting = server.security.aclSetting
+        engine.holdsUpgrades = file?.holdsUpgrades ?? false
         engine.isFirstStart = !hasServedBefore
         if isUnsafe { engine.log.syncMode = .unsafeNoSync }
         server.dataDirectory = dataDirectory

@@ -92,6 +92,15 @@ extension ByteBuilder {
             append(identifier: identity.incarnation.value)
             append(littleEndian: finding.rawValue)
         case .removed(let slot): append(slot)
+        case .admin(.profile(let profile)):
+            append(littleEndian: profile.release)
+            append(profile.holdsUpgrades)
+            append(littleEndian: profile.clientCount)
+            append(profile.acceptsClients)
+        case .admin(.finalize(let version)): append(littleEndian: version)
+        case .admin(.rebalance(let keptCount, let rate)):
+            append(littleEndian: keptCount)
+            append(littleEndian: rate)
         case .standing(let slot, let isCurrent):
             append(slot)
             append(isCurrent)

@@ -117,6 +117,13 @@ extension PeerFieldReader {
         case .snapshotPiece: return .snapshotPiece(try snapshotName(), offset: try integer())
         case .admission: return .admission
         case .lowSpace: return .lowSpace
+        case .profile:
+            let profile = ServerProfile(
+                release: try integer(), holdsUpgrades: try flag(), clientCount: try integer(),
+                acceptsClients: try flag())
+            return .admin(.profile(profile))
+        case .finalize: return .admin(.finalize(version: try integer()))
+        case .rebalance: return .admin(.rebalance(keptCount: try integer(), rate: try integer()))
         case .directory:
             let replica = ReplicaID(rawValue: try integer())
             let incarnation = Incarnation(Identifier128(high: try integer(), low: try integer()))
@@ -183,7 +190,7 @@ extension PeerFieldReader {
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
             .synced,
             .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,
-            .probeRequest:
+            .probeRequest, .profile, .finalize, .rebalance:
             invariantBroken("not a consensus message", #fileID, #line)
         }
     }

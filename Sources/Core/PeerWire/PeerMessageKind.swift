@@ -48,6 +48,9 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case probeReply = 83
     case probeRequest = 84
     case lowSpace = 85
+    case profile = 86
+    case finalize = 87
+    case rebalance = 88
 }
 
 extension PeerMessageKind {
@@ -74,6 +77,9 @@ extension PeerMessageKind {
         case .probes(.probe): self = .probe
         case .probes(.reply): self = .probeReply
         case .probes(.request): self = .probeRequest
+        case .admin(.profile): self = .profile
+        case .admin(.finalize): self = .finalize
+        case .admin(.rebalance): self = .rebalance
         }
     }
 

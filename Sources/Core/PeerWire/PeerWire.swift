@@ -13,8 +13,8 @@ package enum PeerWire {
     /// the newest version that both support.
     package static let version: UInt16 = 4
     package static let versionMin: UInt16 = 2
-    /// The version that added `PeerMessage.directory`, `PeerMessage.removed`, `PeerMessage.probes` and
-    /// `PeerMessage.lowSpace`.
+    /// The version that added `PeerMessage.directory`, `PeerMessage.removed`, `PeerMessage.probes`,
+    /// `PeerMessage.lowSpace` and `PeerMessage.admin`.
     package static let versionWithIdentityReports: UInt16 = 4
     /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
     package static let versionWithHistoryChecks: UInt16 = 3
@@ -74,7 +74,7 @@ package enum PeerWire {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
             .readIndexReply, .askLease, .lease, .touches, .standing, .lowSpace, .synced, .activity, .confirmation,
             .succession,
-            .probeReply, .probeRequest:
+            .probeReply, .probeRequest, .profile, .finalize, .rebalance:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
             .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines, .directory, .removed, .probe:

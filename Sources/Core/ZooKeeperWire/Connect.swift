@@ -16,6 +16,8 @@ package struct ConnectRequest: Equatable, Sendable {
 
     /// Bytes of the frame's body with a 16-byte password and no read-only flag.
     package static let byteCountMin = 44
+    /// The protocol version that asks for an admin connection instead of a session; see the article *Extensions*.
+    package static let adminProtocolVersion: Int32 = 7_001
 
     package init(
         protocolVersion: Int32 = 0, lastZxidSeen: Int64 = 0, timeoutMilliseconds: Int32, session: SessionID = .none,

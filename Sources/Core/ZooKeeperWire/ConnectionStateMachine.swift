@@ -87,6 +87,8 @@ package struct ConnectionStateMachine {
     /// Whether this is a read-only session, served without a quorum. Requests that need a quorum fail with
     /// `notReadOnly`.
     package private(set) var isReadOnly = false
+    /// Whether this is an admin connection, which has no session in the tree and no access to znodes.
+    package private(set) var isAdmin = false
     /// Whether a read of znodes sees every write that any server acknowledged before the read arrived.
     package var readsAreLinearizable = false
     /// Whether all queued requests are linearizable reads.
@@ -149,6 +151,15 @@ package struct ConnectionStateMachine {
             isReadOnly: hasReadOnlyFlag ? isReadOnly : nil)
     }
 
+    /// Handles the connect request of an admin connection, which needs no command.
+    package mutating func connectedAsAdmin(session: SessionID, timeoutMilliseconds: UInt32) -> ConnectResponse {
+        invariant(phase == .awaitingConnect, "connect request in phase \(phase)")
+        (phase, isAdmin) = (.connecting, true)
+        var response = connected(session: session, timeoutMilliseconds: timeoutMilliseconds)
+        response.protocolVersion = ConnectRequest.adminProtocolVersion
+        return response
+    }
+
     /// Called when the session does not exist or the password is wrong.
     package mutating func refused(isReadOnly: Bool = false) -> ConnectResponse {
         phase = .closing
@@ -159,11 +170,15 @@ package struct ConnectionStateMachine {
 
     /// Whether a read can be executed immediately without calling `received`, because that call would return `execute`
     /// and change no state.
-    package var executesReadsAtOnce: Bool { phase == .served && !readsAreLinearizable && queue.isEmpty }
+    package var executesReadsAtOnce: Bool { phase == .served && !readsAreLinearizable && !isAdmin && queue.isEmpty }
 
     /// Handles any request except an auth packet.
     package mutating func received(_ header: RequestHeader, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }
+        if isAdmin, header.operation != .administer, header.operation != .ping {
+            return header.operation == .closeSession
+                ? refuse(header, with: .ok, at: now) : fail(header, with: .noAuth, at: now)
+        }
         let traits = header.operation.traits
         switch traits.kind {
         case .write:

@@ -22,7 +22,7 @@ package final class WireGateway {
     package let sessions: SessionAdmission
     package let usage: UsageMeter
     let outputs: OutputQueue
-    let rateLimits: RateLimits?
+    private(set) var rateLimits: RateLimits?
     let largeFrames = LargeFrames()
     let log: ClientLog
     package var endings = ConnectionEndings()
@@ -182,6 +182,7 @@ package final class WireGateway {
             check()
             scheduler.wake(.zxid)
             sessions.endLateConnections(self)
+            sessions.mover.step(self)
             endings.write(to: logger, at: now)
         }
     }
@@ -310,6 +311,18 @@ package final class WireGateway {
     /// The ID of a replica as operators know it, which is 0 for a standalone server.
     package func serverID(of replica: ReplicaID) -> String {
         engine.isClustered ? "\(engine.serverID(of: replica))" : "\(settings.serverNumber)"
+    }
+
+    /// Applies new rate limits to all connections, with full allowances. Call it between turns.
+    package func setRateLimits(_ limits: RateLimitSettings) {
+        guard limits != rateLimits?.settings ?? RateLimitSettings() else { return }
+        let shared = rateLimits ?? RateLimits(limits, host)
+        (shared.settings, rateLimits) = (limits, shared)
+        for connection in connections.all {
+            connection.throttle = connection.throttle ?? ConnectionThrottle(shared)
+            connection.throttle?.forgetAllowances()
+            scheduler.wake(connection, from: .throttle)
+        }
     }
 
     package func resetConnectionStatistics() {

@@ -82,6 +82,8 @@ package struct EngineOptions: Sendable {
     /// The highest command version to execute. Tests set a fictitious next version, which behaves like the latest real
     /// one.
     package var commandVersionMax = ReplicaEngine.commandVersionMax
+    /// Whether a new command version waits until an operator finalizes the upgrade.
+    package var holdsUpgrades = false
 
     /// The replication options; nil for a standalone server.
     package var cluster: ReplicationOptions?

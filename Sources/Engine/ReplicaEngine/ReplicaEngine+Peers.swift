@@ -73,6 +73,7 @@ extension ReplicaEngine {
         case .touches: receiveTouches(payload, from: peer)
         case .sessions(let message): receive(message, payload, from: sender)
         case .probes(let message): leaderPolicy.receive(message, from: peer)
+        case .admin(let message): profiles.receive(message, from: peer)
         case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer)
         case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer)
         case .fetchSnapshot(let after, let name, let offset):
@@ -110,6 +111,7 @@ extension ReplicaEngine {
         links.peerConnected(replica, .init(serverID: id, commands: commandVersion, messages: messageVersion))
         positions.remind(replica)
         directories.share(with: replica)
+        profiles.peerConnected(replica)
         reports.connectionChanged(replica, now: time.now)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)

@@ -34,6 +34,7 @@ extension ReplicaEngine {
             expiry.expire(stepCount: stepCount)
             reaper.reap(stepCount: stepCount)
             proposeACLSetting()
+            if versions.needsProposal, slots.pending.isEmpty, intake.isEmpty { intake.submitNoOp() }
         }
         if isClustered { clusterTick() }
         stepDeferredWork()
@@ -71,6 +72,7 @@ extension ReplicaEngine {
         cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
         handover.tick()
         reports.tick()
+        profiles.tick()
         digests.tick()
         peerMemory.tick()
         admission.tick()

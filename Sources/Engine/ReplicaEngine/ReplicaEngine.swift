@@ -64,6 +64,7 @@ package final class ReplicaEngine {
     // Each component owns the state of one job. It holds only components that are listed before it, and never the
     // engine.
     let versions: CommandVersions
+    let profiles: ServerProfiles
     let acls: ACLChecks
     let records: RecordLog
     let scheduler: MaintenanceScheduler
@@ -109,7 +110,8 @@ package final class ReplicaEngine {
         gateways = Gateways(options.replica, runNumber: parts.runNumber)
 
         versions = CommandVersions(
-            options, diagnostics, faults, directory, links, consensus, slots, cluster, tree: shared)
+            options, time, diagnostics, faults, directory, links, consensus, slots, cluster, tree: shared)
+        profiles = ServerProfiles(time, links, cluster, versions)
         acls = ACLChecks(shared, versions, setting: options.aclSetting)
         records = RecordLog(options, faults, log, journal, consensus, slots, cluster, versions)
         scheduler = MaintenanceScheduler(options)

@@ -4,8 +4,8 @@ package import PosixIO
 
 /// A server's message, and optionally a file whose bytes follow it.
 package struct ControlResponse: Sendable {
-    let message: ControlMessage
-    let body: (any File)?
+    package let message: ControlMessage
+    package let body: (any File)?
 
     package init(_ message: ControlMessage) {
         self.message = message

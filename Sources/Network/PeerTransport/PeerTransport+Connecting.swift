@@ -194,7 +194,7 @@ extension PeerTransport {
         invariant(facts.identity.replica == ownReplica, "the delegate describes another replica")
         return Handshake.Terms(
             facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce,
-            authenticatesOtherClusters: onOtherCluster != nil)
+            authenticatesOtherClusters: onOtherCluster != nil, acceptedSecret: acceptedSecret)
     }
 
     /// Schedules a reconnect after a connection has ended.

@@ -21,7 +21,8 @@ package final class PeerTransport {
     let eventLoop: any EventLoop
     let ownReplica: ReplicaID
     let listenAddress: PeerAddress
-    let secret: [UInt8]?
+    private(set) var secret: [UInt8]?
+    private(set) var acceptedSecret: [UInt8]?
     let tls: PeerTLS?
     let options: PeerTransportOptions
     let logger: Logger
@@ -148,6 +149,25 @@ package final class PeerTransport {
         for peer in peers { startDialling(peer) }
         reloading = tls?.keys.watch(on: eventLoop, logger: logger, onChange: endRevoked)
         started.succeed()
+    }
+
+    /// Sets the secret with which this replica dials, and a second one that it accepts.
+    ///
+    /// The connections that have proved neither are closed one at a time, so that a quorum stays connected.
+    package func setSecrets(_ secret: [UInt8], accepted: [UInt8]?) {
+        guard secret != self.secret || accepted != acceptedSecret else { return }
+        (self.secret, acceptedSecret) = (secret, accepted)
+        for connection in open where connection.phase == .handshake {
+            connection.end(.dropped("the peer secret has changed"))
+        }
+        endNextWithOldSecret()
+    }
+
+    private func endNextWithOldSecret() {
+        let old = open.first { $0.phase == .established && ![nil, secret, acceptedSecret].contains($0.secret) }
+        guard let old else { return }
+        old.end(.dropped("the peer secret has changed"))
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(500)) { self.endNextWithOldSecret() }
     }
 
     private func endRevoked(by keys: TLSKeys) {

@@ -48,13 +48,14 @@ package final class RunningServer: Sendable {
     /// - Parameters:
     ///   - eventLoop: serves the client connections and drives the engine; nothing else should run on it.
     ///   - cluster: the replica's cluster and the state of its data directory; nil for a standalone server.
+    ///   - reread: reads the configuration for `aviaryctl reload`.
     ///   - openEngine: called on the event loop, which it may block for the whole replay. It receives the closure that
     ///     the engine's threads call to wake the event loop.
     /// - Throws: the error of `openEngine`, or the failure to listen on an address.
     package static func start(
         configuration: ServerConfiguration, protection: Protection,
         cluster: (settings: ClusterSettings, state: DirectoryState)? = nil,
-        on eventLoop: any EventLoop, logger: Logger,
+        on eventLoop: any EventLoop, logger: Logger, reread: LiveSettings.Source? = nil,
         openEngine:
             @escaping @Sendable (ReplicationOptions?, _ wake: @escaping @Sendable () -> Void) throws ->
             ReplicaEngine
@@ -64,6 +65,7 @@ package final class RunningServer: Sendable {
                 configuration: configuration, protection: protection, cluster: cluster, eventLoop: eventLoop,
                 logger: logger,
                 openEngine: openEngine)
+            opening.reload = reread.map { SettingsReload($0, opening.peers, secret: cluster?.settings.secret) }
             return NIOLoopBound(opening, eventLoop: eventLoop)
         }.get()
         // The HTTP ports open first, so that probes are answered while the server waits for its peers.

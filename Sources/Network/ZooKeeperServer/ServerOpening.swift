@@ -21,6 +21,7 @@ final class ServerOpening {
     let pollSignal: PollSignal
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
+    var reload: SettingsReload?
     /// Whether a snapshot that was requested over HTTP is in progress.
     var isTakingSnapshot = false
     /// The number of open connections that were accepted before `server` existed.
@@ -81,6 +82,7 @@ final class ServerOpening {
         let server = ZooKeeperServer(
             engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop,
             clientLoops: clientLoops, pollSignal: pollSignal, logger: logger)
+        server.reload = reload
         waker.connect(to: server.gateway)
         peers?.connect { [unowned server] in server.peerMessagesReceived() }
         self.server = server

@@ -6,23 +6,41 @@ import NIOCore
 import PeerTransport
 import ReplicaEngine
 
-/// Requests from `aviaryctl` over the control socket; the article *ControlSocket* lists the commands.
+/// Requests from `aviaryctl` over the control socket or the client port; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
-    /// Executes a request. The future completes with the response when the work is done.
-    func respond(to request: ControlMessage) -> EventLoopFuture<ControlResponse> {
-        request["command"] == "snapshot" ? takeSnapshot(request) : answer(to: request).map { ControlResponse($0) }
+    /// Executes a request, and records it unless it is a query. The future completes when the work is done.
+    func respond(to request: ControlMessage, from caller: AdminCaller) -> EventLoopFuture<ControlResponse> {
+        guard let command = ControlCommand(request) else {
+            return eventLoop.makeSucceededFuture(
+                ControlResponse(administration.answer(request, from: caller.user, self)))
+        }
+        guard !command.isQuery(request) else { return execute(command, request) }
+        caller.record(request, result: "invoked", self)
+        return execute(command, request).assumeIsolated().map { [self] response in
+            caller.record(request, result: response.message["failure"] == nil ? "success" : "failure", self)
+            return response
+        }.nonisolated()
     }
 
-    private func answer(to request: ControlMessage) -> EventLoopFuture<ControlMessage> {
-        switch request["command"] {
-        case "compact", "scrub", "jobs": return JobRequests(engine: engine, eventLoop: eventLoop).answer(to: request)
-        case "status": return eventLoop.makeSucceededFuture(status())
-        case "cluster": return eventLoop.makeSucceededFuture(describeCluster())
-        case "change-cluster": return changeCluster(request)
-        case "discard-torn-writes": return eventLoop.makeSucceededFuture(discardTornWrites(request))
-        case "move-lead": return moveLead(to: request["to"])
-        default: return eventLoop.makeSucceededFuture(administration.answer(request, from: "control socket", self))
+    private func execute(_ command: ControlCommand, _ request: ControlMessage) -> EventLoopFuture<ControlResponse> {
+        func done(_ message: ControlMessage) -> EventLoopFuture<ControlMessage> {
+            eventLoop.makeSucceededFuture(message)
         }
+        let message: EventLoopFuture<ControlMessage>
+        switch command {
+        case .snapshot: return takeSnapshot(request).recover { ControlResponse(.failure("\($0)")) }
+        case .compact, .scrub, .jobs: message = JobRequests(engine: engine, eventLoop: eventLoop).answer(to: request)
+        case .status: message = done(status())
+        case .cluster: message = done(describeCluster())
+        case .changeCluster: message = changeCluster(request)
+        case .discardTornWrites: message = done(discardTornWrites(request))
+        case .moveLead: message = moveLead(to: request["to"])
+        case .finalize: message = RolloutRequests(server: self).finalize(request)
+        case .drain: message = done(RolloutRequests(server: self).drain(request))
+        case .rebalance: message = done(RolloutRequests(server: self).rebalance(request))
+        case .reload: message = reload?.run(on: self) ?? done(.failure("an embedded store has no configuration file"))
+        }
+        return message.recover { .failure("\($0)") }.map { ControlResponse($0) }
     }
 
     /// The `mntr` metrics without the `zk_` prefix.
@@ -99,7 +117,9 @@ extension RunningServer {
             (server.value.engine.status.dataDirectory, server.value.logger)
         }.get()
         do {
-            return try await ControlListener.start(in: directory, on: eventLoop) { server.value.respond(to: $0) }
+            return try await ControlListener.start(in: directory, on: eventLoop) {
+                server.value.respond(to: $0, from: .local)
+            }
         } catch {
             logger.warning(
                 "cannot create the control socket, so aviaryctl cannot reach this server",

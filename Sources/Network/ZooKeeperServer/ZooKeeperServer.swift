@@ -16,7 +16,8 @@ package import ZooKeeperWire
 /// Thread: confined to its event loop. Other threads use `RunningServer`.
 package final class ZooKeeperServer {
     let engine: ReplicaEngine
-    let configuration: ServerConfiguration
+    /// Only `SettingsReload` changes it.
+    var configuration: ServerConfiguration
     let logger: Logger
     let eventLoop: any EventLoop
     private(set) lazy var gateway = WireGateway(
@@ -34,6 +35,9 @@ package final class ZooKeeperServer {
 
     private(set) var activity = ActivityMeter()
     let administration = ClientAdministration()
+    private let remote = RemoteAdministration()
+    /// Nil for an embedded store.
+    var reload: SettingsReload?
     let listings = ListingQueue()
     private(set) var audit: AuditLog?
     private var foreignNote = LogRateLimiter()
@@ -60,6 +64,7 @@ package final class ZooKeeperServer {
         admissionControl = AdmissionControl(configuration.security, protection, eventLoop: eventLoop)
         admissionControl.start(self)
         engine.diagnoseOutages { [unowned self] in outage }
+        engine.setClientHost(self)
         // Closing the signal ends this cycle.
         pollSignal.onPoll = gateway.poll
         if configuration.security.closesRoot {
@@ -77,6 +82,7 @@ package final class ZooKeeperServer {
     var connections: ConnectionList { gateway.connections }
     var outstandingCount: Int { gateway.outstandingCount }
     var stopReason: String? { gateway.stopReason }
+    var isStopping: Bool { drained != nil || stopReason != nil }
 
     /// Called after messages from peers were received.
     func peerMessagesReceived() {
@@ -91,6 +97,7 @@ package final class ZooKeeperServer {
             admissionControl.passTime(self)
             closeRoot()
             disconnectClientsIfRemoved()
+            remote.forgetClosed()
             engine.watchHealth()
             writeNotices()
         }
@@ -119,8 +126,7 @@ package final class ZooKeeperServer {
     /// Whether a newly accepted connection is within the limits. Counts and logs a rejection.
     func admits(_ channel: any Channel) -> Bool {
         gateway.noteTime()
-        let isClosing = drained != nil || stopReason != nil
-        guard let reason = isClosing ? "the server is stopping" : sockets.refusal(of: channel, configuration) else {
+        guard let reason = isStopping ? "the server is stopping" : sockets.refusal(of: channel, configuration) else {
             return true
         }
         gateway.statistics.rejectedConnections += 1
@@ -172,6 +178,7 @@ package final class ZooKeeperServer {
         admissionControl.stop()
         sockets.stop()
         listings.stop()
+        remote.forgetClosed()
         gateway.stop()
         writeNotices()
     }
@@ -216,7 +223,7 @@ extension ZooKeeperServer: GatewayHost {
     package func digest(of bytes: [UInt8]) -> [UInt8] { Digest.sha256.hash(bytes) }
 
     package func administer(_ body: RawSpan, from connection: Connection, into bytes: ByteBuilder) throws -> ErrorCode {
-        try administration.answer(body, of: connection, into: bytes, self)
+        try remote.answer(body, of: connection, into: bytes, self)
     }
 
     package func engineStopped(_ reason: String) { endWait(reason) }

@@ -31,3 +31,13 @@ def aviaryctl_lines(*arguments, **options) -> list[dict]:
 def znodes(source, *arguments, **options) -> dict[str, dict]:
     """The znodes of any source, by path."""
     return {znode["path"]: znode for znode in aviaryctl_lines("store", "dump", source, *arguments, **options)}
+
+
+def superuser(folder, *servers) -> list:
+    """Configures a superuser on the servers, and returns the options with which aviaryctl authenticates as it."""
+    aviaryctl("user", "add", folder / "users", "ops", "--super", input="a long password\n")
+    (folder / "ops").write_text("ops:a long password\n")
+    (folder / "ops").chmod(0o600)
+    for server in servers:
+        server.settings["aviary.usersFile"] = folder / "users"
+    return ["--login", folder / "ops"]

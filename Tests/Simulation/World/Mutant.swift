@@ -131,6 +131,11 @@ package enum Mutant: String, CaseIterable, Sendable {
     /// Injected bug: a step of the wall clock counts as elapsed time.
     case ttlByWallClock
 
+    // MARK: Upgrades
+
+    /// Injected bug: a held upgrade takes effect as soon as the last replica is upgraded.
+    case holdIgnored
+
     // MARK: Views and transactions
 
     /// Injected bug: a view returns the current data of a znode.
@@ -216,6 +221,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     var needs: [Nemesis] {
         switch self {
         case .wipedKeepsName, .votesBeforeReadmission: [.wipe]
+        case .holdIgnored: [.crash]
         case .faultyAsNone: [.rot, .unreadable, .misdirect, .crash, .partition]
         case .tailForgotten, .checkpointAhead, .learnerVotes: [.crash, .partition]
         case .promiseForgotten: [.crash, .partition, .oneWay, .handOver, .disconnect]
@@ -230,7 +236,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         case .acceptedEarly, .unsyncedLog, .staleDisk, .forgottenLog, .readIndexStale,
             .attachUnseen, .wipedKeepsName, .tailForgotten, .checkpointAhead,
             .servedUnchecked, .holeAsNoOp, .readIndexReused, .activityUnconfirmed, .eventsUnconfirmed,
-            .deadlinesRestarted, .backlogAsContact, .readBeforeClock, .ttlByWallClock:
+            .deadlinesRestarted, .backlogAsContact, .readBeforeClock, .ttlByWallClock, .holdIgnored:
             40
         case .snapshotUnverified, .faultyAsNone, .promiseForgotten, .promiseWithoutEntries, .learnerVotes,
             .leaseUnnoted, .votesBeforeReadmission, .readBeforeEvents, .expiryAfterPause:

@@ -171,6 +171,9 @@ final class ProcessStart {
         // Version 6 voids the decision, which the leases must not depend on.
         options.commandVersionMax =
             world.options.mutant == .expiryAfterPause ? CommandVersion.fifth : replica.commandVersionMax
+        options.holdsUpgrades =
+            world.heldUpgrade != nil && world.options.mutant != .holdIgnored
+            && replica.commandVersionMax > ReplicaEngine.commandVersionMax
         options.cluster = cluster
         options.cluster?.seed = world.generator.next()
         options.cluster?.snapshotPieceByteCount = plan.snapshotPieceByteCount

@@ -190,6 +190,7 @@ extension World {
         replica.setClocks(now)
         noteTransfers(replica, engine)
         let removed = replica.removals.due(at: replica.face.tick, in: engine)
+        heldUpgrade?.tick(replica, engine)
         replica.host?.tick()
         replica.removals.endGrace(of: removed, at: engine.appliedSlot)
         noteReadmission(of: replica)

@@ -15,7 +15,9 @@ extension World {
         // No process inherits connections.
         breakConnections(of: replica)
         replica.runCount += 1
-        replica.commandVersionMax = commandVersionMax(ofRun: replica.isSpare ? 2 : replica.runCount)
+        replica.commandVersionMax =
+            heldUpgrade?.commandVersionMax(of: replica)
+            ?? commandVersionMax(ofRun: replica.isSpare ? 2 : replica.runCount)
         (replica.isIterationEndDue, replica.isWriteDue, replica.isCompletionDue) = (false, false, false)
         replica.removals = RemovalWatch()
         replica.compactions.forgetRequest()

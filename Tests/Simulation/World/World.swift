@@ -60,6 +60,7 @@ package final class World {
     var sockets: [SimulatedSocket] = []
     private(set) lazy var readOnlyVisitor = ReadOnlyVisitor(self)
     private(set) lazy var largeSession = LargeSession(self)
+    private(set) lazy var heldUpgrade = HeldUpgrade(self)
     var history = History()
     private var historyStep: UInt64 = 0
     var agreement: SlotAgreement

@@ -80,6 +80,8 @@ package struct WorldCounters: Hashable, Sendable {
         /// The number of starts from a data directory in which the simulated upgrade's fictitious next command version
         /// was already active.
         package let startsUpgraded = "starts behind an upgrade"
+        package let heldRollbacks = "rollbacks of a held upgrade"
+        package let upgradesFinalized = "upgrades finalized"
         /// New leaders that re-proposed values from an earlier leader.
         package let inheritedSuffixes = "with an inherited suffix"
         package let gapsRefused = "gaps refused"
@@ -140,7 +142,9 @@ package struct WorldCounters: Hashable, Sendable {
     /// point to behavior that the simulation did not exercise.
     package func missing(isChanging: Bool, runsTransactions: Bool = false) -> [String] {
         let impossible: [KeyPath<Names, String>] =
-            isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]
+            isChanging
+            ? [\.directoriesReturned, \.startsUpgraded, \.heldRollbacks, \.upgradesFinalized]
+            : [\.changesAsked, \.votersChanged, \.leasedReads]
         var optional = impossible + [\.refusedStarts, \.standalonesGrown]
         if !runsTransactions {
             optional += [\.pipelinedCommits, \.failedCommits, \.oldViewReads, \.wireViewReads]

@@ -17,18 +17,18 @@ struct AdminTarget: ParsableArguments {
     @OptionGroup var server: ServerOptions
 
     func validate() throws {
-        guard directory == nil || server.servers == ServerOptions.defaultServers else {
+        guard directory == nil || server.givenServers == nil else {
             throw ValidationError("a data directory cannot be used with --server; give only one of them")
         }
-        guard !addresses.isEmpty else { throw ValidationError("--server must list at least one host:port") }
+        guard !server.addresses.isEmpty else { throw ValidationError("--server must list at least one host:port") }
     }
 
-    private var addresses: [String] { server.servers.prefix { $0 != "/" }.split(separator: ",").map(String.init) }
-
     /// Runs `body` with any one server.
-    func withOne(_ body: (Send) async throws -> Void) async throws {
-        if let directory { return try await body { try await ask($0, directory) } }
-        try await server.run { client in try await body { try await send($0, client) } }
+    ///
+    /// - Parameter isAdmin: whether a server that refuses sessions will do.
+    func withOne(isAdmin: Bool = false, _ body: (Send) async throws -> Void) async throws {
+        if let directory { return try await body { try await ServerLink.local(directory).ask($0) } }
+        try await server.run(isAdmin: isAdmin) { client in try await body { try await send($0, client) } }
     }
 
     /// Runs `body` with each server. A failure does not stop the others.
@@ -36,10 +36,10 @@ struct AdminTarget: ParsableArguments {
     /// - Returns: the exit code of the first failure, whose message has been printed.
     func withEach(_ body: (Send) async throws -> Void) async throws -> ExitCode? {
         var failure: ExitCode?
-        for address in addresses {
+        for address in server.addresses {
             var one = self
-            one.server.servers = address
-            do { try await one.withOne(body) } catch let code as ExitCode { failure = failure ?? code }
+            one.server.givenServers = address
+            do { try await one.withOne(isAdmin: true, body) } catch let code as ExitCode { failure = failure ?? code }
         }
         return failure
     }
@@ -48,7 +48,7 @@ struct AdminTarget: ParsableArguments {
         let reason: String
         do {
             let response = try await server.timed { try await client.administer(request.text) }.flatMap {
-                ControlMessage($0)
+                ControlMessage($0.text)
             }
             if let response, response["failure"] == nil { return response }
             reason = response?["failure"] ?? "the server does not support this command; it needs Aviary 0.3 or later"

@@ -82,6 +82,6 @@ struct ColdRequests {
 extension Connection {
     fileprivate var mayShareLookahead: Bool {
         intake.cold.examinedByteCount == 0 && input.byteCount <= ColdRequests.sharedByteCountMax && phase == .served
-            && !isLoginRequired
+            && !isLoginRequired && !isAdmin
     }
 }

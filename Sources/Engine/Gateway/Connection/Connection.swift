@@ -36,7 +36,7 @@ package final class Connection {
     @safe @exclusivity(unchecked) var writes = WritesInFlight()
     let reads: LocalReads
     /// Nil if the server has neither rate limits nor an audit log.
-    let throttle: ConnectionThrottle?
+    @safe @exclusivity(unchecked) var throttle: ConnectionThrottle?
     let outbox = Outbox()
     /// Cached from `outbox`.
     let output: ByteBuilder
@@ -64,6 +64,7 @@ package final class Connection {
     package var session: SessionID { machine.session }
     package var timeoutMilliseconds: UInt32 { machine.timeoutMilliseconds }
     package var isReadOnly: Bool { machine.isReadOnly }
+    package var isAdmin: Bool { machine.isAdmin }
     /// The requests that are accepted but not answered.
     package var outstandingCount: Int { inPlace(&machine) { $0.outstandingCount } }
     package var pendingSyncCount: Int { kept.syncCount }

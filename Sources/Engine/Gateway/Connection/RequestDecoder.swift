@@ -116,7 +116,7 @@ struct RequestDecoder {
         let mayFollowQuota = connection.writes.count > 0 && body.extracting(droppingFirst: 4).isQuotaPath
         let restoresWatches = operation == .setWatches || operation == .setWatches2
         guard mayBeSlow || mayBeLarge || mayFollowQuota || restoresWatches, connection.phase == .served,
-            !connection.isLoginRequired,
+            !connection.isLoginRequired, !connection.isAdmin,
             !connection.intake.isClosed
         else { return nil }
         if mayFollowQuota { return .replies }

@@ -88,6 +88,9 @@ final class ConnectionThrottle {
         for allowance in allowances { allowance.bytes.take(byteCount, at: now) }
     }
 
+    /// Called after the limits have changed. A waiting request takes its tokens again.
+    func forgetAllowances() { (allowances, identityCount, waiting) = ([], nil, nil) }
+
     /// Returns the tokens of a request that will never run, and releases the allowances.
     func close(at now: Int64) {
         (isClosed, hasBacklog) = (true, false)

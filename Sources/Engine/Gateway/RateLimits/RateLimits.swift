@@ -21,7 +21,7 @@ final class RateLimits {
         }
     }
 
-    private let settings: RateLimitSettings
+    var settings: RateLimitSettings { didSet { allowances = [:] } }
     private let host: any GatewayHost
     private var allowances: [Key: Allowance] = [:]
     /// The number of connections whose input waits for a rate limit.

@@ -47,11 +47,9 @@ struct ConnectionViews {
         let view = engine.read { $0.openView(until: end, byteCountMax: limits.byteCountMax) }
         let id = Int64(bitPattern: gateway.host.randomNumber())
         views[id] = view
-        // A standalone server activates the version when a request needs it.
-        let version = engine.isClustered ? engine.commandVersion : engine.options.commandVersionMax
         OpenedView(
             id: id, zxid: view.zxid.wireValue, history: engine.identity.cluster.history,
-            checksRanges: version >= CommandVersion.sixth
+            checksRanges: engine.availableCommandVersion >= CommandVersion.sixth
         ).encode(into: bytes)
     }
 

@@ -38,7 +38,7 @@ final class ReadOnlyMode {
         let message = isActive ? "read-only mode started" : "read-only mode ended"
         gateway.logger.notice(
             "\(message)", metadata: ["zxid": "\(hexadecimal(UInt64(bitPattern: engine.appliedWireZxid)))"])
-        for connection in gateway.connections.all where connection.session != .none {
+        for connection in gateway.connections.all where connection.session != .none && !connection.isAdmin {
             connection.cutOff(message)
         }
     }

@@ -14,6 +14,7 @@ package final class SessionAdmission {
     private let host: any GatewayHost
     /// Nil on a standalone server, and without `readonlymode.enabled`.
     private let readOnlyMode: ReadOnlyMode?
+    package let mover: ClientMover
     /// The connect requests that wait for a zxid or for their command, and when each was taken.
     private var requests: [ObjectIdentifier: (request: ConnectRequest, at: Int64)] = [:]
 
@@ -24,9 +25,11 @@ package final class SessionAdmission {
     /// of a failed leader reconnect exactly during the election, and sending them to another server would not help,
     /// because the other servers have no leader either.
     private static let electionMilliseconds: UInt64 = 1_000
+    private static let adminTimeoutMilliseconds: UInt32 = 30_000
 
     init(_ engine: ReplicaEngine, _ settings: GatewaySettings, _ host: any GatewayHost) {
         (self.engine, self.settings, self.host) = (engine, settings, host)
+        mover = ClientMover(engine)
         readOnlyMode = settings.allowsReadOnlyMode && engine.isClustered ? ReadOnlyMode(engine) : nil
     }
 
@@ -67,9 +70,22 @@ package final class SessionAdmission {
         }
         gateway.statistics.connectRequests += 1
         guard connection.admitSession() else { return }
+        guard request.protocolVersion != ConnectRequest.adminProtocolVersion else { return connectAdmin(connection) }
+        guard mover.admits(request.session, at: gateway.now) else {
+            return redirect(connection, "this server is moving its clients to other servers")
+        }
         // A standalone server's reads are always linearizable.
         connection.intake.readsAreLinearizable = settings.readsAreLinearizable && engine.isClustered
         connect(connection, request)
+    }
+
+    /// An admin connection needs no quorum, so that an operator can reach a server that refuses sessions.
+    private func connectAdmin(_ connection: Connection) {
+        connection.intake.lastContactAt = connection.gateway.now
+        _ = connection.gateway.attach(connection)
+        let response = connection.machine.connectedAsAdmin(
+            session: engine.makeLocalSessionID(), timeoutMilliseconds: Self.adminTimeoutMilliseconds)
+        answer(connection, response)
     }
 
     /// Examines a client that has seen a later zxid than this replica had applied.
@@ -233,6 +249,9 @@ package final class SessionAdmission {
             }
             if let refusal, engine.isSidelined, connection.lease != nil {
                 redirect(connection, refusal)
+            } else if connection.isAdmin {
+                let silence = (gateway.now - connection.intake.lastContactAt) / 1_000_000
+                if silence > Self.adminTimeoutMilliseconds { connection.cutOff("the admin connection is silent") }
             } else if connection.session != .none {
                 closeIfStale(connection)
             } else if let refusal, connection.phase == .connecting {

@@ -1,5 +1,6 @@
 internal import Consensus
 package import CoreTypes
+internal import PeerWire
 internal import ZnodeTree
 
 /// Negotiation of the active command version, which every member must support. The article *0010* has the safety
@@ -8,11 +9,13 @@ internal import ZnodeTree
 /// Invariants:
 /// - A leader proposes a higher version only while every member is connected and has reported that it supports that
 ///   version. A standalone server does so only when a request needs it.
+/// - While any member holds upgrades, a leader proposes a higher version only within a second of a request to finalize.
 /// - As an exception, the first proposal of a tree that starts without ACL checks does not wait for absent members.
 /// - A replica never applies or accepts commands of a version that it does not support. It stops instead.
 /// - The directory's identity file records the required version before the log holds any command of that version.
 final class CommandVersions {
     private let options: EngineOptions
+    private let time: DriverClock
     private let diagnostics: Diagnostics
     private let faults: Faults
     private let directory: DataDirectory
@@ -26,13 +29,26 @@ final class CommandVersions {
     @safe @exclusivity(unchecked) private(set) var wanted: UInt16
     /// Why the last write of the identity file failed; nil if it succeeded.
     private(set) var identityFailure: EngineError?
+    /// Whether this process began with a tree that no earlier release has served.
+    private let startedNew: Bool
+    /// Until then, this leader ignores holds. The request expires, so that a failed one cannot take effect much later.
+    private var finalizingEnd = Tick(rawValue: 0)
+
+    /// The highest version of the previous release.
+    private static let previousMax = CommandVersion.fifth
 
     init(
-        _ options: EngineOptions, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
+        _ options: EngineOptions, _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults,
+        _ directory: DataDirectory,
         _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, tree: SharedTree
     ) {
         (self.options, self.diagnostics, self.faults, self.directory) = (options, diagnostics, faults, directory)
         (self.links, self.consensus, self.slots, self.cluster) = (links, consensus, slots, cluster)
+        self.time = time
+        // An import leaves a tree at slot 1.
+        startedNew =
+            cluster.isClustered
+            ? options.isFirstStart || slots.applied == .none : options.isFirstStart && slots.applied.rawValue <= 1
         active = tree.withLock { $0.commandVersion }
         // An existing tree may hold quota znodes from before quota usage was tracked. Tracking needs version 2.
         wanted = tree.withLock { (try? $0.hasQuotas()) == true } ? CommandVersion.second : 1
@@ -45,18 +61,61 @@ final class CommandVersions {
         var common = options.commandVersionMax
         guard common > active else { return active }
         guard cluster.isClustered else {
-            return max(min(needsVersionToSkipACLs ? CommandVersion.fifth : wanted, common), active)
+            if isFinalizing || options.holdsUpgrades && isNew { return common }
+            return max(min(needsVersionToSkipACLs ? CommandVersion.fifth : wanted, available), active)
         }
+        if holds, !isFinalizing { return active }
         for scheduled in consensus.state.memberships {
             for member in scheduled.membership.members where member.identity.replica != cluster.own {
                 let replica = member.identity.replica
                 // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.
                 if consensus.isProposing, startsWithoutACLChecks, links.versions[replica] == nil { continue }
                 common = min(common, links.commandVersion(of: replica))
+                if !isFinalizing, mayHold(replica) { return active }
             }
         }
         return max(common, active)
     }
+
+    /// The highest version that a request may rely on. A standalone server activates it on demand.
+    var available: UInt16 {
+        if cluster.isClustered { return active }
+        return max(active, min(holds ? Self.previousMax : .max, options.commandVersionMax))
+    }
+
+    // MARK: Holding an upgrade
+
+    /// Whether this replica holds upgrades. A new tree has no release to return to.
+    var holds: Bool { options.holdsUpgrades && !isNew }
+
+    /// Whether a member holds back a version that this binary supports.
+    var isHeld: Bool {
+        active < options.commandVersionMax
+            && (holds || cluster.otherMembers.contains { links.versions[$0]?.profile?.holdsUpgrades == true })
+    }
+
+    /// Leader only: lifts the hold for a moment, if the operator asked for this binary's version.
+    func finalize(_ version: UInt16) {
+        guard consensus.isProposing, version == options.commandVersionMax else { return }
+        finalizingEnd = time.now.adding(milliseconds: 1_000)
+        if next() < version { finalizingEnd = time.now }
+    }
+
+    /// Whether the leader must cause a proposal, because an activation must not wait for a client's write.
+    var needsProposal: Bool { (isFinalizing || options.holdsUpgrades && isNew) && next() > active }
+
+    private var isFinalizing: Bool { time.now < finalizingEnd }
+
+    /// A tree that has followed ZooKeeper starts at version 2 if it has quotas.
+    private var isNew: Bool { startedNew && active <= CommandVersion.second }
+
+    private func mayHold(_ replica: ReplicaID) -> Bool {
+        // Only the first proposals of a new tree need not wait for the peer's answer.
+        if links.awaitsProfile(of: replica) { return !isNew || slots.applied.rawValue > 1 }
+        return links.versions[replica]?.profile?.holdsUpgrades == true
+    }
+
+    // MARK: Formats
 
     /// Whether the store may write runs, which 0.1 and 0.2 cannot read. In a cluster that waits until no member can
     /// roll back.
@@ -129,6 +188,31 @@ extension ReplicaEngine {
 
     /// The active command version.
     package var commandVersion: UInt16 { versions.active }
+
+    /// See `CommandVersions.available`.
+    package var availableCommandVersion: UInt16 { versions.available }
+
+    package var isUpgradeHeld: Bool { versions.isHeld }
+
+    /// Whether a binary without the newest command version can still open this replica's directory.
+    package var isRollbackPossible: Bool { max(commandVersion, identity.commandVersion) < options.commandVersionMax }
+
+    /// Why the newest command version cannot be activated now; nil if it can.
+    package var finalizeRefusal: String? {
+        let others = Set(activeMemberships.flatMap(\.members).map(\.identity.replica)).subtracting([options.replica])
+        let away = others.sorted().filter { health(of: $0) == .away }
+        guard away.isEmpty else {
+            return "server \(listed(away)) is unreachable; start it, or remove it from the cluster"
+        }
+        let old = others.sorted().filter { links.commandVersion(of: $0) != options.commandVersionMax }
+        return old.isEmpty ? nil : "server \(listed(old)) runs another release; upgrade all members to the same one"
+    }
+
+    /// Asks the leader to activate the newest command version. The request may be lost, so the caller repeats it.
+    package func requestFinalize() {
+        guard !consensus.isLeading else { return versions.finalize(options.commandVersionMax) }
+        links.report(.admin(.finalize(version: options.commandVersionMax)), to: consensus.followedLeader)
+    }
 
     /// Returns the reason to reject a peer that supports commands only up to `version`; nil if the peer is compatible.
     package func refusal(of replica: ReplicaID, commandVersion version: UInt16) -> String? {

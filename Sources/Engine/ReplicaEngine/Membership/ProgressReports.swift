@@ -13,6 +13,8 @@ final class ProgressReports {
         /// When the replica began to report that it is up to date; nil while it lags.
         var currentSince: Tick?
         var received: Tick
+        /// The chosen slots that the replica had not synced and applied when the report arrived.
+        var lagSlotCount: UInt64
     }
 
     private let time: DriverClock
@@ -27,6 +29,8 @@ final class ProgressReports {
     private var freshness = Freshness()
     /// The last report of each connected peer.
     private var others: [ReplicaID: Report] = [:]
+    /// When each peer last reported, even if it has disconnected since.
+    private(set) var lastReceived: [ReplicaID: Tick] = [:]
     /// The last slot that is applied and durable here.
     private var durableThrough = Slot.none
     /// A pending update: `durableThrough` advances to `slot` once the log is durable through `sequence`.
@@ -55,6 +59,11 @@ final class ProgressReports {
         freshness.note(
             applied: slots.applied, announced: consensus.state.announcedThrough,
             confirmed: consensus.state.confirmedTick)
+    }
+
+    /// The number of slots after `slot` that are known to be chosen.
+    func lag(of slot: Slot) -> UInt64 {
+        max(slots.chosen, consensus.state.announcedThrough, slot).rawValue - slot.rawValue
     }
 
     func health(of replica: ReplicaID) -> ReplicaHealth {
@@ -110,7 +119,8 @@ final class ProgressReports {
         let since = others[sender.replica]?.currentSince ?? time.now
         others[sender.replica] = Report(
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
-            received: time.now)
+            received: time.now, lagSlotCount: lag(of: slot))
+        lastReceived[sender.replica] = time.now
         if cluster.isCutOff(sender.replica) {
             links.report(.removed(asOf: slots.applied), to: sender.replica)
         }

@@ -140,6 +140,10 @@ final class ReconfigurationPlanner {
                 .badArguments, "this server was removed from the cluster: make the change on a server that is a member")
         }
         guard versions.next() >= CommandVersion.third else {
+            guard !versions.isHeld else {
+                throw ServerChangeRefusal(
+                    .unimplemented, "the held command version cannot reconfigure; run aviaryctl cluster finalize first")
+            }
             let missing = cluster.members.map(\.identity.replica).filter {
                 $0 != cluster.own && links.commandVersion(of: $0) < CommandVersion.third
             }

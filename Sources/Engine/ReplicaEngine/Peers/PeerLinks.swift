@@ -9,6 +9,8 @@ final class PeerLinks {
         var serverID: ServerID
         var commands: UInt16
         var messages: UInt16
+        /// Nil until the peer has sent one on this connection.
+        var profile: ServerProfile?
     }
 
     /// How soon a message must leave; see `PeerOutbox`.
@@ -34,6 +36,11 @@ final class PeerLinks {
 
     func peerDisconnected(_ replica: ReplicaID) { versions[replica] = nil }
 
+    func note(_ profile: ServerProfile, of replica: ReplicaID) { versions[replica]?.profile = profile }
+
+    /// Whether the peer is connected and will send a profile, but has not yet.
+    func awaitsProfile(of replica: ReplicaID) -> Bool { answersProbes(replica) && versions[replica]?.profile == nil }
+
     func noteListed(_ id: ServerID) { lastKnownIDs[id.replica] = id }
 
     /// 0 if the peer is not connected.
@@ -54,7 +61,7 @@ final class PeerLinks {
         versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports
     }
 
-    /// Sends the message `directory`, `removed` or `probes`, if the peer understands it.
+    /// Sends the message `directory`, `removed`, `probes` or `admin`, if the peer understands it.
     func report(_ message: PeerMessage, to replica: ReplicaID) {
         if versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports { send(message, to: replica) }
     }

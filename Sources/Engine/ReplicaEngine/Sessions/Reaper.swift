@@ -76,7 +76,9 @@ final class Reaper {
         let (found, ttl, next) = shared.withLock {
             $0.reapCandidates(now: ttlTime, from: first, placeCount: stepCount)
         }
-        if let ttl, !cluster.isClustered, versions.wanted < CommandVersion.sixth {
+        if let ttl, !cluster.isClustered, versions.wanted < CommandVersion.sixth,
+            versions.available >= CommandVersion.sixth
+        {
             // The tree has TTL znodes from an earlier release. Search again by the clock that will judge them.
             versions.want(CommandVersion.sixth)
             shortestTTL.last = ttl

@@ -29,10 +29,4 @@ extension ReplicaEngine {
         }
         return status
     }
-
-    /// The milliseconds since the last contact with each peer; empty unless this replica leads.
-    package var silences: [ReplicaID: UInt64] {
-        guard consensus.isLeading else { return [:] }
-        return admission.lastContacts.mapValues { time.now.rawValue - min($0.rawValue, time.now.rawValue) }
-    }
 }

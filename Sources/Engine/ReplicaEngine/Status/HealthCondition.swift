@@ -30,6 +30,8 @@ package struct HealthCondition: Equatable, Sendable, CustomStringConvertible {
         case aclsSkipped = "acls_skipped"
         case aclMismatch = "acl_mismatch"
         case cacheProbeFailing = "cache_probe_failing"
+        case upgradeHeld = "upgrade_held"
+        case draining
     }
 
     package enum Severity: String, Sendable {
@@ -87,7 +89,8 @@ extension HealthCondition.Kind {
             .fileCorrupt, .diskFull, .lowDiskSpace, .writesRefused, .checkpointFailing, .mergeFailing:
             .critical
         case .notMember, .installingSnapshot, .lagging, .awaitingVote, .compactionFailing, .snapshotFailing,
-            .scrubFailing, .archiveFailing, .installationFailing, .aclsSkipped, .aclMismatch, .cacheProbeFailing:
+            .scrubFailing, .archiveFailing, .installationFailing, .aclsSkipped, .aclMismatch, .cacheProbeFailing,
+            .upgradeHeld, .draining:
             .warning
         }
     }

@@ -57,6 +57,21 @@ extension ReplicaEngine {
         // During an outage, this replica may not have applied the leader's setting yet.
         if outage == nil || skipsACLs { add(aclStatus.condition) }
         add(.cacheProbeFailing, replay.storeWarning)
+        if profiles.host?.isDraining == true {
+            var condition = HealthCondition(
+                .draining, cause: "this server sends its clients to other servers",
+                remedy: "restart it, or run aviaryctl cluster drain --cancel")
+            condition.blocksReadiness = hasOtherServerForClients
+            add(condition)
+        }
+        // During an outage, this replica may not have applied the activation yet.
+        if outage == nil, versions.isHeld {
+            add(
+                .upgradeHeld,
+                "aviary.holdUpgrades keeps command version \(commandVersion) active, so the features and safety fixes of "
+                    + "version \(options.commandVersionMax) wait",
+                remedy: "when all members are upgraded and you need no rollback, run aviaryctl cluster finalize")
+        }
         return healthMonitor.update(found)
     }
 

@@ -1,5 +1,6 @@
 internal import Consensus
 package import CoreTypes
+internal import PeerWire
 
 /// A replica's health, as far as another replica knows.
 package enum ReplicaHealth: String, Sendable {
@@ -27,6 +28,13 @@ package struct ServerState: Sendable {
     package var entry: ServerEntry?
     package var role: Role
     package var health: ReplicaHealth
+    package var acceptsClients: Bool
+    // The following values are nil if they are unknown.
+    package var release: String?
+    package var lagSlotCount: UInt64?
+    package var clientCount: Int?
+    /// The time since a peer's last progress report.
+    package var silentMilliseconds: UInt64?
 }
 
 extension ReplicaEngine {
@@ -81,7 +89,18 @@ extension ReplicaEngine {
                 case (_, true): .voter
                 case (let isObserver?, false): isObserver ? .observer : .learner
                 }
-            return ServerState(id: id, entry: list?[replica], role: role, health: health(of: replica))
+            var state = ServerState(
+                id: id, entry: list?[replica], role: role, health: health(of: replica),
+                acceptsClients: acceptsClients(replica), release: profiles.releases[replica])
+            state.silentMilliseconds = reports.lastReceived[replica].map { time.now.rawValue - $0.rawValue }
+            if replica == options.replica {
+                (state.release, state.clientCount) = (Release.version, profiles.host?.clientCount)
+                if leader != .none { state.lagSlotCount = reports.lag(of: appliedSlot) }
+            } else if state.health != .away {
+                state.lagSlotCount = reports[replica]?.lagSlotCount
+                state.clientCount = links.versions[replica]?.profile.map { Int($0.clientCount) }
+            }
+            return state
         }
     }
 }

@@ -42,6 +42,8 @@ final class PeerConnection: ChannelInboundHandler {
 
     var context: ChannelHandlerContext?
     private var handshake: Handshake?
+    /// The secret that the peer has proved.
+    private(set) var secret: [UInt8]?
     private var timeout: Scheduled<Void>?
     /// The received bytes of an incomplete frame or handshake message.
     @exclusivity(unchecked) private var unread = ByteBuffer()
@@ -207,6 +209,7 @@ final class PeerConnection: ChannelInboundHandler {
         timeout?.cancel()
         takesParts = handshake?.agreesOnParts(with: facts) ?? false
         output.sendsParts = takesParts
+        secret = handshake?.secret
         handshake = nil
         self.facts = facts
         phase = .established

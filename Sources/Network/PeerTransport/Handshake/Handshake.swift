@@ -23,6 +23,8 @@ struct Handshake {
         /// cluster ID from its greeting, so that the peer sees no mismatch and completes the handshake. The caller must
         /// refuse that peer afterwards.
         var authenticatesOtherClusters = false
+        /// A second secret that a dialler may use. The acceptor then proves that one too.
+        var acceptedSecret: [UInt8]?
 
         var ownReplica: ReplicaID { facts.identity.replica }
     }
@@ -99,6 +101,9 @@ struct Handshake {
         }
     }
 
+    /// The secret of both proofs, once the peer is authenticated.
+    var secret: [UInt8]? { terms.secret }
+
     /// Whether both sides support splitting a large message into several frames.
     func agreesOnParts(with facts: PeerInfo) -> Bool {
         min(terms.facts.versions.frames.upperBound, facts.versions.frames.upperBound) >= PeerVersions.framesWithParts
@@ -120,6 +125,11 @@ struct Handshake {
     }
 
     private mutating func received(proof code: [UInt8], of facts: PeerInfo) -> Outcome {
+        if side == .acceptor, terms.secret != nil, let accepted = terms.acceptedSecret,
+            Proof.isValid(code, of: .dialler, greetings: greetings, secret: accepted)
+        {
+            terms.secret = accepted
+        }
         guard Proof.isValid(code, of: side.opposite, greetings: greetings, secret: terms.secret) else {
             return refuse(.badProof)
         }

@@ -182,7 +182,7 @@ final class AuditLog: ApplyObserver {
         }
     }
 
-    private func write(_ fields: Logger.Metadata) { logger.info("audit", metadata: fields) }
+    func write(_ fields: Logger.Metadata) { logger.info("audit", metadata: fields) }
 
     // MARK: Fields
 

@@ -21,26 +21,12 @@ final class ClientAdministration {
     /// A session's ephemerals are read only if it has at most this many.
     private static let readEphemeralCountMax = 10_000
 
-    /// Answers the `administer` extension, if the client is an administrator.
-    func answer(
-        _ body: RawSpan, of connection: Connection, into bytes: ByteBuilder, _ server: ZooKeeperServer
-    ) throws -> ErrorCode {
-        guard try Self.isAdministrator(connection.identities, server) else {
-            server.gateway.endings.note(
-                "admin request refused", "the client is no administrator", client: connection.endpoint)
-            return .noAuth
-        }
-        var reader = JuteReader(body, byteCountMax: ControlMessage.byteCountMax)
-        let text = String(decoding: [UInt8](copying: try reader.requiredString()), as: UTF8.self)
-        guard let request = ControlMessage(text) else { return .marshallingError }
-        let caller = "\(ClientNames.of(connection).userList) at \(connection.endpoint)"
-        bytes.append(juteString: answer(request, from: caller, server).text)
-        return .ok
-    }
-
+    /// Whether a client that is no superuser may use these commands.
+    ///
     /// The root's ACL alone proves nothing, because any client can add itself to it while it is open or not checked.
-    private static func isAdministrator(_ identities: ClientIdentities, _ server: ZooKeeperServer) throws -> Bool {
-        if identities.proven.contains(.init("super", "")) { return true }
+    static func isAdministrator(_ identities: ClientIdentities, _ server: ZooKeeperServer) throws -> Bool {
+        // An admin connection can reach a server whose copy of the root's ACL is outdated, or not closed yet.
+        guard server.gateway.sessions.refusal == nil || server.isReadOnly else { return false }
         let security = server.configuration.security
         var candidates = identities
         if !security.rootOwnersAdminister {

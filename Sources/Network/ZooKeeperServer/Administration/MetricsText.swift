@@ -10,6 +10,7 @@ extension ZooKeeperServer {
         var text = ""
         var summaries: [String: String] = [:]
         for metric in allMetrics() {
+            if case .text = metric.kind { continue }
             guard let number = Double(metric.value) else { continue }
             if case .summary(let name, let suffix) = metric.kind {
                 summaries[name, default: Self.header(name, "summary", metric.help)] += "\(name)\(suffix) \(number)\n"
@@ -23,6 +24,12 @@ extension ZooKeeperServer {
             for quota in quotas { text += "\(key){key=\(Self.quoted(quota.namespace))} \(quota.value)\n" }
         }
         text += Self.lines(of: engine.checkHealth())
+        text += Self.header("member_release_info", "gauge", "The last known release of each server.")
+        for server in engine.serverStates {
+            guard let release = server.release else { continue }
+            let id = gateway.serverID(of: server.id.replica)
+            text += "member_release_info{server=\(Self.quoted(id)),release=\(Self.quoted(release))} 1\n"
+        }
         text += histogram("aviary_read_seconds", statistics.readTimes, "Read latency in seconds.")
         text += histogram("aviary_write_seconds", statistics.writeTimes, "Write latency in seconds.")
         text += histogram(

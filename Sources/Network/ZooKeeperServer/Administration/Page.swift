@@ -51,9 +51,12 @@ struct Page {
     mutating func list(_ items: [String]) { body += "<ul>" + items.map { "<li>\($0)</li>\n" }.joined() + "</ul>\n" }
 
     /// - Parameter rows: cells of HTML, which is not escaped.
-    mutating func table(_ titles: [String], rows: [[String]], kind: String = "") {
+    mutating func table(_ titles: [String], rows: [[String]], kind: String = "", rowKinds: [String] = []) {
         body += "<table class=\"\(kind)\"><tr>" + titles.map { "<th>\(Self.escaped($0))</th>" }.joined() + "</tr>\n"
-        for row in rows { body += "<tr>" + row.map { "<td>\($0)</td>" }.joined() + "</tr>\n" }
+        for (index, row) in rows.enumerated() {
+            body += index < rowKinds.count ? "<tr class=\"\(rowKinds[index])\">" : "<tr>"
+            body += row.map { "<td>\($0)</td>" }.joined() + "</tr>\n"
+        }
         body += "</table>\n"
     }
 
@@ -89,6 +92,9 @@ struct Page {
         pre { border: 1px solid var(--line); border-radius: .5rem; padding: .75rem; white-space: pre-wrap; overflow-wrap: anywhere }
         ul { columns: 14rem; list-style: none; padding: 0 } li { overflow-wrap: anywhere; padding: .1rem 0 }
         .usage { table-layout: fixed; margin-bottom: 1rem } .usage th:first-child { width: 50% }
+        .servers { margin-bottom: 1.5rem } .servers :is(th, td):first-child { padding-left: .5rem }
+        .servers td:not(:nth-child(2)) { overflow-wrap: normal } .servers td:nth-child(2) { min-width: 8rem }
+        .away { background: #b3261e; color: #fff } .behind { background: #f0b40040 }
         .trouble { border-left: .25rem solid #c33; padding-left: .75rem }
         """
 }

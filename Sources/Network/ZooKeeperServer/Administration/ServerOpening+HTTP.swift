@@ -64,7 +64,9 @@ extension ServerOpening {
         guard let command = AdminCommand(named: name) else {
             return Self.json(name, error: "Unknown command: \(name)", status: 404)
         }
-        if command.needsNoReplica { return Self.json(command.rawValue, configuration.members(of: command)) }
+        if command.needsNoReplica {
+            return Self.json(command.rawValue, (server?.configuration ?? configuration).members(of: command))
+        }
         guard let members = serving?.members(of: command) else {
             return Self.json(command.rawValue, error: Self.notServing, status: 500)
         }

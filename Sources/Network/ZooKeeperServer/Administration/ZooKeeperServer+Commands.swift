@@ -18,7 +18,7 @@ extension ZooKeeperServer {
             return configuration.members(of: command)
         case .serverStats: return statisticsMembers()
         case .monitor:
-            return metricValues().map { ($0.key, Self.value($0.value)) }
+            return allMetrics().map { ($0.name, Self.value(of: $0)) }
                 + quotaMetrics().map { ("\($0.namespace)_\($0.key)", .signed($0.value)) }
         case .isReadOnly: return [("read_only", .flag(isReadOnly))]
         case .dirs:
@@ -110,6 +110,10 @@ extension ZooKeeperServer {
             ),
             ("node_count", .signed(Int64(replica.znodeCount))),
         ]
+    }
+
+    private static func value(of metric: Metric) -> JSONValue {
+        if case .text = metric.kind { .text(metric.value) } else { value(metric.value) }
     }
 
     /// Converts text to a JSON number if it is numeric, and to a JSON string otherwise.

@@ -1,3 +1,4 @@
+import Clustering
 import Consensus
 import CoreTypes
 import Gateway
@@ -16,6 +17,7 @@ extension ZooKeeperServer {
             let name = (condition == health.notReady ? "Not ready: " : "") + condition.kind.rawValue
             page.paragraph(html: "<b>\(name)</b>, " + Page.escaped(condition.detail), kind: "trouble")
         }
+        if engine.isClustered { addServers(to: &page) }
         page.figures([
             ("Writes per second", "\(activity.writesPerSecond)"), ("Reads per second", "\(activity.readsPerSecond)"),
             ("Write latency, p50 / p99", Self.times(statistics.writeTimes)),
@@ -25,9 +27,10 @@ extension ZooKeeperServer {
             ("Znodes", "\(replica.znodeCount)"), ("Ephemerals", "\(replica.ephemeralCount)"),
             ("Watches", "\(replica.watchCount)"), ("Last zxid", hexadecimal(replica.zxid)),
             ("Store", Self.size(replica.storeByteCount)), ("Transaction log", Self.size(replica.logByteCount)),
-            ("Uptime", Self.duration((now - startedAt) / 1_000_000_000)),
+            ("Uptime", Self.duration((now - startedAt) / 1_000_000_000)), ("Release", Release.version),
+            ("Command version", "\(engine.commandVersion)\(engine.isUpgradeHeld ? ", held" : "")"),
+            ("Rollback", engine.isRollbackPossible ? "possible" : "not possible"),
         ])
-        if engine.isClustered { addServers(to: &page) }
         addUsage(by: measure, to: &page)
         return page.html(title: title, refreshSeconds: 2)
     }
@@ -39,28 +42,27 @@ extension ZooKeeperServer {
     }
 
     private func addServers(to page: inout Page) {
-        page.heading("Servers")
-        let silences = engine.silences
+        let servers = engine.serverStates
+        let awayCount = servers.count { $0.health == .away }
+        page.heading(awayCount == 0 ? "Servers" : "Servers: \(awayCount) of \(servers.count) unreachable")
         page.table(
-            ["Server", "Voter", "Role", "Last contact"],
-            rows: engine.members.map { member in
-                let replica = member.identity.replica
-                let isOwn = engine.serverID(of: replica).rawValue == configuration.serverNumber
-                let isAway = engine.health(of: replica) == .away
-                let role =
-                    isAway
-                    ? "<b>unreachable</b>"
-                    : engine.leader == .none
-                        ? "no leader" : replica == engine.leader ? "leader" : member.isVoter ? "follower" : "observer"
-                let heard =
-                    silences[replica].map { $0 < 10_000 ? "\($0) ms ago" : "\($0 / 1_000) s ago" }
-                    ?? "no recent contact"
-                return [
-                    "\(engine.serverID(of: replica))\(isOwn ? " (this server)" : "")", member.isVoter ? "yes" : "no",
-                    role,
-                    isOwn ? "" : mode == .leader ? heard : "see the leader's page",
-                ]
-            })
+            ["Server", "Address", "Role", "Health", "Release", "Lag in slots", "Clients"], rows: servers.map(row),
+            kind: "servers", rowKinds: servers.map(\.health.rawValue))
+    }
+
+    private func row(of server: ServerState) -> [String] {
+        var (role, health) = (server.role.rawValue, server.health.rawValue)
+        if server.health == .away {
+            let silence = server.silentMilliseconds.map { " for \(Self.duration(Int64($0 / 1_000)))" }
+            health = "<b>unreachable</b>" + (silence ?? "")
+        } else if server.role == .voter, engine.leader != .none {
+            role = server.id.replica == engine.leader ? "leader" : "follower"
+        }
+        let address = server.entry.map { "\(PeerAddress(host: $0.member.host, port: $0.member.peerPort))" }
+        let clients = server.clientCount.map { "\($0)\(server.acceptsClients ? "" : ", accepts none")" }
+        let facts: [String?] = [server.release, server.lagSlotCount.map { "\($0)" }, clients]
+        let name = "\(server.id)\(server.id.rawValue == configuration.serverNumber ? " (this server)" : "")"
+        return [name, Page.escaped(address ?? "–"), role, health] + facts.map { $0 ?? "–" }
     }
 
     /// The page needs no authentication, so it hides user names and protected paths unless `aviary.showAllNames` is set.

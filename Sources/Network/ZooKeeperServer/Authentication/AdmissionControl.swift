@@ -44,6 +44,11 @@ final class AdmissionControl {
         }
     }
 
+    func setLimits(_ settings: SecuritySettings) {
+        unauthenticated.countMax = settings.unauthenticatedCountMax
+        unauthenticated.perAddressMax = settings.unauthenticatedPerAddressMax
+    }
+
     func stop() {
         reloading.take()?.cancel()
         completionTarget.eventLoop.withLock { $0 = nil }

@@ -13,8 +13,8 @@ struct UnauthenticatedConnections<Connection: AnyObject> {
 
     private static var patienceNanoseconds: Int64 { 2_000_000_000 }
 
-    let countMax: Int
-    let perAddressMax: Int
+    var countMax: Int
+    var perAddressMax: Int
     /// The oldest first.
     private(set) var entries: [Entry] = []
 

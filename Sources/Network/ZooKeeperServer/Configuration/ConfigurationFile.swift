@@ -46,6 +46,10 @@ package struct ConfigurationFile: Equatable, Sendable {
     package internal(set) var servers: [ServerEntry] = []
     /// `aviary.peerSecretFile`.
     package internal(set) var peerSecretFile: String?
+    /// `aviary.acceptedPeerSecretFile`.
+    package internal(set) var acceptedPeerSecretFile: String?
+    /// `aviary.holdUpgrades`.
+    package internal(set) var holdsUpgrades = false
     /// `quorumListenOnAllIPs`.
     package internal(set) var listensForPeersEverywhere = false
     /// `electionPortBindRetry`; 0 for no limit.

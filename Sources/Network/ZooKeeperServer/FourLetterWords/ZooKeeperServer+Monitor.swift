@@ -66,7 +66,7 @@ extension ZooKeeperServer {
                 .gauge(
                     "certificate_seconds_left", left, "Seconds until the first of this server's certificates expires."))
         }
-        metrics += engine.diskMetrics() + engine.checkHealth().metrics
+        metrics += versionMetrics() + engine.diskMetrics() + engine.checkHealth().metrics
         metrics += clusterMetrics() + latencyMetrics(syncTimes: status.syncTimes) + status.metrics
         if let left = protection.authoritySecondsLeft {
             metrics.append(
@@ -80,6 +80,17 @@ extension ZooKeeperServer {
             metrics.append(metric)
         }
         return metrics
+    }
+
+    func versionMetrics() -> [Metric] {
+        [
+            .text("release", Release.version),
+            .gauge("command_version", engine.commandVersion, "The active command version."),
+            .gauge(
+                "command_version_max", engine.options.commandVersionMax, "The newest command version of this release."),
+            .flag("rollback_possible", engine.isRollbackPossible, "1 if the previous release can replace this server."),
+            .flag("upgrade_held", engine.isUpgradeHeld, "1 while an upgrade waits for aviaryctl cluster finalize."),
+        ]
     }
 
     private func requestMetrics() -> [Metric] {

@@ -67,6 +67,7 @@ final class ClusterPeers {
         guard isToConnect else { return opened.futureResult }
         let transport = makeTransport()
         self.transport = transport
+        if let secret = settings.secret { setSecret(secret) }
         transport.nominatedHost = { [member] in member.nominatedHost(of: $0) }
         if !member.addresses.isEmpty { transport.follow(member.addresses) }
         transport.start().assumeIsolated().whenComplete { result in
@@ -94,6 +95,8 @@ final class ClusterPeers {
 
     /// The voters that the bootstrap is waiting for.
     var missingVoters: [ServerID] { member.missingVoters.map(member.serverID(of:)) }
+
+    func setSecret(_ secret: PeerSecret) { transport?.setSecrets(secret.bytes, accepted: secret.acceptedBytes) }
 
     /// Cancels the wait for the engine to open.
     func giveUp() {

@@ -39,6 +39,7 @@ package final class FormerClusterWatch: Sendable {
                 peers: [:], secret: secret?.bytes, tls: protection.peers,
                 logger: Logger(label: "former-cluster") { _ in SwiftLogNoOpLogHandler() }, delegate: listener)
             listener.transport = transport
+            if let secret { transport.setSecrets(secret.bytes, accepted: secret.acceptedBytes) }
             let watch = FormerClusterWatch(listener, on: eventLoop)
             let started = transport.start()
             started.whenFailure { _ in watch.listener.value.contact.succeed(nil) }

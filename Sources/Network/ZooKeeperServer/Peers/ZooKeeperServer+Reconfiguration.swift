@@ -102,7 +102,9 @@ extension ZooKeeperServer {
     /// another server.
     func disconnectClientsIfRemoved() {
         guard listAgeNanoseconds >= Self.noticeNanoseconds, engine.isLeftOut else { return }
-        for connection in connections.all where connection.phase == .served { connection.finish() }
+        for connection in connections.all where connection.phase == .served && !connection.isAdmin {
+            connection.finish()
+        }
     }
 
     // MARK: The control socket
@@ -137,7 +139,12 @@ extension ZooKeeperServer {
             let place = server.entry?.text.drop { $0 != "=" }.dropFirst() ?? "-"
             fields.append(
                 ("server", "\(server.id) \(server.role.rawValue) \(server.health.rawValue) \(place)"))
+            if let release = server.release { fields.append(("release.\(server.id)", release)) }
+            if let lag = server.lagSlotCount { fields.append(("lag.\(server.id)", "\(lag)")) }
+            if let count = server.clientCount { fields.append(("clients.\(server.id)", "\(count)")) }
+            fields.append(("accepts.\(server.id)", server.acceptsClients ? "1" : "0"))
         }
+        fields += versionMetrics().map { ($0.name, $0.value) }
         return ControlMessage(fields + list.policy.lines.map { ("policy", $0) })
     }
 

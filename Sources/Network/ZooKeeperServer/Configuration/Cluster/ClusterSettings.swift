@@ -120,6 +120,8 @@ package struct ClusterSources: Equatable, Sendable {
 /// The secret that all servers of a cluster share. They prove to each other that they know it, and never send it.
 package struct PeerSecret: Equatable, Sendable, CustomStringConvertible, CustomDebugStringConvertible {
     package let bytes: [UInt8]
+    /// `aviary.acceptedPeerSecretFile`: a second secret that peers may use.
+    package var acceptedBytes: [UInt8]?
 
     /// Reads the secret from a file's contents. A trailing newline is ignored, because only some editors add one.
     ///

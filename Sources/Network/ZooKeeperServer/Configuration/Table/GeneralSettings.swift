@@ -130,6 +130,10 @@ enum GeneralSettings {
                 "The seconds for which a start waits for the server's own host name. The default is 60; 0 is no limit."),
         .own("aviary.peerSecretFile", .text("the path of the peer secret file") { $0.peerSecretFile = $1 }),
         .own(
+            "aviary.acceptedPeerSecretFile",
+            .text("the path of a second peer secret file") { $0.acceptedPeerSecretFile = $1 }),
+        .own("aviary.holdUpgrades", .flag { $0.holdsUpgrades = $1 }),
+        .own(
             "\(ClusterPolicy.groupPrefix)* \(ClusterPolicy.leadersKey) \(ClusterPolicy.neverLeadKey) "
                 + ClusterPolicy.leaseKey, .entry(takePolicy).orDynamicFile),
     ]

@@ -1,0 +1,74 @@
+import ControlSocket
+import Gateway
+import NIOCore
+package import ReplicaEngine
+
+/// Answers the commands that accompany a rolling restart: `drain`, `rebalance` and `finalize`.
+struct RolloutRequests {
+    let server: ZooKeeperServer
+
+    private var engine: ReplicaEngine { server.engine }
+
+    func drain(_ request: ControlMessage) -> ControlMessage {
+        let (gateway, mover) = (server.gateway, server.gateway.sessions.mover)
+        gateway.noteTime()
+        if let text = request["rate"] {
+            guard let rate = UInt32(text) else { return .failure("the rate is invalid") }
+            guard rate == 0 || engine.hasOtherServerForClients else {
+                return .failure(
+                    "cannot drain this server: no other server accepts clients; start one, or cancel its drain")
+            }
+            mover.drainRate = rate == 0 ? nil : Int(rate)
+            gateway.asOneTurn { engine.announceProfile() }
+        }
+        return ControlMessage(
+            ("draining", server.isDraining ? "yes" : "no"), ("clients", "\(server.clientCount)"),
+            ("pending", "\(mover.pendingCount(of: gateway))"))
+    }
+
+    func rebalance(_ request: ControlMessage) -> ControlMessage {
+        guard let keptCount = UInt32(request["keep"] ?? ""), let rate = UInt32(request["rate"] ?? "") else {
+            return .failure("rebalance needs the fields keep and rate")
+        }
+        guard !engine.isLeftOut else { return .failure("this server is not a member: run the command on one") }
+        server.gateway.asOneTurn { engine.requestRebalance(keptCount: keptCount, rate: rate) }
+        return ControlMessage()
+    }
+
+    /// Without `version`, only checks the request.
+    func finalize(_ request: ControlMessage) -> EventLoopFuture<ControlMessage> {
+        let (newest, loop) = (engine.options.commandVersionMax, server.eventLoop)
+        let state = { ControlMessage(("active", "\(engine.commandVersion)"), ("newest", "\(newest)")) }
+        guard engine.commandVersion < newest else { return loop.makeSucceededFuture(state()) }
+        if let reason = engine.finalizeRefusal ?? server.outage?.description {
+            return loop.makeSucceededFuture(.failure("cannot finalize the upgrade: \(reason)"))
+        }
+        guard request["version"] == "\(newest)" else { return loop.makeSucceededFuture(state()) }
+        var sendAt = server.now
+        return server.wait(nanoseconds: 10_000_000_000) {
+            if server.now >= sendAt, engine.finalizeRefusal == nil {
+                sendAt = server.now + 250_000_000
+                server.gateway.asOneTurn { engine.requestFinalize() }
+            }
+            return engine.commandVersion == newest
+        }.assumeIsolated().map { () -> ControlMessage in
+            if engine.commandVersion == newest { return state() }
+            return .failure(
+                "the new command version is not committed yet, but may still be, so do not roll back; check that the leader "
+                    + "reaches all members, and repeat the command")
+        }.nonisolated()
+    }
+}
+
+extension ZooKeeperServer: ClientHost {
+    package var clientCount: Int { gateway.sessions.mover.clientCount(of: gateway) }
+    package var isDraining: Bool { gateway.sessions.mover.drainRate != nil }
+    package var acceptsClients: Bool {
+        !isDraining && !isStopping && gateway.sessions.refusal == nil
+            && sockets.count < configuration.connectionCountMax
+    }
+
+    package func rebalance(keptCount: Int, rate: Int) {
+        gateway.sessions.mover.rebalance(keptCount: keptCount, rate: rate, at: now)
+    }
+}

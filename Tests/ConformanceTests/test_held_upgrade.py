@@ -1,0 +1,79 @@
+"""aviary.holdUpgrades, and where releases and versions are shown. test_upgrade_from_0_3.py uses a real older binary."""
+
+import json
+import re
+
+from support.cluster import Cluster
+from support.control import aviaryctl, aviaryctl_json
+from support.expiry import open_session
+from support.server import free_port, wait_until
+from test_manual import http
+
+HOLD = {"aviary.holdUpgrades": "true"}
+
+
+def versions(server) -> list[int]:
+    return [server.figure(name) for name in ("command_version", "upgrade_held", "rollback_possible")]
+
+
+def hold_at_version_5(server):
+    """A standalone server activates version 5 to skip ACL checks, and nothing else makes it go further."""
+    server.settings["skipACL"] = "yes"
+    open_session(server.start()).close()
+    assert versions(server) == [5, 0, 1] and server.stop() == 0
+    del server.settings["skipACL"]
+    server.settings |= HOLD
+    return server.start()
+
+
+def test_a_standalone_server_holds_until_it_is_finalized(server):
+    with open_session(hold_at_version_5(server)) as wire:
+        assert wire.create_ttl("/brief", 100).error == 0
+        wait_until(lambda: wire.exists("/brief").error, 30, "the TTL znode expires")
+    assert not aviaryctl_json("cluster", "finalize", server.data, "--dry-run")["changed"]
+    assert versions(server) == [5, 1, 1] and "commands 5" in (server.data / "identity").read_text()
+    server.wait_for_output("kind=upgrade_held")
+    assert [aviaryctl_json("cluster", "finalize", server.data)["changed"] for _ in range(2)] == [True, False]
+    assert versions(server) == [6, 0, 0]
+
+
+def test_new_trees_start_at_the_newest_version(server, tmp_path):
+    server.settings |= HOLD
+    with Cluster(tmp_path, 3, settings=HOLD) as cluster:
+        servers = [server.start(), *cluster.start()]
+        wait_until(lambda: all(versions(one) == [6, 0, 0] for one in servers), 30, "version 6 is active")
+
+
+def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tmp_path):
+    aviaryctl("snapshot", hold_at_version_5(server).data, "--to", tmp_path / "backup")
+    release = aviaryctl("--version").split()[1]
+    with Cluster(tmp_path, 3, observers=1, settings=HOLD) as cluster:
+        for replica in cluster:
+            aviaryctl("restore", tmp_path / "backup", replica.data)
+            replica.settings |= {"admin.enableServer": "true", "admin.serverPort": free_port()}
+        follower = cluster.start().followers()[0]
+        port = follower.settings["admin.serverPort"]
+        open_session(follower).close()
+
+        def wait_for(*members):
+            def seen():
+                status = aviaryctl_json("cluster", "status", follower.data, status=(0, 69))
+                assert (status["command_version"], status["upgrade_held"], status["rollback_possible"]) == (5, True, True)
+                return [(one["release"], one["health"], one["lag_slots"]) for one in status["servers"]]
+
+            wait_until(lambda: seen() == list(members), 30, f"the members are {members}", pause=0.2)
+
+        current = (release, "current", 0)
+        wait_for(current, current, current, current)
+        assert f'member_release_info{{server="4",release="{release}"}} 1' in http(port, "/metrics")
+        assert json.loads(http(port, "/commands/mntr"))["release"] == release
+        cluster[4].kill()
+        wait_for(current, current, current, (release, "away", None))
+        row = re.search('<tr class="away"><td>4</td>.*', http(port, "/"))[0]
+        assert f"127.0.0.1:{cluster[4].peer_port}" in row and "unreachable" in row and f"<td>{release}</td>" in row
+        assert "4 is unreachable" in aviaryctl("cluster", "finalize", follower.data, status=1)
+        cluster.start(cluster[4])
+        wait_for(current, current, current, current)
+        aviaryctl("cluster", "finalize", follower.data)
+        wait_until(lambda: all(versions(replica) == [6, 0, 0] for replica in cluster), 30, "version 6 is active")
+        assert "rollback to the previous release is not possible" in aviaryctl("cluster", "status", follower.data)

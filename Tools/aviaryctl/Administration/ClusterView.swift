@@ -1,0 +1,121 @@
+import ArgumentParser
+import ControlSocket
+import CoreTypes
+import ReplicaEngine
+import ToolOutput
+
+/// The state of a cluster, as one of its servers reports it.
+struct ClusterView {
+    private let answer: ControlMessage
+    /// One row per server: ID, role, health and address.
+    private let rows: [[String]]
+
+    init(_ link: ServerLink) async throws {
+        answer = try await link.ask(ControlMessage(("command", "cluster")))
+        rows = answer.values("server").map { $0.split(separator: " ", maxSplits: 3).map(String.init) }.filter {
+            $0.count == 4
+        }
+    }
+
+    var leader: UInt64? { answer["leader"].flatMap { UInt64($0) } }
+    var outage: String? { answer["outage"] }
+    /// Why the reporting server is not ready, even if the rest of the cluster is.
+    private var notReady: String? { answer["not_ready"] }
+    var awaited: String? { answer["waiting"] }
+    private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
+
+    /// The client counts of the servers that accept clients and report their number.
+    var clientCounts: [(server: String, count: Int)] {
+        rows.compactMap { row in
+            guard answer["accepts.\(row[0])"] == "1", let count = UInt32(answer["clients.\(row[0])"] ?? "") else {
+                return nil
+            }
+            return (row[0], Int(count))
+        }
+    }
+
+    // Servers up to release 0.3 send none of the fields that these read.
+    private func number(_ name: String) -> JSONValue {
+        UInt64(answer[name] ?? "").map(JSONValue.number) ?? JSONValue.none
+    }
+    private func flag(_ name: String) -> JSONValue { answer[name].map { .flag($0 == "1") } ?? JSONValue.none }
+
+    /// The reporting server's health conditions. Servers up to release 0.3 send none.
+    private var conditions: [(name: String, severity: String, since: String, cause: String, remedy: String)] {
+        zip(answer.values("condition"), zip(answer.values("cause"), answer.values("remedy"))).compactMap { head, text in
+            let words = head.split(separator: " ").map(String.init)
+            guard words.count >= 3 else { return nil }
+            return (words[0], words[1], words[2], text.0, text.1)
+        }
+    }
+
+    /// Returns the entries for the given IDs. An unlisted ID is probably a typo, so it is an error.
+    func entries(_ numbers: [UInt64]) throws -> [ServerEntry] {
+        let listed = rows.compactMap { try? ServerEntry(number: $0[0], value: $0[3], file: "", line: 1) }
+        return try numbers.map { number in
+            if let entry = listed.first(where: { $0.member.id.rawValue == number }) { return entry }
+            printError("aviaryctl: there is no server \(number): the servers are \(listed.map(\.member.id).listed)")
+            throw ExitCode(1)
+        }
+    }
+
+    var text: String {
+        var lines = ["server list version \(String(version, radix: 16)), reported by server \(answer["own"] ?? "?")"]
+        let (facts, addressWidth) = (["release", "lag", "clients"], rows.reduce(7) { max($0, $1[3].count) } + 2)
+        let table: [[String]] = rows.map { row in row + facts.map { answer["\($0).\(row[0])"] ?? "-" } }
+        for var row in [["server", "role", "health", "address"] + facts] + table {
+            if row[0] == answer["leader"], row[1] == "voter" { row[1] = "leader" }
+            let cells: [String] = zip(row, [10, 10, 10, addressWidth, 9, 7]).map { cell, width in
+                cell + String(repeating: " ", count: max(width - cell.count, 1))
+            }
+            lines.append(cells.joined() + row[6])
+        }
+        if let active = answer["command_version"] {
+            let held = answer["upgrade_held"] == "1" ? ", held until aviaryctl cluster finalize" : ""
+            let rollback = answer["rollback_possible"] == "1" ? "possible" : "not possible"
+            lines.append("command version \(active)\(held); rollback to the previous release is \(rollback)")
+        }
+        lines += answer.values("policy")
+        if leader == nil { lines.append("no leader") }
+        if let outage {
+            lines.append("unavailable: \(outage)")
+        } else if let awaited {
+            lines.append("waiting: \(awaited)")
+        }
+        if outage == nil, let notReady { lines.append("not ready: \(notReady)") }
+        for condition in conditions {
+            let text = "\(condition.cause); \(condition.remedy)"
+            let detail = text == (outage ?? notReady) ? "" : ": \(text)"
+            lines.append("condition \(condition.name), \(condition.severity) since \(condition.since)\(detail)")
+        }
+        return lines.map { shown($0.utf8) }.joined(separator: "\n")
+    }
+
+    var members: [(name: String, value: JSONValue)] {
+        let servers: [JSONValue] = rows.map { row in
+            .object([
+                ("number", .number(UInt64(row[0]) ?? 0)), ("role", .text(row[1])), ("health", .text(row[2])),
+                ("address", row[3] == "-" ? .none : .text(row[3])),
+                ("release", answer["release.\(row[0])"].map(JSONValue.text) ?? JSONValue.none),
+                ("lag_slots", number("lag.\(row[0])")), ("clients", number("clients.\(row[0])")),
+                ("accepts_clients", flag("accepts.\(row[0])")),
+            ])
+        }
+        let conditions: [JSONValue] = conditions.map { condition in
+            .object([
+                ("name", .text(condition.name)), ("severity", .text(condition.severity)),
+                ("since", .text(condition.since)), ("cause", .text(condition.cause)),
+                ("remedy", .text(condition.remedy)),
+            ])
+        }
+        return [
+            ("version", .number(version)), ("leader", leader.map { .number($0) } ?? JSONValue.none),
+            ("waiting", awaited.map { .text($0) } ?? JSONValue.none), ("servers", .list(servers)),
+            ("outage", outage.map { .text($0) } ?? JSONValue.none),
+            ("not_ready", notReady.map { .text($0) } ?? JSONValue.none),
+            ("policy", .list(answer.values("policy").map { .text($0) })), ("conditions", .list(conditions)),
+            ("command_version", number("command_version")), ("rollback_possible", flag("rollback_possible")),
+            ("upgrade_held", flag("upgrade_held")),
+        ]
+    }
+}
