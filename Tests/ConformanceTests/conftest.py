@@ -24,6 +24,7 @@ def pytest_addoption(parser):
     parser.addoption("--tls", action="store_true", help="clients reach standalone servers over TLS")
     parser.addoption("--unit", action="store_true", help="servers run under the restrictions of the systemd unit")
     parser.addoption("--applications", help="the folder into which Tools/test applications has installed them")
+    parser.addoption("--kubernetes", help="the folder into which Tools/test chart has installed Helm and Kubernetes")
     parser.addoption("--former", help="an aviaryd of an earlier version, for the test of an upgrade")
     parser.addoption("--lmdb-1", help="a folder with LMDB 1.0 as liblmdb.so.0, for the test of a change of version")
     parser.addoption("--zookeeper-jars", help="a folder with the jars of another version of ZooKeeper")
@@ -46,6 +47,7 @@ def pytest_ignore_collect(collection_path, config):
     needs = {"test_upgrade.py": "--former", "test_upgrade_from_0_2.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
     needs["test_upgrade_from_0_3.py"] = "--former"
     needs |= {"test_clickhouse.py": "--applications", "test_applications.py": "--applications"}
+    needs["test_chart.py"] = "--kubernetes"
     option = needs.get(collection_path.name)
     return True if option and not config.getoption(option) else None
 

@@ -142,6 +142,13 @@ struct ClusterOptions: ParsableArguments {
                 + "only on the first start, on one server, and only if this cluster has never existed before. With a "
                 + "single configured server, it creates a cluster of one that can grow later."))
     var initialize = false
+
+    @Flag(help: "With an empty data directory, wait to join an existing cluster, and never bootstrap one.")
+    var join = false
+
+    func validate() throws {
+        if join, initialize { throw ValidationError("--join contradicts --initialize; remove one of them") }
+    }
 }
 
 /// Options for the server log on standard error.

@@ -39,6 +39,12 @@ extension Settings {
                 .usage,
                 "--initialize bootstraps a cluster, but no servers are configured: add server.N lines or --server")
         }
+        let otherVoters = cluster.map { all in all.members.filter { !$0.isObserver && $0.replica != all.ownReplica } }
+        if options.join, otherVoters?.first == nil {
+            throw StartFailure(
+                .usage, "--join needs a cluster, but no other voter is configured: add server.N lines or --server")
+        }
+        cluster?.isJoining = options.join
         cluster?.isInitializing = options.initialize
         let retryCount = file?.peerListenRetryCount ?? ListenPatience.defaultRetryCount
         cluster?.listenRetryCount = retryCount == 0 ? .max : retryCount

@@ -19,6 +19,8 @@ package final class ClusterMember {
         /// Whether the configuration may be newer than the membership in the data directory. That is possible when
         /// reconfiguration is enabled, so a mismatch then does not prevent the start.
         package var mayBeAhead = false
+        /// Whether an empty directory must wait for an existing cluster, and never create one.
+        package var isJoining = false
 
         package init(servers: ServerList? = nil) { self.servers = servers }
     }
@@ -102,7 +104,7 @@ package final class ClusterMember {
         formation = ClusterBootstrap(
             own: identity, configured: configured, serverIDs: configuredIDs, base: state.base, founding: founding,
             alone: alone,
-            drawn: drawn, isInitializing: isInitializing)
+            drawn: drawn, isInitializing: isInitializing, isJoining: terms.isJoining)
         if let servers = terms.servers { noteAddresses(of: servers) }
     }
 
@@ -469,11 +471,8 @@ package final class ClusterMember {
     private func logMissingVoters() {
         let missing = formation.missingVoters
         guard !missing.isEmpty else { return }
-        logger.info(
-            """
-            waiting for the other servers: a first start needs all of them; missing: \
-            \(configuredIDs.listed(missing))
-            """)
+        let reason = terms.isJoining ? "this server joins their cluster" : "a first start needs all of them"
+        logger.info("waiting for the other servers: \(reason); missing: \(configuredIDs.listed(missing))")
     }
 }
 

@@ -17,6 +17,8 @@ package struct GatewaySettings: Sendable {
     package var allowsReadOnlyMode = false
     package var isAudited = false
     package var serverNumber = 0
+    /// The memory of the machine or container.
+    package var memoryByteCount = Int.max
     /// False if writing to a socket early gains nothing, because another thread does it.
     package var answersAtOnce = true
     /// The gateway's thread syncs the transaction log itself only if a sync takes less than this. For such a fast sync,
@@ -52,4 +54,12 @@ package struct GatewaySettings: Sendable {
     /// The frame size limit of a ClickHouse Keeper client. ClickHouse does not split a `multiRead`, and one may list every
     /// part of a table: 100,000 paths of about 130 bytes.
     var keeperFrameByteCountMax: Int { max(frameByteCountMax, 16 << 20) }
+
+    /// The total size of the large requests that are arriving or waiting. It always has room for the largest one.
+    package var largeFramesByteCountMax: Int {
+        min(Limits.largeFramesByteCountMax, max(memoryByteCount / 4, 2 * keeperFrameByteCountMax))
+    }
+
+    /// The input that all connections may buffer while a rate limit delays them.
+    package var totalBacklogByteCount: Int { min(256 << 20, memoryByteCount / 8) }
 }

@@ -72,8 +72,14 @@ final class ServerOpening {
     /// The servers that a bootstrap is waiting for, and the remedy; nil at any other time.
     var bootstrapOutage: HealthCondition? {
         guard server == nil, isBootstrapping, let missing = peers?.missingVoters else { return nil }
+        let cause = "waiting for the other servers to bootstrap the cluster"
+        if missing.isEmpty, peers?.isJoining == true {
+            return HealthCondition(
+                .bootstrapping, cause: "\(cause): no configured server has a cluster, and this one runs with --join",
+                remedy: "restore a backup if all data is lost; for a new cluster, start the first voter without --join")
+        }
         return HealthCondition(
-            .bootstrapping, cause: "waiting for the other servers to bootstrap the cluster",
+            .bootstrapping, cause: cause,
             remedy: "start " + (missing.isEmpty ? "all configured servers" : "server \(missing.listed)")
                 + ", or check the network and the server logs")
     }

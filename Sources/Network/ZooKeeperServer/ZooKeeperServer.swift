@@ -4,6 +4,7 @@ import Cryptography
 package import Gateway
 internal import Logging
 internal import NIOCore
+internal import PosixIO
 internal import ReplicaEngine
 package import ZooKeeperWire
 
@@ -234,6 +235,7 @@ extension ServerConfiguration {
         var settings = GatewaySettings()
         settings.sessionTimeoutMilliseconds = sessionTimeoutMilliseconds
         settings.connectTimeoutMilliseconds = connectTimeoutMilliseconds
+        settings.memoryByteCount = ResourceLimits.current.memoryByteCount ?? .max
         settings.frameByteCountMax = frameByteCountMax
         settings.outstandingRequestCountMax = outstandingRequestCountMax ?? .max
         settings.outstandingRequestsPerConnectionMax = outstandingRequestsPerConnectionMax

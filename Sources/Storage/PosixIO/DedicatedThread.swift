@@ -35,8 +35,8 @@ package final class DedicatedThread: Sendable {
         number = started
     }
 
-    /// The number of online CPUs.
-    package static var processorCount: Int { Int(aviary_processor_count()) }
+    /// The number of CPUs that the threads of this process can keep busy.
+    package static var processorCount: Int { ResourceLimits.current.processorCount }
 
     /// Yields the CPU to other runnable threads.
     package static func yield() { aviary_thread_yield() }

@@ -13,7 +13,7 @@ package struct ZnodeStoreOptions: Sendable {
     /// and touching them again costs one minor fault per 64 KiB (about 5 µs). A limit below the working set therefore
     /// makes reads several times slower. Nil means no limit.
     package var residentByteCountMax: Int?
-    /// Whether the kernel reads ahead. Nil: as long as the file is smaller than half of `AllowedMemory`.
+    /// Whether the kernel reads ahead. Nil: as long as the file is smaller than half of the available memory.
     package var readsAhead: Bool?
     /// The largest file whose pages are all checked on open, before they are mapped.
     package var pagesCheckedByteCountMax = UInt64(Limits.auditedAtOpenByteCountMax)
@@ -35,6 +35,6 @@ package struct ZnodeStoreOptions: Sendable {
     }
 
     func readsAhead(inFileOf byteCount: Int) -> Bool {
-        readsAhead ?? AllowedMemory.byteCount.map { byteCount < $0 / 2 } ?? true
+        readsAhead ?? ResourceLimits.current.memoryByteCount.map { byteCount < $0 / 2 } ?? true
     }
 }

@@ -225,10 +225,11 @@ final class LargeFrames {
         // for earlier writes or for the leader.
         let keptByteCount = connection.gateway.connections.all.reduce(0) { $0 + $1.kept.byteCount }
         let others = expectedByteCount + connection.engine.waitingByteCount + keptByteCount
-        guard others + byteCount <= Limits.largeFramesByteCountMax else {
+        let limit = connection.gateway.settings.largeFramesByteCountMax
+        guard others + byteCount <= limit else {
             connection.cutOff(
                 "too many large requests: \(byteCount) bytes in addition to \(others) bytes in flight exceed the "
-                    + "limit of \(Limits.largeFramesByteCountMax)")
+                    + "limit of \(limit)")
             return false
         }
         connection.intake.expectedByteCount = byteCount

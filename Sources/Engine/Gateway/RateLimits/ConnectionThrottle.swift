@@ -42,7 +42,6 @@ final class ConnectionThrottle {
     /// quarters of a share have run, because a smaller read could come from the socket buffers of a stopped client.
     private static let backlogByteCountMin = 1 << 20
     private static let backlogByteCountMax = 16 << 20
-    private static let totalBacklogByteCount = 256 << 20
     private static let headerByteCount = FrameLength.byteCount + RequestHeader.byteCount
 
     /// How often a write that waits for the audit log tries again.
@@ -79,7 +78,7 @@ final class ConnectionThrottle {
         waiting = nil
         let wasScanned = scannedByteCount > 0
         scannedByteCount = max(scannedByteCount - byteCount, 0)
-        noteBacklog(byteCount: input.byteCount - byteCount)
+        noteBacklog(byteCount: input.byteCount - byteCount, connection)
         return operation == .ping && wasScanned ? .skip : .proceed
     }
 
@@ -141,7 +140,7 @@ final class ConnectionThrottle {
         let (gateway, period) = (connection.gateway, Int64(connection.timeoutMilliseconds) * 1_000_000 / 12)
         if lastPingReplyAt == 0 { lastPingReplyAt = gateway.now }
         answerPings(in: input, connection)
-        noteBacklog(byteCount: input.byteCount)
+        noteBacklog(byteCount: input.byteCount, connection)
         // A client that keeps sending requests sends no pings, but gives up on a silent server. The zxid -1 marks the
         // reply as unsolicited.
         let dueAt = isFull ? lastPingReplyAt + period : max(lastPingReplyAt, waitingSince) + 5 * period
@@ -157,10 +156,10 @@ final class ConnectionThrottle {
         }
     }
 
-    private func noteBacklog(byteCount: Int) {
+    private func noteBacklog(byteCount: Int, _ connection: Connection) {
         hasBacklog = scannedByteCount > 0 && !isClosed
         guard hasBacklog else { return isFull = false }
-        let share = Self.totalBacklogByteCount / limits.backlogCount
+        let share = connection.gateway.settings.totalBacklogByteCount / limits.backlogCount
         let most = min(max(share, Self.backlogByteCountMin), Self.backlogByteCountMax)
         isFull = byteCount >= (isFull ? most / 4 : most)
     }

@@ -64,6 +64,8 @@ package struct ClusterBootstrap: Hashable, Sendable {
     /// True if an operator asserts that no cluster existed before. This replica then bootstraps one as soon as a quorum
     /// is connected.
     private let isInitializing: Bool
+    /// True if this replica only adopts another's record. Its configured voters then only say whom to ask.
+    private let isJoining: Bool
     private var phase: Phase
     /// Whether the bootstrap waits for the observers to report. A sole voter with an empty directory may have lost its
     /// disk, and only its observers can tell it that a cluster already exists.
@@ -80,10 +82,11 @@ package struct ClusterBootstrap: Hashable, Sendable {
     ///   - alone: the cluster ID of a formerly standalone directory.
     ///   - drawn: 128 random bits, generated for each run of the process.
     ///   - isInitializing: an operator asserts that no cluster existed before (`--initialize`).
+    ///   - isJoining: this replica must not create a cluster (`--join`).
     package init(
         own: ReplicaIdentity, configured: ConfiguredMembers, serverIDs: ServerIDTable = ServerIDTable(),
         base: RestoredBase? = nil, founding: BootstrapRecord?,
-        alone: ClusterID? = nil, drawn: ClusterID, isInitializing: Bool = false
+        alone: ClusterID? = nil, drawn: ClusterID, isInitializing: Bool = false, isJoining: Bool = false
     ) {
         invariant(configured.contains(own.replica), "replica \(own.replica.rawValue) is not configured")
         invariant(own.incarnation != ClusterBootstrap.unknownIncarnation, "the replica has no incarnation")
@@ -93,6 +96,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
         self.base = base
         self.drawn = drawn
         self.isInitializing = isInitializing
+        self.isJoining = isJoining
         phase = founding.map { .founded($0) } ?? alone.map { .alone($0) } ?? .waiting
         awaitsObservers = phase == .waiting && configured.voters == [own.replica] && base == nil && !isInitializing
     }
@@ -249,7 +253,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
     ) {
         if case .alone = phase { return stop(.standaloneOutsideCluster(cluster: record.cluster), &effects) }
         let isNewcomer = !record.voters.contains(own.replica) || !voters.contains(own.replica)
-        guard isNewcomer || record.fits(configured) || voters == configured.voters else {
+        guard isNewcomer || isJoining || record.fits(configured) || voters == configured.voters else {
             return stop(.votersMismatch(configured: configured.voters, founded: voters), &effects)
         }
         if base != nil, !record.contains(own) {
@@ -276,6 +280,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
         var isInitiator = configured.voters.first == own.replica
         let wasAlone: Bool
         switch phase {
+        case .waiting where isJoining: return
         case .waiting: (cluster, wasAlone) = (drawn, false)
         case .alone(let known): (cluster, wasAlone, isInitiator) = (known, true, true)
         case .persisting, .founded, .refused: return

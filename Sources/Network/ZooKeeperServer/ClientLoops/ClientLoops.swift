@@ -27,7 +27,7 @@ final class ClientLoops: Sendable {
     /// the transaction log and maintenance. It is at most four, because beyond that the engine's event loop is the
     /// bottleneck.
     static var usualCount: Int {
-        let processorCount = min(DedicatedThread.processorCount, System.coreCount)
+        let processorCount = DedicatedThread.processorCount
         return processorCount < 6 ? 0 : min(processorCount / 2 - 1, 4)
     }
 

@@ -108,6 +108,10 @@ extension ZooKeeperServer {
             .gauge(
                 "client_loops", clientLoops?.lines.count ?? 0,
                 "Event loops that serve client sockets, in addition to the engine's."),
+            .gauge("available_cpus", ResourceLimits.current.processorCount, "CPUs of the machine or container."),
+            .gauge(
+                "available_memory_bytes", ResourceLimits.current.memoryByteCount ?? 0,
+                "Memory of the machine or container; 0 if unknown."),
             .counter(
                 "connection_yields", statistics.yieldCount,
                 "Times that a connection used up its share of an event-loop iteration."),

@@ -46,6 +46,7 @@ final class ClusterPeers {
         var terms = ClusterMember.Terms(servers: settings.servers)
         terms.isOnLoopbackOnly = settings.secret == nil && tls?.isDialled != true
         terms.mayBeAhead = isReconfigurable || settings.listPath != nil
+        terms.isJoining = settings.isJoining
         member = try ClusterMember(
             configured: configured, terms: terms, state: state, isInitializing: settings.isInitializing, logger: logger,
             openEngine: openEngine)
@@ -92,6 +93,8 @@ final class ClusterPeers {
 
     /// Whether the cluster has yet to bootstrap, or this replica has yet to learn of it.
     var isBootstrapping: Bool { member.cluster == nil }
+
+    var isJoining: Bool { settings.isJoining }
 
     /// The voters that the bootstrap is waiting for.
     var missingVoters: [ServerID] { member.missingVoters.map(member.serverID(of:)) }

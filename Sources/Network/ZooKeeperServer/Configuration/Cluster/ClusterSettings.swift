@@ -14,6 +14,8 @@ package struct ClusterSettings: Equatable, Sendable {
     package var secret: PeerSecret?
     /// `--initialize`: the operator asserts that this cluster never existed before; see the article *Bootstrap*.
     package var isInitializing = false
+    /// `--join`: this server never creates a cluster.
+    package var isJoining = false
     /// The members with all their ports, and the policy.
     package var servers: ServerList?
     /// `dynamicConfigFile`, to which the server writes the cluster's server list.

@@ -1,0 +1,249 @@
+"""The Helm chart on a real Kubernetes control plane, with its pods in namespaces. See `Tools/test chart`."""
+
+import json
+import pathlib
+import re
+import secrets
+
+import pytest
+
+from support.control import aviaryctl
+from support.kubernetes.control_plane import ADDRESS, ZONES, ControlPlane, self_signed
+from support.kubernetes.nodes import Nodes
+from support.kubernetes.pod_network import node_network
+from support.kubernetes.release import CHART, Load, Release
+from support.server import CHECKOUT
+
+MANUAL = CHECKOUT / "docs/getting-started/kubernetes.md"
+
+
+@pytest.fixture(scope="module")
+def plane(request, tmp_path_factory):
+    programs = pathlib.Path(request.config.getoption("--kubernetes")).resolve() / "bin"
+    with node_network(), ControlPlane(tmp_path_factory.mktemp("kubernetes"), programs) as plane:
+        yield plane.start()
+
+
+@pytest.fixture
+def release(plane, tmp_path):
+    labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
+    name = f"test-{secrets.token_hex(3)}"
+    plane.call("POST", "/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
+    with Nodes(plane, name, tmp_path) as nodes:
+        release = Release(nodes.start())
+        for path in ("serviceaccounts/default", "configmaps/kube-root-ca.crt"):
+            release.wait(lambda path=path: nodes.call("GET", path, tolerating=(404,)), "the controllers run")
+        yield release
+        assert not nodes.errors
+
+
+def define_monitoring_kinds(plane):
+    """The Prometheus Operator's kinds, without its schemas."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    for kind in ("ServiceMonitor", "PrometheusRule"):
+        plural, group = f"{kind.lower()}s", "monitoring.coreos.com"
+        spec = {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural}}
+        spec["versions"] = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+        definition = {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
+        plane.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+
+
+def test_objects_are_valid(plane, release):
+    define_monitoring_kinds(plane)
+    values = {
+        "tlsSecret": "tls",
+        "image": {"pullSecrets": ["registry"]},
+        "config": {"jute.maxbuffer": 4194304, "aviary.holdUpgrades": False},
+        "storage": {"className": "fast"},
+        "tolerations": [{"operator": "Exists"}],
+        "podAnnotations": {"team": "a"},
+        "monitoring": {"enabled": True, "labels": {"release": "prometheus"}},
+        "backup": {"enabled": True, "reader": True},
+    }
+    (release.folder / "values.json").write_text(json.dumps(values))
+    release.shell(f"helm lint --strict {CHART} -f values.json; kubectl wait --for=condition=Established crd --all")
+    validate = "kubectl apply --dry-run=server --validate=strict --warnings-as-errors -o json -f -"
+    items = json.loads(release.shell(f"helm template pinot {CHART} -f values.json | {validate}"))["items"]
+    objects = {item["kind"]: item for item in items}
+    assert {"jute.maxbuffer=4194304", "aviary.holdUpgrades=false"} < set(
+        objects["ConfigMap"]["data"]["zoo.cfg"].split()
+    )
+    (container,) = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    assert container["image"].split(":")[1] in aviaryctl("--version").replace(",", "").split()
+
+    monitor, rules = objects["ServiceMonitor"]["spec"], objects["PrometheusRule"]["spec"]
+    services, labels = (item for item in items if item["kind"] == "Service"), monitor["selector"]["matchLabels"]
+    (scraped,) = (service for service in services if labels.items() <= service["metadata"]["labels"].items())
+    (endpoint,) = monitor["endpoints"]
+    assert endpoint["port"] in [port["name"] for port in scraped["spec"]["ports"]]
+    assert set(re.findall('job="(.*?)"', str(rules))) == {endpoint["relabelings"][0]["replacement"]}
+    (release.folder / "rules.json").write_text(json.dumps(rules))
+    count = (CHECKOUT / "Tools/monitoring/alerts.yml").read_text().count("- alert:")
+    assert f"{count} rules found" in release.shell("promtool check rules rules.json")
+
+    for wrong in ("replicas=-1", "replicaCount=5", "backup.keep=0", "config.dataDir=/tmp"):
+        assert re.search(r"(\w+)=", wrong)[1] in release.refusal(f"helm template a {CHART} --set {wrong}")
+    for name in re.findall(r"^(\w+):", (CHECKOUT / CHART / "values.yaml").read_text(), re.M):
+        assert f"`{name}" in MANUAL.read_text()
+
+
+def test_life_cycle_under_load(release, report):
+    nodes = release.nodes
+    nodes.stale_records = {}
+    with release.logging("cannot resolve", 0, 1, 2):
+        release.helm("--set resources.limits.cpu=500m")
+    nodes.stale_records = None
+    release.settle(3)
+    assert {ZONES[pod["spec"]["nodeName"]] for pod in release.servers()} == {"a", "b", "c"}
+    assert (release.metric(0, "available_cpus"), release.metric(0, "available_memory_bytes")) == (1, 2**30)
+    assert "Read-only file system" in release.refusal("kubectl exec aviary-0 -- touch /file")
+    secret, first = nodes.call("GET", "secrets/aviary")["data"], set(nodes.pods.values())
+    with Load(release) as load:
+        for count in (5, 3):
+            release.scale(count)
+            load.check_progress()
+        assert first <= set(nodes.pods.values()), "scaling restarts no pod"
+
+        release.helm("--set config.maxClientCnxns=100")
+        release.settle(3)
+        assert not first & set(nodes.pods.values())
+        assert nodes.call("GET", "secrets/aviary")["data"] == secret
+        for command in ("rebalance /data/aviary", "finalize /data/aviary --yes"):
+            release.shell(f"kubectl exec aviary-0 -- aviaryctl cluster {command}")
+
+        with release.logging("replaces a lost one", 0):
+            release.shell("kubectl delete pvc/data-aviary-0 pod/aviary-0")
+        release.settle(3)
+        load.check_progress()
+
+        # All addresses change at once, while DNS keeps the former ones and the Kubernetes API is unreachable.
+        nodes.stale_records, nodes.api_proxy.endpoints = nodes.records, []
+        with release.logging("server is not ready", 0, 1, 2):
+            release.crash(0, 1, 2)
+        nodes.stale_records = None
+        release.settle(3)
+        nodes.api_proxy.endpoints = [ADDRESS]
+        report(f"chart: {load.verify()} acknowledged writes and all sessions were kept")
+
+
+def test_stopping_pods_keep_the_quorum(release):
+    nodes = release.nodes
+    release.scale(5)
+    with Load(release) as load:
+        nodes.partition("aviary-0")
+        release.wait(lambda: not release.roles(), "pod 0 is cut off")
+        with release.logging("is still a member", 1, 2, 3, 4):
+            release.helm("--set replicas=1")
+        load.check_progress()
+        assert len(release.servers()) == 5
+        nodes.partition()
+        release.settle(1)
+        load.check_progress()
+
+        # The volumes of the removed members were retained.
+        release.scale(3)
+        nodes.partition("aviary-2")
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "aviary-1"}}
+        release.wait(
+            lambda: not nodes.call("POST", "pods/aviary-1/eviction?dryRun=All", eviction, tolerating=(429,)),
+            "the disruption budget refuses an eviction",
+        )
+        release.wait(lambda: release.get(2, "/readyz") != "ok\n" and release.roles(), "two pods are the quorum")
+        with release.logging("the quorum needs server 2", 1):
+            nodes.call("DELETE", "pods/aviary-1")
+        load.check_progress()
+        nodes.partition()
+        release.settle(3)
+
+        release.shell("kubectl scale statefulset/aviary --replicas=1")
+        release.settle(1)
+        load.verify()
+    release.crash(0, losing_volumes=True)
+    release.check_no_bootstrap(0)
+
+
+def test_empty_pods_bootstrap_no_second_cluster(release):
+    """Deploys as GitOps tools do, for which every rendering is a first install."""
+    nodes = release.nodes
+
+    def deploy(count):
+        return f"helm template aviary {CHART} --set replicas={count} | kubectl apply -f -"
+
+    release.shell(deploy(1))
+    release.settle(1)
+    with Load(release) as load:
+        nodes.partition("aviary-0")
+        assert "immutable" in release.refusal(deploy(3)), "the peer secret survives"
+        release.check_no_bootstrap(1, 2)
+        release.wait(lambda: release.roles() == ["voter", "observer", "observer"], "the new pods have no vote")
+        load.check_progress()
+        nodes.partition()
+        release.settle(3)
+        load.verify()
+
+    nodes.partition("aviary-2")
+    release.crash(0, 1, losing_volumes=True)
+    release.check_no_bootstrap(0, 1)
+    release.shell("kubectl exec aviary-2 -- aviaryctl snapshot /data/aviary --allow-stale --to - > survivor")
+    assert "/writes/4" in aviaryctl("snapshot", "dump", release.folder / "survivor")
+    release.crash(2, losing_volumes=True)
+    nodes.partition()
+    release.check_no_bootstrap(0, 1, 2)
+    release.refusal("echo no backup | kubectl exec -i aviary-0 -- aviary-pod restore")
+
+    assert "delete the ConfigMap aviary-bootstrapped and this pod" in nodes.pods["aviary-0"].log.read_text()
+    release.shell("kubectl delete configmap/aviary-bootstrapped pod/aviary-0")
+    release.settle(3)
+
+
+def test_manual_from_install_to_restored_backup(release):
+    blocks = re.findall(r"<!-- tested on Kubernetes -->\n```sh\n(.*?)```", MANUAL.read_text(), re.S)
+    install, backup, download, erase, restore = blocks
+    release.shell("IMAGE=aviary\n" + install + backup + download)
+    release.shell("kubectl exec aviary-0 -- aviaryctl set /greeting mistake")
+    assert "second cluster" in release.refusal(restore)
+    assert release.shell(erase + restore).split()[-1] == "hello"
+    release.settle(3)
+
+    release.shell("helm uninstall aviary")
+    release.wait(lambda: not release.servers(), "the pods stop")
+    assert (release.nodes.volume("aviary-backup") / "latest").exists()
+    release.scale(3)
+    assert release.shell("kubectl exec aviary-2 -- aviaryctl get /greeting").strip() == "hello"
+
+
+def test_tls(release):
+    nodes, folder = release.nodes, release.folder
+    domain = f"{nodes.namespace}.svc.cluster.local"
+    self_signed(folder / "ca.key", folder / "ca.crt", "DNS:ca")
+
+    def issue(days):
+        release.shell(f"""
+            openssl req -x509 -CA ca.crt -CAkey ca.key -newkey rsa:2048 -nodes -days {days} -subj /CN=aviary \
+                -addext 'subjectAltName=DNS:aviary.{domain},DNS:*.aviary-headless.{domain}' \
+                -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth,clientAuth \
+                -keyout tls.key -out tls.crt
+            kubectl create secret generic tls --from-file=tls.key,tls.crt,ca.crt --dry-run=client -o json |
+                kubectl apply -f -""")
+
+    issue(days=1)
+    keys = " ".join(f"--from-literal={key}={secrets.token_hex()}" for key in ("peer-secret", "admin-password"))
+    aviaryctl("user", "add", folder / "users", "billing", input=secrets.token_hex())
+    release.shell(f"kubectl create secret generic own {keys} --from-file=users")
+    release.helm("--set replicas=1,tlsSecret=tls,existingSecret=own,backup.enabled=true,backup.keep=1")
+    release.settle(1)
+    assert "billing" in release.shell("kubectl exec aviary-0 -- aviaryctl user list /tmp/users")
+    assert "refused" in release.get(0, "/", port=2181)
+    files = {"ca": "ca.crt", "certfile": "tls.crt", "keyfile": "tls.key"}
+    with Load(release, use_ssl=True, **{key: str(folder / name) for key, name in files.items()}) as load:
+        release.scale(3)
+        issue(days=2)
+        nodes.pods["aviary-0"].mount_volumes()
+        for job in ("first", "second"):
+            release.shell(f"kubectl create job {job} --from=cronjob/aviary-backup")
+            release.shell(f"kubectl wait --for=condition=Complete job/{job} --timeout=90s")
+        (backup,) = nodes.volume("aviary-backup").glob("*.snapshot")
+        aviaryctl("verify", backup)
+        release.wait(lambda: (release.metric(0, "certificate_seconds_left") or 0) > 86400, "the new key is in use")
+        release.scale(1)
+        load.verify()

@@ -1,0 +1,6 @@
+apiVersion: v2
+name: aviary
+description: A ZooKeeper-compatible coordination store
+version: 0.4.0
+appVersion: "0.4"
+kubeVersion: ">=1.28.0-0"

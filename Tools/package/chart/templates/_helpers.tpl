@@ -1,0 +1,109 @@
+{{- define "aviary.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) (contains .Chart.Name .Release.Name) }}
+{{- if gt (len $name) 45 }}{{ fail (printf "the name %s has more than 45 characters; shorten the release name" $name) }}{{ end }}
+{{- $name }}
+{{- end }}
+
+{{- define "aviary.labels" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "aviary.selector" -}}
+{{ include "aviary.labels" . }}
+app.kubernetes.io/component: server
+{{- end }}
+
+{{/* The metadata of an object. Takes the root context and the suffix of the name. */}}
+{{- define "aviary.metadata" -}}
+{{- $root := first . -}}
+metadata:
+  name: {{ include "aviary.name" $root }}{{ last . }}
+  namespace: {{ $root.Release.Namespace | quote }}
+  labels:
+    {{- include "aviary.labels" $root | nindent 4 }}
+{{- end }}
+
+{{- define "aviary.clientPort" }}{{ if .Values.tlsSecret }}2281{{ else }}2181{{ end }}{{ end }}
+
+{{- define "aviary.service" }}{{ include "aviary.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}{{ end }}
+
+{{/* What all pods share. It ends with the list of volumes, which the caller continues. */}}
+{{- define "aviary.pod" -}}
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+volumes:
+  - name: tmp
+    emptyDir: {medium: Memory, sizeLimit: 16Mi}
+  - name: secret
+    secret:
+      secretName: {{ .Values.existingSecret | default (include "aviary.name" .) | quote }}
+      defaultMode: 0440
+  {{- with .Values.tlsSecret }}
+  - name: tls
+    secret:
+      secretName: {{ quote . }}
+      defaultMode: 0440
+  {{- end }}
+{{- end }}
+
+{{/* What all containers share. It ends with the list of mounts, which the caller continues. */}}
+{{- define "aviary.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+resources: {{ toJson .Values.resources }}
+securityContext:
+  readOnlyRootFilesystem: true
+  allowPrivilegeEscalation: false
+  capabilities: {drop: [ALL]}
+volumeMounts:
+  - {name: tmp, mountPath: /tmp}
+  - {name: secret, mountPath: /secret, readOnly: true}
+  {{- if .Values.tlsSecret }}
+  - {name: tls, mountPath: /tls, readOnly: true}
+  {{- end }}
+{{- end }}
+
+{{- define "aviary.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: {storage: {{ quote .size }}}
+{{- end }}
+
+{{/* zoo.cfg. It does not depend on replicas, so scaling restarts no pod. */}}
+{{- define "aviary.config" -}}
+{{- $fixed := dict
+  "dataDir" "/data/aviary"
+  "dynamicConfigFile" "/data/servers"
+  "clientPortAddress" "0.0.0.0"
+  "quorumListenOnAllIPs" true
+  "admin.enableServer" true
+  "admin.serverPort" 8080
+  "aviary.usersFile" "/tmp/users"
+  "metricsProvider.className" "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
+  "metricsProvider.httpPort" 7000 }}
+{{- if .Values.tlsSecret }}
+{{- $fixed = merge $fixed (dict "aviary.tlsDirectory" "/tmp/tls" "secureClientPort" 2281 "sslQuorum" true) }}
+{{- end }}
+{{- range $key, $_ := .Values.config }}
+{{- if or (hasKey $fixed $key) (hasPrefix "server." $key) (has $key (list "clientPort" "dataLogDir" "admin.forceHttps" "sessionRequireClientSASLAuth")) }}
+{{- fail (printf "config.%s cannot be set, because the chart depends on its value; remove it" $key) }}
+{{- end }}
+{{- end }}
+{{- $defaults := dict "aviary.holdUpgrades" "true" "aviary.peerSecretFile" "/secret/peer-secret" }}
+{{- range $key, $value := mergeOverwrite $defaults .Values.config $fixed }}
+{{ $key }}={{ if kindIs "string" $value }}{{ $value }}{{ else }}{{ toJson $value }}{{ end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,103 @@
+{{- $name := include "aviary.name" . -}}
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "aviary.metadata" (list . "") }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ $name }}-headless
+  # No pod is ready before a majority runs. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      {{- include "aviary.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "aviary.selector" . | nindent 8 }}
+      annotations:
+        {{- merge (dict "checksum/config" (include "aviary.config" . | sha256sum)) .Values.podAnnotations | toYaml | nindent 8 }}
+    spec:
+      serviceAccountName: {{ $name }}
+      # A pod normally stops within seconds, but keeps voting for as long as the quorum needs it.
+      terminationGracePeriodSeconds: 604800
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      affinity:
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    {{- include "aviary.selector" . | nindent 20 }}
+        {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ .Values.zoneSpread }}
+          labelSelector:
+            matchLabels:
+              {{- include "aviary.selector" . | nindent 14 }}
+      {{- include "aviary.pod" . | nindent 6 }}
+        - name: config
+          configMap: {name: {{ $name }}}
+      containers:
+        - name: aviary
+          command: [aviary-pod, serve]
+          args: {{ toJson .Values.args }}
+          env:
+            - name: AVIARY_POD
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - {name: AVIARY_NAME, value: {{ $name }}}
+            - {name: AVIARY_NAMESPACE, value: {{ quote .Release.Namespace }}}
+            - {name: AVIARY_DOMAIN, value: {{ $name }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}}
+            - {name: AVIARY_CLIENT_PORT, value: {{ include "aviary.clientPort" . | quote }}}
+          ports:
+            - {name: client, containerPort: {{ include "aviary.clientPort" . }}}
+            - {name: peer, containerPort: 2888}
+            - {name: http, containerPort: 8080}
+            - {name: metrics, containerPort: 7000}
+          # The server answers nothing while it opens or rebuilds its store.
+          startupProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 1
+            failureThreshold: 3600
+            terminationGracePeriodSeconds: 60
+          livenessProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 12
+            terminationGracePeriodSeconds: 60
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          lifecycle:
+            preStop:
+              exec:
+                command: [aviary-pod, pre-stop]
+          {{- include "aviary.container" . | nindent 10 }}
+            - {name: config, mountPath: /conf, readOnly: true}
+            - {name: data, mountPath: /data}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec:
+        {{- include "aviary.claim" .Values.storage | nindent 8 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "aviary.metadata" (list . "") }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "aviary.selector" . | nindent 6 }}
