@@ -40,6 +40,8 @@ public final class ZooKeeperClient: Sendable {
         /// The logger for lost connections and expired sessions, or nil for no logging.
         public var logger: Logger?
         package var readOnlyServers = ReadOnlyServers.ignore
+        /// Whether to ask for an admin connection, which needs no quorum and allows only `administer`.
+        package var isAdmin = false
 
         /// Creates the default options.
         public init() {}
@@ -359,11 +361,12 @@ public final class ZooKeeperClient: Sendable {
     // MARK: Sending requests
 
     /// Sends a control message that is safe to repeat. Returns the response, or nil if the server lacks the extension.
-    package func administer(_ request: String) async throws(AviaryError) -> String? {
+    package func administer(_ request: String) async throws(AviaryError) -> (text: String, bytes: [UInt8])? {
         let outcome = await session.call(.administer, isRead: true, ClientCall.body(request, watch: nil))
         if outcome.isUnsupported { return nil }
         return try outcome.body("admin request").decode("admin request") { reader throws(JuteError) in
-            String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
+            let text = String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
+            return (text: text, bytes: reader.remaining > 0 ? [UInt8](copying: try reader.string()) : [])
         }
     }
 

@@ -27,6 +27,7 @@ final class ClientSession: @unchecked Sendable {
     private let isRenewed: Bool
     private let credentials: [(scheme: String, secret: String)]
     private let sasl: SASLCredentials?
+    private let isAdmin: Bool
     private let keys: WatchedFiles<TLSKeys>?
     /// The reason why the last connection failed or was lost.
     let lastFailure = Mutex<String?>(nil)
@@ -86,7 +87,7 @@ final class ClientSession: @unchecked Sendable {
         self.keys = keys
         self.servers = ServerRotation(servers, using: &generator)
         self.loop = loop
-        self.isRenewed = isRenewed
+        (self.isRenewed, isAdmin) = (isRenewed, options.isAdmin)
     }
 
     // MARK: From any thread
@@ -282,11 +283,12 @@ final class ClientSession: @unchecked Sendable {
         phase = .attaching
         // A server that is behind `lastZxid` hangs up without a reason, and a wiped one does so forever. After a whole
         // session timeout, omit the zxid, so that the server says whether the session still exists.
-        checksHistory = liveness.overdue >= .milliseconds(timeoutMilliseconds / 3)
+        checksHistory = !isAdmin && liveness.overdue >= .milliseconds(timeoutMilliseconds / 3)
         // A read-only server would report a session that it does not know yet as expired.
         let allowsReadOnly = readOnlyServers == .accept || readOnlyServers == .report && id == .none
         connection?.send(
             ConnectRequest(
+                protocolVersion: isAdmin ? ConnectRequest.adminProtocolVersion : 0,
                 lastZxidSeen: checksHistory ? 0 : lastZxid, timeoutMilliseconds: askedTimeoutMilliseconds, session: id,
                 password: password, isReadOnlyAllowed: allowsReadOnly))
         loop.scheduleTask(deadline: attemptDeadline) { [self] in
@@ -391,6 +393,7 @@ final class ClientSession: @unchecked Sendable {
         let isReadOnly = response.isReadOnly == true
         readOnlyServer.withLock { $0 = isReadOnly ? "\(servers.current)" : nil }
         if isReadOnly, readOnlyServers != .accept { return lost(channel, "the server is in read-only mode") }
+        if response.protocolVersion == ConnectRequest.adminProtocolVersion { connection?.extensions = .admin }
         let isNew = id != response.session
         (id, password) = (response.session, response.password)
         timeoutMilliseconds = Int64(response.timeoutMilliseconds)

@@ -12,6 +12,9 @@ struct KnownExtensions {
     /// The body of the `getData` request for the list.
     static let probe = ClientCall.body("\(ExtensionList.path)", watch: false)
 
+    /// Those of an admin connection, which cannot be probed.
+    static var admin: KnownExtensions { KnownExtensions(operations: [.administer], validUntil: .distantFuture) }
+
     /// Whether the server accepts an operation, or nil if it must be asked first.
     func supports(_ operation: OpCode, at now: NIODeadline) -> Bool? {
         if !operation.isExtension || operations.contains(operation) { return true }
