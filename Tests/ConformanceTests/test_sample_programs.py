@@ -10,6 +10,7 @@ import pytest
 
 from support.cluster import free_ports
 from support.server import Aviary, wait_until
+from test_held_upgrade import hold_at_version_5, versions
 
 KILLS = 5
 SHORT_SESSIONS = ["--min-session-timeout", "500"]
@@ -168,3 +169,11 @@ def test_collections_match_their_model(tmp_path, seed, server, count, remote, mo
         programs.wait_for_more("rebuilt", 1)
         programs.stop()
     assert programs.lines("failed") == []
+
+
+def test_collections_work_while_command_version_6_is_held(tmp_path, server):
+    with Programs("records", 1, tmp_path, hold_at_version_5(server)) as programs:
+        programs.start(1)
+        programs.wait_for_more("rebuilt", 1)
+        programs.stop()
+    assert programs.lines("failed") == [] and versions(server)[0] == 5
