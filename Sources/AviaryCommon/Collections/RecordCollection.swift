@@ -183,15 +183,9 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
 
     /// The keys are those of the record as it will be read, because its encoding may round or normalize it.
     private func encode(_ record: Record) throws -> (EncodedKey, CollectionWriter.Contents) {
-        if let flat = FlatRecord(record), let stored = flat.decoded(Record.self) { return keyed(stored, flat.json) }
         let data = try recordEncoder.encode(record).withUnsafeBytes { [UInt8]($0) }
-        return keyed(try DataOrigin(recordsPath).decode(Record.self, from: data), data)
-    }
-
-    private func keyed(_ stored: Record, _ data: [UInt8]) -> (EncodedKey, CollectionWriter.Contents) {
-        var keys: [EncodedKey?] = []
-        for number in 0..<indexKeys.count { keys.append(indexKeys[number](stored)) }
-        return (key(stored).encodedKey, (data, keys))
+        let stored = try DataOrigin(recordsPath).decode(Record.self, from: data)
+        return (key(stored).encodedKey, (data, indexKeys.map { $0(stored) }))
     }
 
     // MARK: Indexes

@@ -3,11 +3,11 @@ enum DeadRule {
     private static let declarations: Set<String> = [
         "func", "var", "let", "struct", "class", "enum", "protocol", "typealias",
     ]
-    /// Protocol witnesses that only SwiftNIO or the standard library calls.
+    /// Protocol witnesses that only SwiftNIO calls.
     private static let witnesses: Set<String> = [
         "userInboundEventTriggered", "channelReadComplete", "OutboundIn", "_channelCore", "localAddress0",
         "remoteAddress0", "register0", "bind0", "connect0", "read0", "write0", "flush0", "close0",
-        "triggerUserOutboundEvent0", "channelRead0", "errorCaught0", "userInfo", "decodeNil",
+        "triggerUserOutboundEvent0", "channelRead0", "errorCaught0",
     ]
     /// Files that list all of ZooKeeper's codes, whether used or not.
     private static let tables: Set<String> = ["Sources/Core/ZooKeeperWire/Codes.swift"]
