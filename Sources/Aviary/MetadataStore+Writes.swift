@@ -106,7 +106,13 @@ extension MetadataStore {
         var direct: OpenAttempt.DirectWrite?
         if driver.transactions.checksWrites { direct = try await driver.transactions.admit(operation, to: self, fill) }
         let outcome = try await submit(operation, path, in: session, fill)
-        if let direct, case .applied(let error, let reply) = outcome { direct.finish(error, reply) }
+        if let direct {
+            switch outcome {
+            case .applied(let error, let reply): direct.finish(error, reply)
+            case .diskFull, .tooLarge, .leftOut, .sessionOver: direct.forget()
+            case .unknown, .stopped: break
+            }
+        }
         return try outcome.body(of: path, mode: mode)
     }
 

@@ -392,7 +392,11 @@ public final class ZooKeeperClient: Sendable {
         }
         if CallLimit.isOver { throw CallLimit.error(name.short) }
         let outcome = await session.call(operation, isRead: false, [UInt8](copying: bytes.bytes))
-        if let direct, case .reply(let error, let reply, _) = outcome { direct.finish(error, reply) }
+        switch outcome {
+        case .reply(let error, let reply, _): direct?.finish(error, reply)
+        case .givenUp, .refused, .sessionOver, .unauthenticated: direct?.forget()
+        case .unknown, .failed, .closed: break
+        }
         return outcome
     }
 

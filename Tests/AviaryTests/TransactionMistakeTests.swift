@@ -68,6 +68,23 @@ struct TransactionMistakeTests {
         }
     }
 
+    @Test("direct reads beyond the size of a commit do not conflict forever")
+    func busyDirectReads() async throws {
+        try await Deployment.withStore(changing: { $0.clientPort = 0 }) { store in
+            var options = ZooKeeperClient.Options()
+            options.requestByteCountMax = 400
+            let client = try await ZooKeeperClient.connect("127.0.0.1:\(store.clientPort ?? 0)", options: options)
+            try await store.create("/0")
+            await expectError(.conflict, saying: "direct reads") {
+                try await client.write { _ in
+                    for number in 0..<30 { _ = try await client.exists("/\(number)") }
+                    // Priority does not pause this write.
+                    try await store.setAccess("/0", [.open])
+                }
+            }
+        }
+    }
+
     @Test("a closure can restore a znode from an older view", arguments: both)
     func olderView(deployment: Deployment) async throws {
         try await deployment.run { store, _ in

@@ -42,6 +42,8 @@ struct RecordStress: Sendable {
     let journalPath: String
     let name: String
 
+    /// Records that are inserted without a closure, and that only the journal logs.
+    private static let unloggedIDs = 1_000...
     private static let byTag = RecordIndex("tag", unique: true, key: \Item.tag)
     private static let byColor = RecordIndex("color", key: \Item.color)
     private static let items = RecordCollection("/items", key: \Item.id).indexed(by: byTag).indexed(by: byColor)
@@ -81,6 +83,10 @@ struct RecordStress: Sendable {
         var generator = Generator(state: seed.utf8.reduce(0) { $0 &* 131 &+ UInt64($1) })
         for number in 0..<10 {
             try await commit((0...generator.draw(4)).map { _ in generator.call() }, as: "\(writer)-\(number)", options)
+            guard number.isMultiple(of: 3) else { continue }
+            let id = Self.unloggedIDs.lowerBound + (generator.draw(1 << 30) << 20) + generator.draw(1 << 20)
+            try await Self.items.insert(Item(id: id, color: id % 5), into: store)
+            journal.write("inserted \(id)")
         }
     }
 
@@ -141,6 +147,9 @@ struct RecordStress: Sendable {
                     try check(Self.perform(call, on: &model) == call.result, entry.path)
                 }
             }
+            let inserted = lines.filter { $0.hasPrefix("inserted ") }.compactMap { Int($0.dropFirst(9)) }
+            let found = try await Self.items.records(KeyRange(from: Self.unloggedIDs.lowerBound), in: view).map(\.id)
+            for id in inserted + found { model[id] = Item(id: id, color: id % 5) }
             let sorted = model.values.sorted { $0.id < $1.id }
             try check(await Self.items.records(in: view) == sorted, "records")
             try check(await Self.items.records(by: Self.byTag, in: view) == Self.tagged(model, from: 0), "unique index")

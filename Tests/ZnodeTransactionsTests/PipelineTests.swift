@@ -193,6 +193,27 @@ final class PipelineTests {
         #expect(parts.commit.stats.count == 1)
     }
 
+    @Test("a split commit validates the children and the ACL of what it writes", arguments: [false, true])
+    func splitAspects(readsACL: Bool) throws {
+        try fill(1...1)
+        var (draft, writer) = (TransactionDraft(view), TransactionDraft(view))
+        var stat = try #require(try view.znode(at: first, wantsData: false)).stat
+        if readsACL { (stat.mzxid, stat.pzxid) = (-1, -1) }
+        draft.expect(stat, at: first)
+        try draft.perform(.set([1]), at: first)
+        if readsACL {
+            header.kind = OpCode.setACL.rawValue
+            _ = try apply(version: version) { $0.append(setACLRequest: "/a", acl: .worldAnyoneAll, version: -1) }
+            header.kind = OpCode.multi.rawValue
+        } else {
+            _ = try writer.create(child([98]), [], mode: .persistent)
+            _ = try commit(writer)
+        }
+        let request = draft.splitRequest.commit
+        let output = try apply(version: version, request.encode)
+        #expect(try request.outcome(output.body(of: output.results[0])) == .conflict(first))
+    }
+
     @Test("successors are predicted again only if a predecessor has failed", arguments: [false, true])
     func keptPredictions(fails: Bool) throws {
         var pipeline = TransactionPipeline()

@@ -21,13 +21,18 @@ package final class OpenAttempt: Sendable {
             if error != .ok || isMulti && header?.operation == .error { forget() }
         }
 
-        func forget() { attempt.state.withLock { state in for index in indexes { state.writes[index] = nil } } }
+        package func forget() {
+            attempt.state.withLock { state in
+                for index in indexes where state.writes[index].take() != nil { state.appliedCount -= 1 }
+            }
+        }
     }
 
     private struct State {
         var transaction: WriteTransaction?
         /// Nil for a write that has failed.
         var writes: [OutsideWrite?] = []
+        var appliedCount = 0
         /// For each path that was read directly, the number of `writes` that all those reads have seen.
         var seenCounts: [String: Int] = [:]
     }
@@ -90,12 +95,13 @@ package final class OpenAttempt: Sendable {
     func admit(_ operation: OpCode, _ body: ByteBuilder, to store: any CoordinationStore) async throws(AviaryError)
         -> DirectWrite?
     {
-        guard let request = transaction?.request?.rooted(at: scheduler.root) else { return nil }
+        guard let transaction else { return nil }
         let writes = OutsideWrite.all(in: operation, body.bytes)
         for write in writes {
+            let path = scheduler.clientPath(write.path)
+            guard let request = transaction.reads(around: path)?.rooted(at: scheduler.root) else { return nil }
             guard let read = write.invalidatedPath(in: request) else { continue }
             if await willFail(writes[0], in: store) { break }
-            let path = scheduler.clientPath(write.path)
             try await refuse(
                 """
                 \(path.short): not written, because the enclosing transaction has read \(scheduler.clientPath(read).short) \
@@ -105,7 +111,8 @@ package final class OpenAttempt: Sendable {
         }
         return state.withLock { state in
             let start = state.writes.count
-            for write in writes.prefix(Self.writeCountMax - start) { state.writes.append(write) }
+            for write in writes.prefix(Self.writeCountMax - state.appliedCount) { state.writes.append(write) }
+            state.appliedCount += state.writes.count - start
             return DirectWrite(attempt: self, indexes: start..<state.writes.count, isMulti: operation == .multi)
         }
     }
@@ -127,9 +134,10 @@ package final class OpenAttempt: Sendable {
             var own = request
             own.stats.removeAll { $0.stat?.ctime ?? -1 == -1 }
             let seenCount = state.seenCounts[scheduler.clientPath(path)] ?? 0
-            return state.writes.count == Self.writeCountMax
-                || state.writes.enumerated().contains {
-                    $1?.invalidatedPath(in: $0 < seenCount ? own : request) == path
+            return state.appliedCount == Self.writeCountMax
+                || state.writes.enumerated().contains { index, write in
+                    guard let write, write.changes(path) else { return false }
+                    return write.invalidatedPath(in: index < seenCount ? own : request) == path
                 }
         }
     }

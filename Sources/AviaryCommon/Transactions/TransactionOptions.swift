@@ -1,6 +1,7 @@
 /// The options of one call of `TransactionalStore.write`.
 public struct TransactionOptions: Hashable, Sendable {
     /// How many times the closure may run again after a conflict, or nil for no limit. Beyond it, `write` throws `conflict`.
+    /// For a closure with more direct reads than fit in a commit, nil means 8.
     public var retryLimit: Int?
     /// How long the closure may hold the transaction lock while others wait, up to the lifetime of a view. It then loses
     /// the lock, and runs concurrently with them. With zero, it does not take the lock.

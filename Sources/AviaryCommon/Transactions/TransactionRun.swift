@@ -28,6 +28,8 @@ final class TransactionRun: @unchecked Sendable {
     /// After this many conflicts, a transaction waits for its predecessors. They may fail in a way that the pipeline cannot
     /// predict, for example on a quota.
     private static let drainConflictCount = 8
+    /// The default retry limit of a split commit. It has too many reads for priority to protect.
+    private static let splitRetryLimit = 8
     private static let recentConflictCountMax = 256
     private static let epoch = ContinuousClock.now
 
@@ -68,7 +70,7 @@ final class TransactionRun: @unchecked Sendable {
         var turn = keepsTurn ? TransactionTurn(lock: scheduler.lock) : nil
         defer { turn?.end() }
         backend.closeView()
-        let duration = start.map { Self.now - $0 }
+        var duration = start.map { Self.now - $0 }
         guard try mayCommit(transaction) else { return false }
         let whole = transaction.draft.request.rooted(at: scheduler.root)
         var (checks, request) = ([CommitRequest](), whole)
@@ -77,13 +79,13 @@ final class TransactionRun: @unchecked Sendable {
         let body = ByteBuilder(capacity: 1_024)
         var sizeError = encode(request, into: body)
         if sizeError != nil, !whole.stats.isEmpty {
+            // The checks take too long for the lock.
+            turn.take()?.end()
             let parts = transaction.draft.splitRequest
             checks = parts.checks.rooted(at: scheduler.root).statBatches(byteCountMax: scheduler.commitByteCountMax)
             request = parts.commit.rooted(at: scheduler.root)
             sizeError = encode(request, into: body)
-            // The checks take too long for the lock.
             reserveReads(of: whole)
-            turn.take()?.end()
         }
         if sizeError != nil {
             // A commit includes the uncommitted data that it has read. It may fit once its predecessors have committed.
@@ -107,6 +109,7 @@ final class TransactionRun: @unchecked Sendable {
         }
         var conflicting: [UInt8]?
         for check in checks where conflicting == nil { conflicting = try await validate(check, transaction, backend) }
+        if !checks.isEmpty { duration = start.map { Self.now - $0 } }
         if conflicting == nil {
             if CallLimit.isSet, CallLimit.isOver { throw CallLimit.error("transaction") }
             let (reply, zxid) = try await backend.commit(
@@ -115,11 +118,12 @@ final class TransactionRun: @unchecked Sendable {
             (conflicting, transaction.zxid) = (try conflict(of: request, in: reply), zxid)
         }
         guard let path = conflicting else {
-            if let sizeError { throw sizeError }
-            return true
+            guard let sizeError else { return true }
+            let hint = "; direct reads of the znodes that it touches count too, so read those through the transaction"
+            throw AviaryError(.tooLarge, sizeError.message + (checks.isEmpty ? "" : hint))
         }
         direct?.forget()
-        try countConflict(at: path, isOwn: attempt.hasInvalidated(path, in: whole))
+        try countConflict(at: path, isOwn: attempt.hasInvalidated(path, in: whole), isSplit: !checks.isEmpty)
         if !keepsTurn { reserveReads(of: whole) }
         guard let duration else { return false }
         priority = priority ?? PriorityRequest(scheduler.priority, host)
@@ -146,11 +150,17 @@ final class TransactionRun: @unchecked Sendable {
     private func validate(
         _ request: CommitRequest, _ transaction: WriteTransaction, _ backend: any AttemptBackend
     ) async throws(AviaryError) -> [UInt8]? {
-        if CallLimit.isOver { throw CallLimit.error("transaction") }
         let body = ByteBuilder()
         if let error = encode(request, into: body) { throw error }
-        return try conflict(
-            of: request, in: await backend.commit(transaction, as: body, isReadOnly: true, turn: nil).reply)
+        while !CallLimit.isOver {
+            do throws(AviaryError) {
+                let result = try await backend.commit(transaction, as: body, isReadOnly: true, turn: nil)
+                return try conflict(of: request, in: result.reply)
+            } catch {
+                guard error.code == .outcomeUnknown else { throw error }
+            }
+        }
+        throw CallLimit.error("transaction")
     }
 
     private func mayCommit(_ transaction: WriteTransaction) throws -> Bool {
@@ -186,7 +196,7 @@ final class TransactionRun: @unchecked Sendable {
         }
     }
 
-    private func countConflict(at path: [UInt8], isOwn: Bool) throws(AviaryError) {
+    private func countConflict(at path: [UInt8], isOwn: Bool, isSplit: Bool) throws(AviaryError) {
         conflictCount += 1
         recentConflicts = recentConflicts.suffix(Self.recentConflictCountMax - 1) + [path]
         if conflictCount >= Self.drainConflictCount { awaitsCommits = true }
@@ -200,12 +210,15 @@ final class TransactionRun: @unchecked Sendable {
                 it; the direct writes were applied; write through the transaction instead
                 """)
         }
-        guard let limit = options.retryLimit, conflictCount > limit else { return }
+        guard let limit = options.retryLimit ?? (isSplit ? Self.splitRetryLimit : nil), conflictCount > limit else {
+            return
+        }
+        let remedy = isSplit ? "move the direct reads out of the closure" : "shorten the closure"
         throw AviaryError(
             .conflict,
             """
             \(name): the transaction was not applied, because another writer changed this znode or its children, and \
-            the retry limit of \(limit) is reached; try again, or shorten the closure
+            the retry limit of \(limit) is reached; try again, or \(remedy)
             """)
     }
 }

@@ -199,8 +199,10 @@ public final class WriteTransaction: ZnodeReader, @unchecked Sendable {
         if draft.operationCount <= Limits.multiOperationCountMax { (result, failure) = (.failure(error), nil) }
     }
 
-    /// The reads and writes so far; nil after the end.
-    var request: CommitRequest? { lock.withLock { _ in hasEnded ? nil : draft.request } }
+    /// Nil after the end.
+    func reads(around path: String) -> CommitRequest? {
+        lock.withLock { _ in hasEnded ? nil : draft.reads(around: Array(path.utf8)) }
+    }
 
     /// Has the commit validate a read that was made outside the transaction.
     func expect(_ stat: Stat?, at path: String) {

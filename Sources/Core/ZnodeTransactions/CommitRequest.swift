@@ -43,9 +43,9 @@ package struct CommitRequest: Sendable {
             stats: stats.map { (full($0), $1) }, writes: writes.map { (full($0), $1) })
     }
 
-    /// Divides `stats` among requests that each fit the size limit, and one step of the tree.
+    /// Divides `stats` among requests that each fit the size limit.
     package func statBatches(byteCountMax: Int) -> [CommitRequest] {
-        let (countMax, overheadByteCount) = (1_024, 96)
+        let (countMax, overheadByteCount) = (8_192, 96)
         var (batches, byteCount) = ([CommitRequest](), 0)
         for check in stats {
             let size = check.path.count + overheadByteCount

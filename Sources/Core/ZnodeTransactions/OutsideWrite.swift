@@ -39,6 +39,8 @@ package struct OutsideWrite: Sendable {
         return version != -1 && version != (effect == .setACL ? versions.acl : versions.data)
     }
 
+    package func changes(_ other: [UInt8]) -> Bool { path == other || TransactionDraft.split(path).parent == other }
+
     /// The path of a read that this write makes out of date, if any.
     package func invalidatedPath(in request: CommitRequest) -> [UInt8]? {
         let condition = request.reads.first { !isSequential && $0.path == path }?.condition

@@ -12,7 +12,8 @@ package struct TransactionDraft {
     private struct Origin {
         /// Nil once this transaction has created or deleted the znode, which determines its children.
         var children: ChildSet?
-        let modifiedZxid: Int64?
+        /// Nil unless the view has supplied the znode.
+        let viewed: (mzxid: Int64, pzxid: Int64, children: ChildSet)?
         var isDataOverwritten = false
         /// The index in `listings`.
         var listing: Int?
@@ -80,20 +81,37 @@ package struct TransactionDraft {
         checks.stats = exchange(&commit.stats, with: viewedStats.map { recorded.stats[$0] })
         for (path, stat) in checks.stats {
             guard let index = own.index(of: path) else { continue }
-            let condition = commit.reads[index].condition
-            // Where possible, the znode's `checkRead` covers the direct read, so that the commit hardly grows.
-            var isCovered = (stat == nil) == (condition.presence == .absent)
-            if let stat, stat.mzxid != -1 {
-                isCovered = origins[index].modifiedZxid == stat.mzxid
-                if isCovered, condition.content == .unread {
-                    commit.reads[index].condition.content = .modified(stat.mzxid)
-                }
-            } else if let stat, stat.pzxid != -1 {
-                isCovered = condition.children != nil
-            }
-            if !isCovered { commit.stats.append((path, stat)) }
+            if !cover(stat, by: &commit.reads[index].condition, origins[index]) { commit.stats.append((path, stat)) }
         }
         return (checks, commit)
+    }
+
+    /// Makes a condition validate the data and the children that a Stat stands for, which takes less space than the Stat.
+    /// Returns false for the read of an ACL, and for a read that differs from the view.
+    private func cover(_ stat: Stat?, by condition: inout ReadCondition, _ origin: Origin) -> Bool {
+        guard let stat else { return condition.presence == .absent }
+        guard let viewed = origin.viewed, stat.pzxid == viewed.pzxid, stat.mzxid == -1 || stat.mzxid == viewed.mzxid
+        else { return false }
+        if stat.mzxid != -1, condition.content == .unread { condition.content = .modified(stat.mzxid) }
+        condition.children = viewed.children
+        return true
+    }
+
+    /// The reads that a write to `path` could invalidate.
+    package func reads(around path: [UInt8]) -> CommitRequest {
+        let whole = request
+        var part = CommitRequest(ranges: whole.ranges)
+        for path in [path, Self.split(path).parent] {
+            if let index = own.index(of: path) { part.reads.append(whole.reads[index]) }
+            let hash = unsafe hash64(path.span.bytes)
+            var indexes: [Int] = []
+            _ = statIndexes.value(hash: hash) { index in
+                indexes.append(index)
+                return false
+            }
+            part.stats += indexes.sorted().map { whole.stats[$0] }
+        }
+        return part
     }
 
     // MARK: Reads
@@ -311,6 +329,7 @@ package struct TransactionDraft {
     private mutating func touch(_ path: [UInt8], wantsData: Bool = false) throws(ViewFailure) -> Int {
         if let index = own.index(of: path) { return index }
         var state = ZnodeState()
+        var viewed: (mzxid: Int64, pzxid: Int64, children: ChildSet)?
         if let index = predecessors.index(of: path) {
             state = predecessors.entries[index].state
             isSpeculative = true
@@ -318,8 +337,9 @@ package struct TransactionDraft {
             state = ZnodeState(
                 presence: znode.stat.ephemeralOwner == 0 ? .persistent : .ephemeral,
                 data: wantsData ? .some(znode.data) : .none, modifiedZxid: znode.stat.mzxid, children: znode.children)
+            viewed = (znode.stat.mzxid, znode.stat.pzxid, znode.children)
         }
-        origins.append(Origin(children: state.children, modifiedZxid: state.modifiedZxid))
+        origins.append(Origin(children: state.children, viewed: viewed))
         recorded.reads.append((path, ReadCondition(state.presence)))
         return own.append(path, state)
     }
