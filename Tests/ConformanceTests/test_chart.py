@@ -4,6 +4,7 @@ import json
 import pathlib
 import re
 import secrets
+import time
 
 import pytest
 
@@ -65,10 +66,8 @@ def test_objects_are_valid(plane, release):
     validate = "kubectl apply --dry-run=server --validate=strict --warnings-as-errors -o json -f -"
     items = json.loads(release.shell(f"helm template pinot {CHART} -f values.json | {validate}"))["items"]
     objects = {item["kind"]: item for item in items}
-    assert {"jute.maxbuffer=4194304", "aviary.holdUpgrades=false"} < set(
-        objects["ConfigMap"]["data"]["zoo.cfg"].split()
-    )
     (container,) = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    assert {"jute.maxbuffer=4194304", "aviary.holdUpgrades=false"} < set(container["env"][-1]["value"].split())
     assert container["image"].split(":")[1] in aviaryctl("--version").replace(",", "").split()
 
     monitor, rules = objects["ServiceMonitor"]["spec"], objects["PrometheusRule"]["spec"]
@@ -76,10 +75,10 @@ def test_objects_are_valid(plane, release):
     (scraped,) = (service for service in services if labels.items() <= service["metadata"]["labels"].items())
     (endpoint,) = monitor["endpoints"]
     assert endpoint["port"] in [port["name"] for port in scraped["spec"]["ports"]]
-    assert set(re.findall('job="(.*?)"', str(rules))) == {endpoint["relabelings"][0]["replacement"]}
+    assert set(re.findall(r'\bjob="(.*?)"', str(rules))) == {endpoint["relabelings"][0]["replacement"]}
     (release.folder / "rules.json").write_text(json.dumps(rules))
     count = (CHECKOUT / "Tools/monitoring/alerts.yml").read_text().count("- alert:")
-    assert f"{count} rules found" in release.shell("promtool check rules rules.json")
+    assert f"{count + 1} rules found" in release.shell("promtool check rules rules.json")
 
     for wrong in ("replicas=-1", "replicaCount=5", "backup.keep=0", "config.dataDir=/tmp"):
         assert re.search(r"(\w+)=", wrong)[1] in release.refusal(f"helm template a {CHART} --set {wrong}")
@@ -104,7 +103,14 @@ def test_life_cycle_under_load(release, report):
             load.check_progress()
         assert first <= set(nodes.pods.values()), "scaling restarts no pod"
 
-        release.helm("--set config.maxClientCnxns=100")
+        with release.logging("maxClientCnxns", 2):
+            release.helm("--set config.maxClientCnxns=many")
+        load.check_progress()
+        release.shell("helm rollback aviary")
+        release.settle(3)
+
+        with release.logging("the server is drained", 0, 1, 2):
+            release.helm("--set config.maxClientCnxns=100")
         release.settle(3)
         assert not first & set(nodes.pods.values())
         assert nodes.call("GET", "secrets/aviary")["data"] == secret
@@ -151,8 +157,22 @@ def test_stopping_pods_keep_the_quorum(release):
         release.wait(lambda: release.get(2, "/readyz") != "ok\n" and release.roles(), "two pods are the quorum")
         with release.logging("the quorum needs server 2", 1):
             nodes.call("DELETE", "pods/aviary-1")
+        held = nodes.pods["aviary-1"]
+        # A brief outage does not release it.
+        held.interface.route("add", nodes.pods["aviary-0"].interface)
+        release.wait(lambda: release.get(1, "/readyz") != "ok\n", "pod 1 has no quorum")
+        time.sleep(3)
+        held.interface.route("delete", nodes.pods["aviary-0"].interface)
         load.check_progress()
+        assert held.container.is_running
+
+        # Pods that are deleted together stop one at a time.
+        with release.logging("the quorum needs server 1", 0):
+            nodes.call("DELETE", "pods/aviary-0")
+        both = (held, nodes.pods["aviary-0"])
         nodes.partition()
+        release.wait(lambda: not any(pod.container.is_running for pod in both), "both have stopped")
+        assert any(nodes.pods.get(pod.name, pod) is not pod and nodes.pods[pod.name].container for pod in both)
         release.settle(3)
 
         release.shell("kubectl scale statefulset/aviary --replicas=1")
@@ -160,6 +180,7 @@ def test_stopping_pods_keep_the_quorum(release):
         load.verify()
     release.crash(0, losing_volumes=True)
     release.check_no_bootstrap(0)
+    assert "data-aviary-1 may hold" in release.refusal("kubectl exec aviary-0 -- aviary-pod restore")
 
 
 def test_empty_pods_bootstrap_no_second_cluster(release):
@@ -184,25 +205,31 @@ def test_empty_pods_bootstrap_no_second_cluster(release):
     nodes.partition("aviary-2")
     release.crash(0, 1, losing_volumes=True)
     release.check_no_bootstrap(0, 1)
-    release.shell("kubectl exec aviary-2 -- aviaryctl snapshot /data/aviary --allow-stale --to - > survivor")
-    assert "/writes/4" in aviaryctl("snapshot", "dump", release.folder / "survivor")
+    release.shell("kubectl exec aviary-2 -- tar -cSC /data aviary | tar -x --one-top-level=survivor")
+    aviaryctl("recover-quorum", "survivor/aviary", "--to", "survivor.snapshot", cwd=release.folder)
+    assert "/writes/4" in aviaryctl("snapshot", "dump", release.folder / "survivor.snapshot")
     release.crash(2, losing_volumes=True)
     nodes.partition()
     release.check_no_bootstrap(0, 1, 2)
-    release.refusal("echo no backup | kubectl exec -i aviary-0 -- aviary-pod restore")
+    assert "snapshot" in release.refusal(
+        "head -c 200 survivor.snapshot | kubectl exec -i aviary-0 -- aviary-pod restore"
+    )
 
     assert "delete the ConfigMap aviary-bootstrapped and this pod" in nodes.pods["aviary-0"].log.read_text()
     release.shell("kubectl delete configmap/aviary-bootstrapped pod/aviary-0")
     release.settle(3)
 
+    # Kubernetes deletes a namespace's pods before its StatefulSets.
+    release.shell(f"kubectl delete namespace {nodes.namespace} --wait=false; kubectl delete pods --all")
+
 
 def test_manual_from_install_to_restored_backup(release):
     blocks = re.findall(r"<!-- tested on Kubernetes -->\n```sh\n(.*?)```", MANUAL.read_text(), re.S)
-    install, backup, download, erase, restore = blocks
-    release.shell("IMAGE=aviary\n" + install + backup + download)
+    install, backup, download, verify, erase, restore = blocks
+    release.shell("IMAGE=aviary\n" + install + backup + download + verify)
     release.shell("kubectl exec aviary-0 -- aviaryctl set /greeting mistake")
     assert "second cluster" in release.refusal(restore)
-    assert release.shell(erase + restore).split()[-1] == "hello"
+    assert "hello" in release.shell(erase + restore).split()
     release.settle(3)
 
     release.shell("helm uninstall aviary")
@@ -233,6 +260,8 @@ def test_tls(release):
     release.helm("--set replicas=1,tlsSecret=tls,existingSecret=own,backup.enabled=true,backup.keep=1")
     release.settle(1)
     assert "billing" in release.shell("kubectl exec aviary-0 -- aviaryctl user list /tmp/users")
+    assert "tlsSecret cannot" in release.refusal(f"helm upgrade aviary {CHART} --reuse-values --set tlsSecret=")
+    release.shell(f"kubectl exec aviary-0 -- aviaryctl ls --server aviary.{domain}:2281 --tls /tmp/tls")
     assert "refused" in release.get(0, "/", port=2181)
     files = {"ca": "ca.crt", "certfile": "tls.crt", "keyfile": "tls.key"}
     with Load(release, use_ssl=True, **{key: str(folder / name) for key, name in files.items()}) as load:

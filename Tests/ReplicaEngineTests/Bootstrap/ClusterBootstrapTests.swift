@@ -24,13 +24,13 @@ struct ClusterBootstrapTests {
 
     private func make(
         _ replica: UInt8, voters: [UInt8] = [1, 2, 3], observers: [UInt8] = [], base: RestoredBase? = nil,
-        founding: BootstrapRecord? = nil, isInitializing: Bool = false
+        founding: BootstrapRecord? = nil, isInitializing: Bool = false, isJoining: Bool = false
     ) throws -> ClusterBootstrap {
         let configured = try #require(
             ConfiguredMembers(voters: voters.map(Self.number), observers: observers.map(Self.number)))
         return ClusterBootstrap(
             own: Self.identity(replica), configured: configured, base: base, founding: founding, drawn: Self.drawn,
-            isInitializing: isInitializing)
+            isInitializing: isInitializing, isJoining: isJoining)
     }
 
     private func facts(
@@ -74,6 +74,15 @@ struct ClusterBootstrapTests {
         formation.recordIsDurable(into: &effects)
         #expect(formation.founding == record)
         #expect(effects == [2, 3, 4, 5].map { .send(facts([1, 2, 3], record), to: Self.number($0)) })
+    }
+
+    @Test("a joining replica creates no record, and adopts one of other voters without a vote")
+    func joiningOnly() throws {
+        var formation = try make(1, voters: [1, 2], isJoining: true)
+        #expect(meet(&formation, Self.identity(2), facts([1, 2])) == [])
+        #expect(formation.missingVoters.isEmpty)
+        let record = try Self.record([Self.identity(1, 9), Self.identity(2), Self.identity(3)])
+        #expect(meet(&formation, Self.identity(2), facts([1, 2, 3], record)) == [.mustBeReadmitted(record)])
     }
 
     @Test("a standalone server keeps its cluster ID, and is the sole voter until the others get votes")

@@ -3,4 +3,4 @@ name: aviary
 description: A ZooKeeper-compatible coordination store
 version: 0.4.0
 appVersion: "0.4"
-kubeVersion: ">=1.28.0-0"
+kubeVersion: ">=1.31.0-0"

@@ -1,6 +1,6 @@
 # The manual's page "Kubernetes" explains these values.
 
-# The number of voters. 0 stops all pods and keeps the voters.
+# The number of voters, normally 3 or 5. 0 stops all pods and keeps the voters.
 replicas: 3
 
 image:
@@ -60,6 +60,7 @@ monitoring:
 backup:
   enabled: false
   schedule: "17 * * * *"
+  suspend: false
   keep: 48
   size: 10Gi
   className: ""

@@ -62,7 +62,11 @@ class ControlPlane(contextlib.ExitStack):
         shared = [f"--kubeconfig={self.kubeconfig('default')}", "--leader-elect=false", "--secure-port=0"]
         self.launch("kube-scheduler", *shared)
         self.launch(
-            "kube-controller-manager", *shared, f"--controllers={CONTROLLERS}", "--flex-volume-plugin-dir=plugins"
+            "kube-controller-manager",
+            *shared,
+            f"--root-ca-file={self.certificate}",
+            f"--controllers={CONTROLLERS}",
+            "--flex-volume-plugin-dir=plugins",
         )
         for name, zone in ZONES.items():
             labels = {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone}

@@ -98,16 +98,18 @@ class Nodes(contextlib.ExitStack):
         for service in self.call("GET", "services")["items"]:
             name, address = service["metadata"]["name"], service["spec"]["clusterIP"]
             domain = f"{name}.{self.namespace}.svc.cluster.local"
-            ready = [
+            endpoints = [
                 (endpoint, part["ports"])
                 for part in slices
                 if part["metadata"]["labels"]["kubernetes.io/service-name"] == name
                 for endpoint in part["endpoints"] or []
-                if endpoint["conditions"]["ready"]
             ]
+            ready = [each for each in endpoints if each[0]["conditions"]["ready"]]
             if address == "None":
                 records |= {f"{endpoint['hostname']}.{domain}": endpoint["addresses"][0] for endpoint, _ in ready}
                 continue
+            # Like kube-proxy, fall back to terminating pods.
+            ready = ready or [each for each in endpoints if each[0]["conditions"]["serving"]]
             records[domain], (port,) = address, service["spec"]["ports"]
             if address not in self.proxies:
                 self.proxies[address] = self.enter_context(serving(ServiceProxy((address, port["port"]))))

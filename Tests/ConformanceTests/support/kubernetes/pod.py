@@ -14,6 +14,8 @@ import time
 from .container import Container, mount
 from .pod_network import Interface
 
+WRONG_CONFIGURATION = 78
+
 
 def http_get(address, port, path, seconds=10):
     """The status and the body; 0 and the error without a response."""
@@ -69,10 +71,11 @@ class Pod:
                 (self.node.folder / f"{self.name}.exec").unlink(missing_ok=True)
                 self.container.kill()
             code = self.container.process.returncode
-            assert code == 0 or self.gone.is_set() or "livenessProbe" not in self.spec, f"{self.name} exited: {code}"
+            assert code in (0, WRONG_CONFIGURATION) or self.gone.is_set() or "lifecycle" not in self.spec, self.name
             if self.manifest["spec"]["restartPolicy"] == "Never":
                 break
             self.report("Running", is_ready=False)
+            self.gone.wait(1 if code else 0)
         self.report("Failed" if code else "Succeeded", is_ready=False)
         while not self.gone.wait(0.1):
             if self.is_deleted:
@@ -92,6 +95,7 @@ class Pod:
                 command = self.spec["lifecycle"]["preStop"]["exec"]["command"] if "lifecycle" in self.spec else ["true"]
                 hook = subprocess.Popen(self.container.wrapper + command, stdin=subprocess.DEVNULL)
             if hook and hook.poll() is not None and not is_signalled:
+                assert hook.returncode <= 0, f"the hook of {self.name} failed"
                 self.container.signal(signal.SIGTERM)
                 is_signalled = True
 
@@ -131,14 +135,13 @@ class Pod:
     def files(self, kind, source):
         if kind == "secret":
             data = self.node.call("GET", f"secrets/{source['secretName']}")["data"]
-            return {name: base64.b64decode(text) for name, text in data.items()}
-        if kind == "configMap":
-            data = self.node.call("GET", f"configmaps/{source['name']}")["data"]
-            return {name: text.encode() for name, text in data.items()}
+            items = source.get("items") or [{"key": key, "path": key} for key in data]
+            return {item["path"]: base64.b64decode(data[item["key"]]) for item in items}
         if kind == "projected":
             request = {"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": self.name}}}
             path = f"serviceaccounts/{self.manifest['spec']['serviceAccountName']}/token"
             token = self.node.call("POST", path, request)["status"]["token"]
-            return {"token": token.encode()} | self.files("configMap", {"name": "kube-root-ca.crt"})
+            authority = self.node.call("GET", "configmaps/kube-root-ca.crt")["data"]["ca.crt"]
+            return {"token": token.encode(), "ca.crt": authority.encode()}
         assert kind in ("emptyDir", "persistentVolumeClaim"), kind
         return {}

@@ -1,6 +1,8 @@
 {{- define "aviary.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) (contains .Chart.Name .Release.Name) }}
-{{- if gt (len $name) 45 }}{{ fail (printf "the name %s has more than 45 characters; shorten the release name" $name) }}{{ end }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,44}$" $name) }}
+{{- fail (printf "the name %s must start with a letter, and have no dot and at most 45 characters; rename the release" $name) }}
+{{- end }}
 {{- $name }}
 {{- end }}
 
@@ -43,16 +45,31 @@ imagePullSecrets:
 volumes:
   - name: tmp
     emptyDir: {medium: Memory, sizeLimit: 16Mi}
-  - name: secret
-    secret:
-      secretName: {{ .Values.existingSecret | default (include "aviary.name" .) | quote }}
-      defaultMode: 0440
-  {{- with .Values.tlsSecret }}
-  - name: tls
-    secret:
-      secretName: {{ quote . }}
-      defaultMode: 0440
-  {{- end }}
+  - name: scratch
+    emptyDir: {}
+{{- end }}
+
+{{/* Takes the root context, and the items of the Secret to mount; none for all. */}}
+{{- define "aviary.secretVolumes" -}}
+{{- $root := first . -}}
+- name: secret
+  secret:
+    secretName: {{ $root.Values.existingSecret | default (include "aviary.name" $root) | quote }}
+    defaultMode: 0440
+    items: {{ toJson (last .) }}
+{{- with $root.Values.tlsSecret }}
+- name: tls
+  secret:
+    secretName: {{ quote . }}
+    defaultMode: 0440
+{{- end }}
+{{- end }}
+
+{{- define "aviary.secretMounts" -}}
+- {name: secret, mountPath: /secret, readOnly: true}
+{{- if .Values.tlsSecret }}
+- {name: tls, mountPath: /tls, readOnly: true}
+{{- end }}
 {{- end }}
 
 {{/* What all containers share. It ends with the list of mounts, which the caller continues. */}}
@@ -67,10 +84,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 volumeMounts:
   - {name: tmp, mountPath: /tmp}
-  - {name: secret, mountPath: /secret, readOnly: true}
-  {{- if .Values.tlsSecret }}
-  - {name: tls, mountPath: /tls, readOnly: true}
-  {{- end }}
+  - {name: scratch, mountPath: /scratch}
 {{- end }}
 
 {{- define "aviary.claim" -}}
@@ -98,7 +112,7 @@ resources:
 {{- $fixed = merge $fixed (dict "aviary.tlsDirectory" "/tmp/tls" "secureClientPort" 2281 "sslQuorum" true) }}
 {{- end }}
 {{- range $key, $_ := .Values.config }}
-{{- if or (hasKey $fixed $key) (hasPrefix "server." $key) (has $key (list "clientPort" "dataLogDir" "admin.forceHttps" "sessionRequireClientSASLAuth")) }}
+{{- if or (hasKey $fixed $key) (hasPrefix "server." $key) (has $key (list "clientPort" "dataLogDir" "admin.serverAddress" "admin.forceHttps" "sessionRequireClientSASLAuth")) }}
 {{- fail (printf "config.%s cannot be set, because the chart depends on its value; remove it" $key) }}
 {{- end }}
 {{- end }}

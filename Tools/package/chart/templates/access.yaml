@@ -15,6 +15,18 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ $name }}-bootstrapped]
     verbs: [create, patch]
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: [{{ range until 9 }}{{ $name }}-{{ . }}, {{ end }}]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames: [{{ range until 9 }}data-{{ $name }}-{{ . }}, {{ end }}]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: [{{ quote .Release.Namespace }}]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

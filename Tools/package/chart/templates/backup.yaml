@@ -16,6 +16,7 @@ kind: CronJob
 {{ include "aviary.metadata" (list . "-backup") }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
+  suspend: {{ .Values.backup.suspend }}
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
@@ -29,6 +30,7 @@ spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           {{- include "aviary.pod" . | nindent 10 }}
+            {{- include "aviary.secretVolumes" (list . (list (dict "key" "admin-password" "path" "admin-password"))) | nindent 12 }}
             - name: backup
               persistentVolumeClaim: {claimName: {{ quote $claim }}}
           containers:
@@ -40,6 +42,7 @@ spec:
                 - {name: AVIARY_CLIENT_PORT, value: {{ include "aviary.clientPort" . | quote }}}
                 - {name: AVIARY_BACKUP_COUNT, value: {{ quote .Values.backup.keep }}}
               {{- include "aviary.container" . | nindent 14 }}
+                {{- include "aviary.secretMounts" . | nindent 16 }}
                 - {name: backup, mountPath: /backup}
 {{- end }}
 {{- if .Values.backup.reader }}
@@ -56,6 +59,8 @@ spec:
   containers:
     - name: reader
       command: [sleep, infinity]
+      env:
+        - {name: TMPDIR, value: /scratch}
       {{- include "aviary.container" . | nindent 6 }}
         - {name: backup, mountPath: /backup, readOnly: true}
 {{- end }}

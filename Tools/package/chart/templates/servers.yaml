@@ -14,8 +14,7 @@ spec:
     metadata:
       labels:
         {{- include "aviary.selector" . | nindent 8 }}
-      annotations:
-        {{- merge (dict "checksum/config" (include "aviary.config" . | sha256sum)) .Values.podAnnotations | toYaml | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
     spec:
       serviceAccountName: {{ $name }}
       # A pod normally stops within seconds, but keeps voting for as long as the quorum needs it.
@@ -44,8 +43,7 @@ spec:
             matchLabels:
               {{- include "aviary.selector" . | nindent 14 }}
       {{- include "aviary.pod" . | nindent 6 }}
-        - name: config
-          configMap: {name: {{ $name }}}
+        {{- include "aviary.secretVolumes" (list . list) | nindent 8 }}
       containers:
         - name: aviary
           command: [aviary-pod, serve]
@@ -58,6 +56,11 @@ spec:
             - {name: AVIARY_NAMESPACE, value: {{ quote .Release.Namespace }}}
             - {name: AVIARY_DOMAIN, value: {{ $name }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}}
             - {name: AVIARY_CLIENT_PORT, value: {{ include "aviary.clientPort" . | quote }}}
+            - {name: TMPDIR, value: /scratch}
+            # A ConfigMap would also hand a mistake to the pods that a rollout has not reached.
+            - name: AVIARY_CONFIG
+              value: |
+                {{- include "aviary.config" . | trim | replace "$" "$$" | nindent 16 }}
           ports:
             - {name: client, containerPort: {{ include "aviary.clientPort" . }}}
             - {name: peer, containerPort: 2888}
@@ -84,7 +87,7 @@ spec:
               exec:
                 command: [aviary-pod, pre-stop]
           {{- include "aviary.container" . | nindent 10 }}
-            - {name: config, mountPath: /conf, readOnly: true}
+            {{- include "aviary.secretMounts" . | nindent 12 }}
             - {name: data, mountPath: /data}
   volumeClaimTemplates:
     - apiVersion: v1
@@ -98,6 +101,7 @@ kind: PodDisruptionBudget
 {{ include "aviary.metadata" (list . "") }}
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "aviary.selector" . | nindent 6 }}

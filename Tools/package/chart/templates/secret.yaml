@@ -1,11 +1,4 @@
-apiVersion: v1
-kind: ConfigMap
-{{ include "aviary.metadata" (list . "") }}
-data:
-  zoo.cfg: |
-    {{- include "aviary.config" . | trim | nindent 4 }}
 {{- if not .Values.existingSecret }}
----
 apiVersion: v1
 kind: Secret
 {{ include "aviary.metadata" (list . "") }}
