@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 
 from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json
@@ -37,17 +38,19 @@ def test_a_standalone_server_holds_until_it_is_finalized(server):
     assert versions(server) == [6, 0, 0]
 
 
-def test_new_trees_start_at_the_newest_version(server, tmp_path):
+def test_new_trees_start_at_the_newest_version_even_if_a_member_is_absent(server, tmp_path):
     server.settings |= HOLD
     with Cluster(tmp_path, 3, settings=HOLD) as cluster:
-        servers = [server.start(), *cluster.start()]
+        cluster[1].options = ["--initialize"]
+        servers = [server.start(), *cluster.start(cluster[1], cluster[2]).running]
         wait_until(lambda: all(versions(one) == [6, 0, 0] for one in servers), 30, "version 6 is active")
 
 
 def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tmp_path):
     aviaryctl("snapshot", hold_at_version_5(server).data, "--to", tmp_path / "backup")
     release = aviaryctl("--version").split()[1]
-    with Cluster(tmp_path, 3, observers=1, settings=HOLD) as cluster:
+    with Cluster(tmp_path, 3, observers=1) as cluster:
+        cluster[4].settings |= HOLD
         for replica in cluster:
             aviaryctl("restore", tmp_path / "backup", replica.data)
             replica.settings |= {"admin.enableServer": "true", "admin.serverPort": free_port()}
@@ -58,13 +61,14 @@ def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tm
         def wait_for(*members):
             def seen():
                 status = aviaryctl_json("cluster", "status", follower.data, status=(0, 69))
-                assert (status["command_version"], status["upgrade_held"], status["rollback_possible"]) == (5, True, True)
+                assert (status["command_version"], status["rollback_possible"]) == (5, True)
                 return [(one["release"], one["health"], one["lag_slots"]) for one in status["servers"]]
 
             wait_until(lambda: seen() == list(members), 30, f"the members are {members}", pause=0.2)
 
         current = (release, "current", 0)
         wait_for(current, current, current, current)
+        assert versions(follower) == [5, 1, 1]
         assert f'member_release_info{{server="4",release="{release}"}} 1' in http(port, "/metrics")
         assert json.loads(http(port, "/commands/mntr"))["release"] == release
         cluster[4].kill()
@@ -72,8 +76,12 @@ def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tm
         row = re.search('<tr class="away"><td>4</td>.*', http(port, "/"))[0]
         assert f"127.0.0.1:{cluster[4].peer_port}" in row and "unreachable" in row and f"<td>{release}</td>" in row
         assert "4 is unreachable" in aviaryctl("cluster", "finalize", follower.data, status=1)
+        # The only holder returns without its data.
+        shutil.rmtree(cluster[4].data)
         cluster.start(cluster[4])
         wait_for(current, current, current, current)
         aviaryctl("cluster", "finalize", follower.data)
         wait_until(lambda: all(versions(replica) == [6, 0, 0] for replica in cluster), 30, "version 6 is active")
-        assert "rollback to the previous release is not possible" in aviaryctl("cluster", "status", follower.data)
+        assert "rollback to the previous release is not possible" in aviaryctl(
+            "cluster", "status", follower.data, status=(0, 69)
+        )

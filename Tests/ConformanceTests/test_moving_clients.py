@@ -3,7 +3,6 @@
 import contextlib
 import time
 
-import pytest
 from kazoo.client import KazooState
 
 from support.clients import kazoo
@@ -18,6 +17,13 @@ RETRY = {"max_tries": -1, "delay": 0.05, "max_delay": 0.3}
 
 def servers(replica) -> list[dict]:
     return aviaryctl_json("cluster", "status", replica.data, status=(0, 69))["servers"]
+
+
+def refuses_sessions(replica) -> bool:
+    with Wire(replica.port) as wire, contextlib.suppress(Closed):
+        wire.connect()
+        return False
+    return True
 
 
 def test_clients_move_with_their_sessions(tmp_path):
@@ -43,8 +49,7 @@ def test_clients_move_with_their_sessions(tmp_path):
         assert aviaryctl_json("cluster", "drain", one.data, "--rate", 2) == {"draining": True, "clients": 0}
         assert time.monotonic() - start > 1.4, "the moves were not paced"
         wait_until(lambda: "zk_not_ready_reason\tdraining" in one.word(b"mntr"), 30, "server 1 is not ready")
-        with Wire(one.port) as wire, pytest.raises(Closed):
-            wire.connect()
+        wait_until(lambda: refuses_sessions(one), 30, "server 1 refuses sessions")
         aviaryctl("cluster", "drain", "--server", one.hosts, *login, "--cancel")
 
         # One client knows no other server, and the other is ClickHouse, which cannot resume a session.

@@ -16,6 +16,10 @@ def reload(server, settings: dict) -> list[str]:
     return aviaryctl_json("reload", server.data)["changed"]
 
 
+def peers_away(server) -> int:
+    return aviaryctl("cluster", "status", server.data, status=(0, 69)).count(" away ")
+
+
 def test_limits_change_for_open_connections(server):
     with open_session(server.start()) as wire:
         wire.create("/large", bytes(100_000))
@@ -45,6 +49,10 @@ def test_the_peer_secret_changes_while_clients_write(tmp_path):
     secret, accepted = "aviary.peerSecretFile", "aviary.acceptedPeerSecretFile"
     with Cluster(tmp_path, 3, observers=1, settings={secret: old}) as cluster:
         one, two, three, forgotten = cluster.start()
+        one.settings[secret] = new
+        one.command()
+        assert "would cut this server off" in aviaryctl("reload", one.data, status=1)
+        one.settings[secret] = old
         with open_session(one) as wire:
             for step in ({accepted: new}, {secret: new, accepted: old}, {accepted: None}):
                 for replica in (three, two, one):
@@ -61,6 +69,7 @@ def test_the_peer_secret_changes_while_clients_write(tmp_path):
 
             wait_until(lambda: health() == ["current"] * 3 + ["away"], 30, "the old secret is refused", pause=0.2)
             forgotten.wait_for_output("the shared secrets differ", seconds=30)
+            wait_until(lambda: peers_away(forgotten) == 3, 30, "all links are closed", pause=0.2)
             reload(forgotten, {secret: new})
             wait_until(lambda: health() == ["current"] * 4, 30, "all servers are connected", pause=0.2)
         del one.settings[secret]

@@ -12,9 +12,8 @@ from support.wire import Wire
 from test_busy_clients import ADMINISTER, own_the_root
 
 NO_AUTH = -102
-COMMANDS = (
-    "status cluster jobs compact scrub snapshot finalize drain rebalance reload change-cluster discard-torn-writes move-lead"
-).split()
+COMMANDS = ["status", "cluster", "jobs", "compact", "scrub", "snapshot", "finalize", "drain", "rebalance", "reload"]
+COMMANDS += ["change-cluster", "discard-torn-writes", "move-lead"]
 
 
 def admin_connection(server, login=None) -> Wire:
@@ -52,16 +51,20 @@ def test_only_a_superuser_is_served(server, tmp_path):
     superuser(tmp_path, server)
     server.settings |= {"audit.enable": "true", "aviary.rootOwnersAdminister": "true"}
     owner = own_the_root(server.start(), tmp_path)
-    assert "only a superuser" in aviaryctl("snapshot", "-s", server.hosts, *owner, "--to", tmp_path / "backup", status=1)
+    assert "only a superuser" in aviaryctl(
+        "snapshot", "-s", server.hosts, *owner, "--to", tmp_path / "backup", status=1
+    )
     for login in (None, b"owner:secret", b"super:guess"):
         with admin_connection(server, login) as wire:
-            assert {administer(wire, f"command {command}").error for command in COMMANDS * 2} == {NO_AUTH}
+            assert {administer(wire, f"command {command}").error for command in COMMANDS} == {NO_AUTH}
     with admin_connection(server, b"ops:a long password") as ops, admin_connection(server, b"owner:secret") as other:
-        assert {reply.error for reply in (ops.get("/"), ops.children("/"), ops.create("/n"), ops.sync("/"))} == {NO_AUTH}
+        assert {reply.error for reply in (ops.get("/"), ops.children("/"), ops.create("/n"), ops.sync("/"))} == {
+            NO_AUTH
+        }
         assert b"cannot name a path" in administer(ops, "command snapshot", f"path {tmp_path}/backup").rest
         assert administer(ops, "command snapshot", "stream yes").rest == b"\0\0\0\x19aviary-control 1\ncall 1\n\n"
         assert administer(other, "command result", "call 1").rest == (
-            b"\0\0\0\x44aviary-control 1\nfailure this connection has no such call\nlost yes\n\n\0\0\0\0"
+            b"\0\0\0\x4eaviary-control 1\nfailure the call is unknown, or has stalled for ten minutes\n\n\0\0\0\0"
         )
 
         def chunk():
@@ -70,9 +73,12 @@ def test_only_a_superuser_is_served(server, tmp_path):
             return reader.buffer()
 
         assert wait_until(chunk, 60, "the snapshot") == max((server.data / "snapshots").iterdir()).read_bytes()
+        for _ in range(1000):
+            assert administer(other, "command scrub").error == NO_AUTH
     assert not (tmp_path / "backup").exists()
     assert server.stop() == 0
     assert len(re.findall("command=compact .*result=refused", server.output)) == 3
+    assert server.output.count("result=refused") < 500
     assert re.search("command=snapshot .*result=refused user=user:ops", server.output)
 
 
@@ -98,10 +104,14 @@ def test_cluster_commands_work_even_without_a_quorum(tmp_path):
         aviaryctl("cluster", "remove", *first, 4)
         cluster[1].wait_for_output("admin request .*leaving 4.*result=success user=user:ops")
         wait_until(lambda: cluster[4].figure("ready") == 0, 30, "server 4 knows that it is removed")
-        assert "reported by server 1" in aviaryctl("cluster", "status", "-s", cluster.hosts(cluster[4], cluster[1]), *login)
+        assert "reported by server 1" in aviaryctl(
+            "cluster", "status", "-s", cluster.hosts(cluster[4], cluster[1]), *login
+        )
         cluster[2].kill()
         cluster[3].kill()
-        wait_until(lambda: aviaryctl_json("cluster", "status", *first, status=(0, 69))["outage"], 30, "the outage", pause=0.5)
+        wait_until(
+            lambda: aviaryctl_json("cluster", "status", *first, status=(0, 69))["outage"], 30, "the outage", pause=0.5
+        )
         aviaryctl("snapshot", *first, "--allow-stale", "--to", tmp_path / "backup")
         aviaryctl("cluster", "status", "-s", cluster[2].hosts, *login, "--timeout", 0.2, status=69)
         cluster.check_no_crash()

@@ -3,6 +3,7 @@
 import contextlib
 import pathlib
 import re
+import shutil
 import threading
 import time
 
@@ -174,7 +175,8 @@ def rewrite_all_files(server):
 
 def test_a_held_upgrade_is_rolled_back_under_load_then_repeated_and_finalized(cluster, former, tmp_path, report):
     def releases():
-        return [server["release"] for server in aviaryctl_json("cluster", "status", cluster[1].data)["servers"]]
+        status = aviaryctl_json("cluster", "status", cluster[1].data, status=(0, 69))
+        return [server["release"] for server in status["servers"]]
 
     for replica in cluster:
         replica.settings |= HOLD | {"snapCount": 500, "aviary.feedRetentionMinutes": 60}
@@ -218,3 +220,19 @@ def test_a_held_standalone_server_rolls_back_with_ttl_znodes_and_runs_after_a_cr
         assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
         assert client.exists("/lasting") and not client.exists("/held")
     assert not re.search("corrupt|unreadable", server.output)
+
+
+def test_a_directory_that_was_created_under_the_hold_rolls_back(cluster, former):
+    create_ttls(cluster[1], {"/lasting": 3600})
+    for replica in cluster:
+        replica.settings |= HOLD
+        restart_as(replica, None)
+    cluster[3].kill()
+    shutil.rmtree(cluster[3].data)
+    rewrite_all_files(cluster.start(cluster[3])[3])
+    for replica in cluster:
+        restart_as(replica, former)
+    cluster[1].kill()
+    with kazoo(cluster[3]) as client:
+        assert client.set("/lasting", b"").version == 1
+    assert not any(re.search("corrupt|unreadable", replica.output) for replica in cluster)

@@ -179,11 +179,12 @@ struct UpgradeTests {
                 for number in [1, 2, 3] as [UInt8] { try programs.exchange(number, for: binary) }
                 programs.check(inForce: version - 1)
             }
+            cluster.pass(milliseconds: 1_500)
             let engines = cluster.replicas.compactMap(\.engine)
-            #expect(engines.allSatisfy { $0.isUpgradeHeld && $0.isRollbackPossible })
+            #expect(engines.allSatisfy { $0.isUpgradeHeld && $0.isRollbackPossible == true })
             engines.first { $0.mode == .follower }?.requestFinalize()
             cluster.wait("the activation") { engines.allSatisfy { $0.commandVersion == version } }
-            #expect(!engines.contains { $0.isUpgradeHeld || $0.isRollbackPossible })
+            #expect(!engines.contains { $0.isUpgradeHeld || $0.isRollbackPossible != false })
         }
     }
 

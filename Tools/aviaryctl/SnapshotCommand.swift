@@ -137,7 +137,9 @@ struct CreateSnapshot: AsyncParsableCommand {
     }
 
     private func readStatus(_ link: ServerLink) async throws -> ControlMessage {
-        try await link.send(ControlMessage(("command", "status")))
+        let status = try await link.send(ControlMessage(("command", "status")))
+        guard status["failure"] == nil else { throw Refusal(response: status) }
+        return status
     }
 
     /// Returns the server's status once it has every write that the cluster acknowledged before this call.

@@ -356,6 +356,7 @@ extension WireGateway: ClientGateway {
     }
 
     package func sessionExpired(_ event: SessionEvent) {
+        if event.attachment.replica == engine.options.replica { sessions.mover.sessionExpired(event.session) }
         log.expired(event, server: serverID(of: event.attachment.replica), at: now)
     }
 

@@ -153,7 +153,8 @@ package final class PeerTransport {
 
     /// Sets the secret with which this replica dials, and a second one that it accepts.
     ///
-    /// The connections that have proved neither are closed one at a time, so that a quorum stays connected.
+    /// The connections that have proved neither are closed one at a time. One that a quorum needs waits for the
+    /// missing voters.
     package func setSecrets(_ secret: [UInt8], accepted: [UInt8]?) {
         guard secret != self.secret || accepted != acceptedSecret else { return }
         (self.secret, acceptedSecret) = (secret, accepted)
@@ -164,9 +165,13 @@ package final class PeerTransport {
     }
 
     private func endNextWithOldSecret() {
-        let old = open.first { $0.phase == .established && ![nil, secret, acceptedSecret].contains($0.secret) }
-        guard let old else { return }
-        old.end(.dropped("the peer secret has changed"))
+        let old = open.filter { $0.phase == .established && ![nil, secret, acceptedSecret].contains($0.secret) }
+        guard !old.isEmpty else { return }
+        let voters = delegate?.memberships.last?.membership.voters ?? []
+        let count = voters.count { $0 == ownReplica || isConnected(to: $0) }
+        let hasSpareVoter = count == voters.count || count - 1 > voters.count / 2
+        let next = old.first { hasSpareVoter || !voters.contains($0.facts?.identity.replica ?? ReplicaID.none) }
+        next?.end(.dropped("the peer secret has changed"))
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(500)) { self.endNextWithOldSecret() }
     }
 

@@ -98,7 +98,7 @@ package final class ZooKeeperServer {
             admissionControl.passTime(self)
             closeRoot()
             disconnectClientsIfRemoved()
-            remote.forgetClosed()
+            remote.forgetClosed(at: now)
             engine.watchHealth()
             writeNotices()
         }
@@ -179,7 +179,7 @@ package final class ZooKeeperServer {
         admissionControl.stop()
         sockets.stop()
         listings.stop()
-        remote.forgetClosed()
+        remote.forgetClosed(at: now)
         gateway.stop()
         writeNotices()
     }

@@ -55,7 +55,7 @@ struct AdminTarget: ParsableArguments {
         } catch let error as AviaryError where error.code == .notAuthorized {
             reason = """
                 not authorized: only a superuser or the administrator of aviary.closedRoot may do this; use --login \
-                or --tls, or give the data directory on the server's machine
+                or --tls, or give the data directory on the server's machine. A server without a quorum accepts only a superuser
                 """
         }
         throw ExitCode(1).printing("\(server.servers): \(shown(reason.utf8))")

@@ -38,7 +38,9 @@ struct ClusterView {
     private func number(_ name: String) -> JSONValue {
         UInt64(answer[name] ?? "").map(JSONValue.number) ?? JSONValue.none
     }
-    private func flag(_ name: String) -> JSONValue { answer[name].map { .flag($0 == "1") } ?? JSONValue.none }
+    private func flag(_ name: String) -> JSONValue {
+        UInt8(answer[name] ?? "").map { .flag($0 == 1) } ?? JSONValue.none
+    }
 
     /// The reporting server's health conditions. Servers up to release 0.3 send none.
     private var conditions: [(name: String, severity: String, since: String, cause: String, remedy: String)] {
@@ -72,7 +74,7 @@ struct ClusterView {
         }
         if let active = answer["command_version"] {
             let held = answer["upgrade_held"] == "1" ? ", held until aviaryctl cluster finalize" : ""
-            let rollback = answer["rollback_possible"] == "1" ? "possible" : "not possible"
+            let rollback = ["1": "possible", "0": "not possible"][answer["rollback_possible"] ?? ""] ?? "unknown"
             lines.append("command version \(active)\(held); rollback to the previous release is \(rollback)")
         }
         lines += answer.values("policy")

@@ -23,7 +23,7 @@ struct FinalizeCommand: AsyncParsableCommand {
 
     func run() async throws {
         let link = try await target.connect(anyOfList: true)
-        let plan = try await link.ask(ControlMessage(("command", "finalize")))
+        let plan = try await link.ask(ControlMessage(("command", "finalize")), waiting: 3)
         let (before, newest) = (UInt64(plan["active"] ?? "") ?? 0, UInt64(plan["newest"] ?? "") ?? 0)
         var active = before
         if before < newest {
@@ -32,7 +32,8 @@ struct FinalizeCommand: AsyncParsableCommand {
         }
         if before < newest, !dryRun {
             if !yes, isatty(STDIN_FILENO) == 1 { try confirm() }
-            let answer = try await link.ask(ControlMessage(("command", "finalize"), ("version", "\(newest)")))
+            let answer = try await link.ask(
+                ControlMessage(("command", "finalize"), ("version", "\(newest)")), waiting: 3)
             active = UInt64(answer["active"] ?? "") ?? 0
             guard active >= newest else {
                 throw ExitCode(1).printing("nothing was changed: the server's release has changed; repeat the command")

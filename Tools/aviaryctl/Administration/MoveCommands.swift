@@ -13,7 +13,8 @@ struct MoveOptions: ParsableArguments {
         \(ServerTarget.discussion)
         """
     static let stayReason =
-        "they reach no other server, have a session timeout below 4 s, or are ClickHouse; see aviaryctl session list"
+        "they reach no other server, exceed a connection limit, have a session timeout below 4 s, or are ClickHouse; "
+        + "see aviaryctl session list"
 
     @OptionGroup var target: ServerTarget
     @Option(help: "The most clients that a server moves per second.") var rate: UInt32 = 50
@@ -42,7 +43,8 @@ struct DrainCommand: AsyncParsableCommand {
 
     func run() async throws {
         let link = try await move.target.connect()
-        var state = try await link.ask(ControlMessage(("command", "drain"), ("rate", "\(cancel ? 0 : move.rate)")))
+        var state = try await link.ask(
+            ControlMessage(("command", "drain"), ("rate", "\(cancel ? 0 : move.rate)")), waiting: 3)
         func count(_ name: String) -> UInt64 { UInt64(state[name] ?? "") ?? 0 }
         var told = ContinuousClock.now
         let deadline = told + .seconds(move.wait)
@@ -58,6 +60,10 @@ struct DrainCommand: AsyncParsableCommand {
         if json { print(jsonObject([("draining", .flag(isDraining)), ("clients", .number(count("clients")))])) }
         if !cancel {
             guard isDraining else { throw ExitCode(1).printing("the drain was cancelled, or the server has restarted") }
+            guard count("expired") == 0 else {
+                throw ExitCode(1).printing(
+                    "the sessions of \(count("expired")) moved clients have expired; see the server log")
+            }
             guard count("pending") == 0 else {
                 throw ExitCode.unavailable.printing(
                     "\(count("pending")) clients have not moved yet; the drain continues while another server accepts clients"
@@ -94,6 +100,7 @@ struct RebalanceCommand: AsyncParsableCommand {
         let link = try await move.target.connect(anyOfList: true)
         let deadline = ContinuousClock.now + .seconds(move.wait)
         var (total, leastExcess, stalledSeconds, evenSeconds) = (0, Int.max, 0, 0)
+        var servers: [String] = []
         while true {
             let view = try await ClusterView(link)
             let counts = view.clientCounts
@@ -101,6 +108,9 @@ struct RebalanceCommand: AsyncParsableCommand {
                 let reason =
                     view.outage ?? "no server of release 0.4 or later accepts clients; see aviaryctl cluster status"
                 throw ExitCode.unavailable.printing("cannot rebalance: \(shown(reason.utf8))")
+            }
+            if exchange(&servers, with: counts.map(\.server)) != servers {
+                (total, leastExcess, evenSeconds) = (0, .max, 0)
             }
             // Clients that are between two servers must not lower the mean.
             total = max(total, counts.reduce(0) { $0 + $1.count })

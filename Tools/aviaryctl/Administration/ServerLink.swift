@@ -64,13 +64,13 @@ enum ServerLink: Sendable {
 
     /// Sends a request. A failure is printed and converted to an exit code.
     ///
-    /// - Parameter seconds: how long to repeat a request that is refused only because servers are catching up.
+    /// - Parameter seconds: how long to repeat a request that is refused for a reason that may pass.
     func ask(_ request: ControlMessage, waiting seconds: UInt32 = 0) async throws -> ControlMessage {
         let deadline = ContinuousClock.now + .seconds(seconds)
         do {
             var (answer, retryCount) = (try await send(request), 0)
             while answer["retry"] != nil, ContinuousClock.now < deadline {
-                if retryCount % 10 == 0 {
+                if retryCount % 10 == 0, answer["retry"] == "catching-up" {
                     printError("waiting: the new voters are catching up; nothing has been changed yet")
                 }
                 retryCount += 1
@@ -98,10 +98,8 @@ enum ServerLink: Sendable {
                 if !chunk.isEmpty { try consume(chunk) }
                 byteCount += UInt64(chunk.count)
                 guard let call = response["call"] else {
-                    if response["lost"] == nil, response.bodyByteCount ?? byteCount == byteCount { return response }
-                    throw ExitCode.unavailable.printing(
-                        "\(address): the connection was lost, and the command may continue; check the server, and repeat it"
-                    )
+                    return response.bodyByteCount ?? byteCount == byteCount
+                        ? response : .failure("the response is truncated")
                 }
                 request = ControlMessage(("command", "result"), ("call", call))
                 pauseMilliseconds = chunk.isEmpty ? min(2 * pauseMilliseconds + 1, 100) : 0
@@ -124,7 +122,10 @@ enum ServerLink: Sendable {
                 "\(address): the server does not support this command remotely; it needs Aviary 0.4 or later")
         } catch let error as AviaryError {
             try Task.checkCancellation()
-            guard error.code == .notAuthorized else { throw ExitCode.reporting(error) }
+            guard error.code == .notAuthorized else {
+                throw ExitCode.unavailable.printing(
+                    "\(address): \(error.message); the command may continue, so check the server before you repeat it")
+            }
             throw ExitCode(1).printing(
                 "\(address): not authorized: only a superuser may do this; use --login or --tls, or give the data "
                     + "directory on the server's machine")

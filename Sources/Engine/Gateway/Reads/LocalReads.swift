@@ -15,6 +15,8 @@ final class LocalReads {
     var views = ConnectionViews()
     /// The client has read ClickHouse Keeper's feature flags or API version.
     @safe @exclusivity(unchecked) private(set) var isOfKeeperClient = false
+    /// Whether the client has asked for Keeper's features, even in vain.
+    private(set) var neverResumes = false
     /// The approximate number of znodes that lists have visited since the connection last took input.
     @safe @exclusivity(unchecked) var visitedCount = 0
 
@@ -220,6 +222,7 @@ final class LocalReads {
             return Array("\(gateway.settings.keeperFrameByteCountMax)".utf8)
         }
         let isOfVersion = path.equals(KeeperFeatures.versionPath)
+        if isOfVersion || path.equals(KeeperFeatures.path) { neverResumes = true }
         guard isOfVersion || path.equals(KeeperFeatures.path), engine.begins(version: CommandVersion.second)
         else {
             return nil

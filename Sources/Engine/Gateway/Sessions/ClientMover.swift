@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import ReplicaEngine
+internal import ZnodeTree
 internal import ZooKeeperWire
 
 /// Moves clients to other servers at a bounded rate. The protocol has no redirect, so the server closes a connection
@@ -20,7 +21,11 @@ package final class ClientMover {
 
     private let engine: ReplicaEngine
     /// Clients per second; nil unless the server is draining.
-    package var drainRate: Int? { didSet { moves = [:] } }
+    package var drainRate: Int? { didSet { (moves, expiredCount) = ([:], 0) } }
+    /// The addresses whose clients must stay.
+    package var pinnedAddresses: Set<[UInt8]> = []
+    /// The sessions that have expired here after a move, since the drain began.
+    package private(set) var expiredCount = 0
     private var rebalancing: (keptCount: Int, rate: Int, until: Int64)?
     private var moves: [SessionID: Move] = [:]
     /// Tenths of a move that earlier steps have not used.
@@ -32,6 +37,8 @@ package final class ClientMover {
     private static let timeoutMillisecondsMin: UInt32 = 4_000
     /// The minimum time between two moves of one client.
     private static let restNanoseconds: Int64 = 1_000_000_000
+    /// How long the moves of a client that has left still count. Another server may send it back.
+    private static let memoryNanoseconds: Int64 = 60_000_000_000
     private static let rebalancingNanoseconds: Int64 = 3_000_000_000
 
     init(_ engine: ReplicaEngine) { self.engine = engine }
@@ -45,13 +52,20 @@ package final class ClientMover {
 
     /// The clients that a drain has yet to move, or that have left but not arrived on another server.
     package func pendingCount(of gateway: WireGateway) -> Int {
-        let travelling = moves.count { id, move in
-            guard let session = engine.read({ $0.session(id) }) else { return false }
-            return session.replica == engine.options.replica
-                && gateway.connections[session.attachment]?.phase != .served
-                && gateway.now - move.at < Int64(session.timeoutMilliseconds) * 1_000_000
+        let travelling = moves.keys.count { id in
+            attachment(of: id).map { gateway.connections[$0]?.phase != .served } ?? false
         }
         return travelling + gateway.connections.all.count(where: canMove)
+    }
+
+    func sessionExpired(_ session: SessionID) { if moves.removeValue(forKey: session) != nil { expiredCount += 1 } }
+
+    /// Nil if the session has ended, or has arrived on another server.
+    private func attachment(of id: SessionID) -> AttachmentID? {
+        guard let session = engine.read({ $0.session(id) }), session.replica == engine.options.replica else {
+            return nil
+        }
+        return session.attachment
     }
 
     /// Whether to serve a connect request.
@@ -67,6 +81,7 @@ package final class ClientMover {
         if now >= rebalancing?.until ?? .max { rebalancing = nil }
         guard let rate = drainRate ?? rebalancing?.rate else { return moves = [:] }
         guard engine.hasOtherServerForClients, engine.mode != .electing, gateway.sessions.refusal == nil else { return }
+        moves = moves.filter { now - $0.value.at < Self.memoryNanoseconds || attachment(of: $0.key) != nil }
         let keptCount = drainRate == nil ? rebalancing?.keptCount ?? 0 : 0
         var count = min((credit + rate) / 10, clientCount(of: gateway) - keptCount)
         credit = (credit + rate) % 10
@@ -87,7 +102,8 @@ package final class ClientMover {
 
     /// ClickHouse never resumes a session.
     private func canMove(_ connection: Connection) -> Bool {
-        isClient(connection) && !connection.reads.isOfKeeperClient
+        isClient(connection) && !connection.reads.isOfKeeperClient && !connection.reads.neverResumes
+            && !pinnedAddresses.contains(connection.address.bytes)
             && connection.timeoutMilliseconds >= Self.timeoutMillisecondsMin
             && moves[connection.session]?.count ?? 0 < Self.moveCountMax
     }

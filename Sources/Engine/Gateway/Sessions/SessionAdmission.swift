@@ -70,7 +70,11 @@ package final class SessionAdmission {
         }
         gateway.statistics.connectRequests += 1
         guard connection.admitSession() else { return }
-        guard request.protocolVersion != ConnectRequest.adminProtocolVersion else { return connectAdmin(connection) }
+        if request.protocolVersion == ConnectRequest.adminProtocolVersion {
+            // A client that reconnects would repeat its command, perhaps on another server behind the same address.
+            guard request.session == .none else { return connection.cutOff("an admin connection cannot be resumed") }
+            return connectAdmin(connection)
+        }
         guard mover.admits(request.session, at: gateway.now) else {
             return redirect(connection, "this server is moving its clients to other servers")
         }

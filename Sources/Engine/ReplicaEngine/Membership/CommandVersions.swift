@@ -10,7 +10,8 @@ internal import ZnodeTree
 /// - A leader proposes a higher version only while every member is connected and has reported that it supports that
 ///   version. A standalone server does so only when a request needs it.
 /// - While any member holds upgrades, a leader proposes a higher version only within a second of a request to finalize.
-/// - As an exception, the first proposal of a tree that starts without ACL checks does not wait for absent members.
+/// - As an exception, the first proposal of a tree that starts without ACL checks, or with a hold, does not wait for
+///   absent members.
 /// - A replica never applies or accepts commands of a version that it does not support. It stops instead.
 /// - The directory's identity file records the required version before the log holds any command of that version.
 final class CommandVersions {
@@ -29,8 +30,8 @@ final class CommandVersions {
     @safe @exclusivity(unchecked) private(set) var wanted: UInt16
     /// Why the last write of the identity file failed; nil if it succeeded.
     private(set) var identityFailure: EngineError?
-    /// Whether this process began with a tree that no earlier release has served.
-    private let startedNew: Bool
+    /// The zxid of a tree that no release has served.
+    private let unservedZxid: Zxid
     /// Until then, this leader ignores holds. The request expires, so that a failed one cannot take effect much later.
     private var finalizingEnd = Tick(rawValue: 0)
 
@@ -45,10 +46,9 @@ final class CommandVersions {
         (self.options, self.diagnostics, self.faults, self.directory) = (options, diagnostics, faults, directory)
         (self.links, self.consensus, self.slots, self.cluster) = (links, consensus, slots, cluster)
         self.time = time
-        // An import leaves a tree at slot 1.
-        startedNew =
-            cluster.isClustered
-            ? options.isFirstStart || slots.applied == .none : options.isFirstStart && slots.applied.rawValue <= 1
+        // An import leaves a tree at slot 1. A standalone server also has a first start after a repair.
+        let isFounding = options.isFirstStart && (cluster.isClustered || slots.applied.rawValue <= 1)
+        unservedZxid = isFounding ? slots.appliedZxid : Zxid(rawValue: 0)
         active = tree.withLock { $0.commandVersion }
         // An existing tree may hold quota znodes from before quota usage was tracked. Tracking needs version 2.
         wanted = tree.withLock { (try? $0.hasQuotas()) == true } ? CommandVersion.second : 1
@@ -61,17 +61,21 @@ final class CommandVersions {
         var common = options.commandVersionMax
         guard common > active else { return active }
         guard cluster.isClustered else {
-            if isFinalizing || options.holdsUpgrades && isNew { return common }
+            if isFinalizing || startsHeld { return common }
             return max(min(needsVersionToSkipACLs ? CommandVersion.fifth : wanted, available), active)
         }
-        if holds, !isFinalizing { return active }
+        // A new tree has no release to return to.
+        let ignoresHolds = isFinalizing || isNew
+        if holds, !ignoresHolds { return active }
         for scheduled in consensus.state.memberships {
             for member in scheduled.membership.members where member.identity.replica != cluster.own {
                 let replica = member.identity.replica
                 // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.
-                if consensus.isProposing, startsWithoutACLChecks, links.versions[replica] == nil { continue }
+                if consensus.isProposing, startsWithoutACLChecks || startsHeld, links.versions[replica] == nil {
+                    continue
+                }
                 common = min(common, links.commandVersion(of: replica))
-                if !isFinalizing, mayHold(replica) { return active }
+                if !ignoresHolds, mayHold(replica) { return active }
             }
         }
         return max(common, active)
@@ -85,12 +89,12 @@ final class CommandVersions {
 
     // MARK: Holding an upgrade
 
-    /// Whether this replica holds upgrades. A new tree has no release to return to.
-    var holds: Bool { options.holdsUpgrades && !isNew }
+    /// Whether this replica holds upgrades.
+    var holds: Bool { options.holdsUpgrades }
 
     /// Whether a member holds back a version that this binary supports.
     var isHeld: Bool {
-        active < options.commandVersionMax
+        active < options.commandVersionMax && !isNew
             && (holds || cluster.otherMembers.contains { links.versions[$0]?.profile?.holdsUpgrades == true })
     }
 
@@ -102,17 +106,20 @@ final class CommandVersions {
     }
 
     /// Whether the leader must cause a proposal, because an activation must not wait for a client's write.
-    var needsProposal: Bool { (isFinalizing || options.holdsUpgrades && isNew) && next() > active }
+    var needsProposal: Bool { (isFinalizing || startsHeld) && next() > active }
 
     private var isFinalizing: Bool { time.now < finalizingEnd }
 
-    /// A tree that has followed ZooKeeper starts at version 2 if it has quotas.
-    private var isNew: Bool { startedNew && active <= CommandVersion.second }
+    /// Only a leader can rely on this. A tree that has followed ZooKeeper starts at version 2 if it has quotas.
+    private var isNew: Bool {
+        active <= CommandVersion.second && slots.appliedZxid == unservedZxid && slots.applied >= slots.chosen
+    }
+
+    /// Whether the next proposal decides the version at which a new tree is held.
+    private var startsHeld: Bool { options.holdsUpgrades && isNew }
 
     private func mayHold(_ replica: ReplicaID) -> Bool {
-        // Only the first proposals of a new tree need not wait for the peer's answer.
-        if links.awaitsProfile(of: replica) { return !isNew || slots.applied.rawValue > 1 }
-        return links.versions[replica]?.profile?.holdsUpgrades == true
+        links.awaitsProfile(of: replica) || links.versions[replica]?.profile?.holdsUpgrades == true
     }
 
     // MARK: Formats
@@ -192,10 +199,16 @@ extension ReplicaEngine {
     /// See `CommandVersions.available`.
     package var availableCommandVersion: UInt16 { versions.available }
 
-    package var isUpgradeHeld: Bool { versions.isHeld }
+    package var isUpgradeHeld: Bool { knowsActiveVersion && versions.isHeld }
 
-    /// Whether a binary without the newest command version can still open this replica's directory.
-    package var isRollbackPossible: Bool { max(commandVersion, identity.commandVersion) < options.commandVersionMax }
+    /// Whether a binary without the newest command version can still replace this one; nil if that is not known yet.
+    package var isRollbackPossible: Bool? {
+        guard max(commandVersion, identity.commandVersion) < options.commandVersionMax else { return false }
+        return knowsActiveVersion ? true : nil
+    }
+
+    /// False until this process has caught up with a leader once.
+    private var knowsActiveVersion: Bool { !isClustered || reports.freshTick != nil }
 
     /// Why the newest command version cannot be activated now; nil if it can.
     package var finalizeRefusal: String? {

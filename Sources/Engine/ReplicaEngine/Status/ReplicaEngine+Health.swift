@@ -64,8 +64,7 @@ extension ReplicaEngine {
             condition.blocksReadiness = hasOtherServerForClients
             add(condition)
         }
-        // During an outage, this replica may not have applied the activation yet.
-        if outage == nil, versions.isHeld {
+        if isUpgradeHeld {
             add(
                 .upgradeHeld,
                 "aviary.holdUpgrades keeps command version \(commandVersion) active, so the features and safety fixes of "

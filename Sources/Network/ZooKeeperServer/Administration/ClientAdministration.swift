@@ -25,8 +25,6 @@ final class ClientAdministration {
     ///
     /// The root's ACL alone proves nothing, because any client can add itself to it while it is open or not checked.
     static func isAdministrator(_ identities: ClientIdentities, _ server: ZooKeeperServer) throws -> Bool {
-        // An admin connection can reach a server whose copy of the root's ACL is outdated, or not closed yet.
-        guard server.gateway.sessions.refusal == nil || server.isReadOnly else { return false }
         let security = server.configuration.security
         var candidates = identities
         if !security.rootOwnersAdminister {

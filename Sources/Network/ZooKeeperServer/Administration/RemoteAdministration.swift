@@ -14,8 +14,9 @@ import ZooKeeperWire
 final class RemoteAdministration {
     private final class Client {
         let connection: Connection
+        var lastRequestAt: Int64 = 0
         var calls: [String: Call] = [:]
-        /// Queries and refusals are recorded once per connection and command, because clients repeat them.
+        /// Queries are recorded once per connection and command, because clients repeat them.
         var recorded: Set<String> = []
 
         init(_ connection: Connection) { self.connection = connection }
@@ -30,37 +31,42 @@ final class RemoteAdministration {
 
     private var clients: [ObjectIdentifier: Client] = [:]
     private var callCount: UInt64 = 0
+    private var refusals = LogRateLimiter(countPerPeriod: 120)
 
     private static let callCountMax = 4
     private static let chunkByteCount = 512 << 10
+    private static let stallNanoseconds: Int64 = 600_000_000_000
 
-    /// Releases the results and files of closed connections. Their commands continue.
-    func forgetClosed() { clients = clients.filter { $0.value.connection.phase != .closed } }
+    /// Releases the results and files of closed and stalled connections. Their commands continue.
+    func forgetClosed(at now: Int64) {
+        clients = clients.filter { $1.connection.phase != .closed && now - $1.lastRequestAt < Self.stallNanoseconds }
+    }
 
     func answer(
         _ body: RawSpan, of connection: Connection, into bytes: ByteBuilder, _ server: ZooKeeperServer
     ) throws -> ErrorCode {
         let client = clients[ObjectIdentifier(connection)] ?? Client(connection)
         clients[ObjectIdentifier(connection)] = client
-        let request = Self.decode(body)
-        let command = request.flatMap { ControlCommand($0) }
-        let isSuper = connection.identities.proven.contains(.init("super", ""))
-        guard try isSuper || command == nil && ClientAdministration.isAdministrator(connection.identities, server)
-        else {
-            server.gateway.endings.note(
-                "admin request refused", "the client is no \(command == nil ? "administrator" : "superuser")",
-                client: connection.endpoint)
-            recordOnce(request ?? ControlMessage(), result: "refused", client, server)
-            return .noAuth
+        client.lastRequestAt = server.now
+        if !connection.identities.proven.contains(.init("super", "")) {
+            // An admin connection can reach a server whose copy of the root's ACL is outdated, or not closed yet.
+            let outage = server.isReadOnly ? nil : server.gateway.sessions.refusal
+            guard outage == nil, try ClientAdministration.isAdministrator(connection.identities, server) else {
+                return refuse(Self.decodeCommand(body), "the client is no administrator", client, server)
+            }
+            if let request = Self.decode(body), ControlCommand(request) != nil {
+                return refuse(request, "the client is no superuser", client, server)
+            }
         }
-        guard let request else { return .marshallingError }
-        if let command {
+        guard let request = Self.decode(body) else { return .marshallingError }
+        if let command = ControlCommand(request) {
             bytes.append(juteString: start(command, request, client, server).text)
         } else if request["command"] == "result" {
             let (message, chunk) = result(of: request["call"] ?? "", client)
             bytes.append(juteString: message.text)
             bytes.append(juteBuffer: chunk.span.bytes)
         } else {
+            recordOnce(request, result: "invoked", client, server)
             let caller = "\(ClientNames.of(connection).userList) at \(connection.endpoint)"
             bytes.append(juteString: server.administration.answer(request, from: caller, server).text)
         }
@@ -73,9 +79,29 @@ final class RemoteAdministration {
         return ControlMessage(String(decoding: [UInt8](copying: text), as: UTF8.self))
     }
 
+    /// Reads only the start of a request, because any client can send a long one.
+    private static func decodeCommand(_ body: RawSpan) -> ControlMessage {
+        let lines = [UInt8](copying: body.extracting(first: 64)).split(separator: UInt8(ascii: "\n"))
+        let name = lines.first { $0.starts(with: "command ".utf8) }?.dropFirst("command ".utf8.count) ?? []
+        return ControlMessage(("command", String(decoding: name, as: UTF8.self)))
+    }
+
+    /// Any client can cause this, so it must not be able to fill the audit log.
+    private func refuse(_ request: ControlMessage, _ reason: String, _ client: Client, _ server: ZooKeeperServer)
+        -> ErrorCode
+    {
+        server.gateway.endings.note("admin request refused", reason, client: client.connection.endpoint)
+        if !server.isAuditBehind, let suppressed = refusals.admit(at: server.now) {
+            AdminCaller(client.connection).record(request, result: "refused", suppressedCount: suppressed, server)
+        }
+        return .noAuth
+    }
+
     private func recordOnce(_ request: ControlMessage, result: String, _ client: Client, _ server: ZooKeeperServer) {
-        let key = "\(result) \(ControlCommand(request)?.rawValue ?? "")"
-        guard server.audit != nil, client.recorded.insert(key).inserted else { return }
+        if client.recorded.count > 64 { client.recorded = [] }
+        guard server.audit != nil, client.recorded.insert("\(result) \(request["command"] ?? "")").inserted else {
+            return
+        }
         AdminCaller(client.connection).record(request, result: result, server)
     }
 
@@ -119,7 +145,7 @@ final class RemoteAdministration {
     /// Returns `call` with any next chunk of the body, and finally the command's response.
     private func result(of number: String, _ client: Client) -> (ControlMessage, [UInt8]) {
         guard let call = client.calls[number] else {
-            return (ControlMessage(("failure", "this connection has no such call"), ("lost", "yes")), [])
+            return (.failure("the call is unknown, or has stalled for ten minutes"), [])
         }
         let pending = ControlMessage(("call", number))
         guard let response = call.response else { return (pending, []) }

@@ -9,21 +9,27 @@ struct RolloutRequests {
 
     private var engine: ReplicaEngine { server.engine }
 
+    /// A refusal that a pause of one second can cause, so that the client repeats the request.
+    private static func passingFailure(_ text: String) -> ControlMessage {
+        ControlMessage(("failure", text), ("retry", "soon"))
+    }
+
     func drain(_ request: ControlMessage) -> ControlMessage {
         let (gateway, mover) = (server.gateway, server.gateway.sessions.mover)
         gateway.noteTime()
         if let text = request["rate"] {
             guard let rate = UInt32(text) else { return .failure("the rate is invalid") }
             guard rate == 0 || engine.hasOtherServerForClients else {
-                return .failure(
+                return Self.passingFailure(
                     "cannot drain this server: no other server accepts clients; start one, or cancel its drain")
             }
+            server.pinClientsOverLimits()
             mover.drainRate = rate == 0 ? nil : Int(rate)
             gateway.asOneTurn { engine.announceProfile() }
         }
         return ControlMessage(
             ("draining", server.isDraining ? "yes" : "no"), ("clients", "\(server.clientCount)"),
-            ("pending", "\(mover.pendingCount(of: gateway))"))
+            ("pending", "\(mover.pendingCount(of: gateway))"), ("expired", "\(mover.expiredCount)"))
     }
 
     func rebalance(_ request: ControlMessage) -> ControlMessage {
@@ -41,7 +47,7 @@ struct RolloutRequests {
         let state = { ControlMessage(("active", "\(engine.commandVersion)"), ("newest", "\(newest)")) }
         guard engine.commandVersion < newest else { return loop.makeSucceededFuture(state()) }
         if let reason = engine.finalizeRefusal ?? server.outage?.description {
-            return loop.makeSucceededFuture(.failure("cannot finalize the upgrade: \(reason)"))
+            return loop.makeSucceededFuture(Self.passingFailure("cannot finalize the upgrade: \(reason)"))
         }
         guard request["version"] == "\(newest)" else { return loop.makeSucceededFuture(state()) }
         var sendAt = server.now
@@ -69,6 +75,16 @@ extension ZooKeeperServer: ClientHost {
     }
 
     package func rebalance(keptCount: Int, rate: Int) {
+        pinClientsOverLimits()
         gateway.sessions.mover.rebalance(keptCount: keptCount, rate: rate, at: now)
+    }
+
+    /// After a reload has lowered a connection limit, a moved client might not be admitted again.
+    func pinClientsOverLimits() {
+        let (isOverTotal, most) = (
+            sockets.count > configuration.connectionCountMax, configuration.connectionsPerAddressMax
+        )
+        let counts = Dictionary(connections.all.map { ($0.address.bytes, 1) }, uniquingKeysWith: +)
+        gateway.sessions.mover.pinnedAddresses = Set(counts.filter { isOverTotal || most > 0 && $1 > most }.keys)
     }
 }

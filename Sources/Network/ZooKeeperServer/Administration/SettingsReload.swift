@@ -57,6 +57,13 @@ final class SettingsReload {
         guard (new.secret == nil) == (secret == nil) else {
             throw LiveSettings.Invalid("aviary.peerSecretFile was added or removed; restart the server instead")
         }
+        if let old = secret, let new = new.secret, !server.engine.connectedReplicas.isEmpty,
+            old.bytes != new.bytes, new.bytes != old.acceptedBytes || old.bytes != new.acceptedBytes
+        {
+            throw LiveSettings.Invalid(
+                "the new peer secret would cut this server off; on all servers, first add it as "
+                    + "aviary.acceptedPeerSecretFile, then swap the two secrets, then remove the old one")
+        }
         var changed: [String] = []
         func adopt(_ name: String, _ key: WritableKeyPath<ServerConfiguration, some Equatable>) {
             guard server.configuration[keyPath: key] != new.server[keyPath: key] else { return }
@@ -69,6 +76,7 @@ final class SettingsReload {
         adopt("aviary.maxUnauthenticated", \.security.unauthenticatedCountMax)
         adopt("aviary.maxUnauthenticatedPerAddress", \.security.unauthenticatedPerAddressMax)
         server.gateway.setRateLimits(new.server.rateLimits)
+        server.pinClientsOverLimits()
         server.admissionControl.setLimits(new.server.security)
         if new.secret?.bytes != secret?.bytes { changed.append("aviary.peerSecretFile") }
         if new.secret?.acceptedBytes != secret?.acceptedBytes { changed.append("aviary.acceptedPeerSecretFile") }

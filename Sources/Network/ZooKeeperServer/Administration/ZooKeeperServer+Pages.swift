@@ -29,7 +29,7 @@ extension ZooKeeperServer {
             ("Store", Self.size(replica.storeByteCount)), ("Transaction log", Self.size(replica.logByteCount)),
             ("Uptime", Self.duration((now - startedAt) / 1_000_000_000)), ("Release", Release.version),
             ("Command version", "\(engine.commandVersion)\(engine.isUpgradeHeld ? ", held" : "")"),
-            ("Rollback", engine.isRollbackPossible ? "possible" : "not possible"),
+            ("Rollback", engine.isRollbackPossible.map { $0 ? "possible" : "not possible" } ?? "unknown"),
         ])
         addUsage(by: measure, to: &page)
         return page.html(title: title, refreshSeconds: 2)

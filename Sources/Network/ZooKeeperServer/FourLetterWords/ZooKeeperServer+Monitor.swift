@@ -88,7 +88,9 @@ extension ZooKeeperServer {
             .gauge("command_version", engine.commandVersion, "The active command version."),
             .gauge(
                 "command_version_max", engine.options.commandVersionMax, "The newest command version of this release."),
-            .flag("rollback_possible", engine.isRollbackPossible, "1 if the previous release can replace this server."),
+            .gauge(
+                "rollback_possible", engine.isRollbackPossible.map { $0 ? 1 : 0 } ?? -1,
+                "1 if the previous release can replace this server; -1 if unknown."),
             .flag("upgrade_held", engine.isUpgradeHeld, "1 while an upgrade waits for aviaryctl cluster finalize."),
         ]
     }
