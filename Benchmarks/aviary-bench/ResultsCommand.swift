@@ -47,7 +47,7 @@ struct ResultsCommand: ParsableCommand {
             ProgressReporter.step("section \(index + 1)/\(ResultsSection.allCases.count): \(section.heading)")
             return (section.heading, try section.measure(Experiment(recipes, settings, directory: directory)))
         }
-        let findings = sections.reduce(into: Findings()) { $0.add($1.1) }
+        var findings = sections.reduce(into: Findings()) { $0.add($1.1) }
         let machine = MachineDescription(directory: directory).lines + baselines.lines
         let minutes = Double(monotonicNanoseconds() - startedAt) / 60e9
         try target.write(
@@ -60,6 +60,7 @@ struct ResultsCommand: ParsableCommand {
                 \(settings.valueByteCount) bytes, except in the application workloads.
                 """, sections: sections)
         ProgressReporter.step("wrote \(page)")
+        findings.notes += baselines.lines
         try common.show("results", findings)
     }
 }

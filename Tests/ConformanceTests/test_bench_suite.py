@@ -138,6 +138,7 @@ def test_the_results_page_has_every_case_with_its_tree(tmp_path, servers, bounds
     page = (tmp_path / "results.md").read_text()
     assert page.count("\n## ") == 6 and r"Version: a\|\<b>" in page
     assert re.search(r"which took \d+\.\d minutes", page)
+    assert any(note.startswith("synced 4 KiB write") for note in findings["notes"])
     assert {figure["subject"] for figure in findings["figures"]} == set(findings["trees"])
     cases = {figure["subject"] for figure in findings["figures"] if figure["name"] == "rate"}
     assert len(cases) == 18

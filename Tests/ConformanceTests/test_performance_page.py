@@ -42,6 +42,10 @@ def test_the_headline_repeats_the_page() -> None:
     assert headline
     for title, own, other in headline:
         assert re.search(rf"\| {title} \| {own}/s .* \| {other}/s ", (CHECKOUT / PAGE).read_text()), title
+    rows = re.findall(r"^\| (?:List|Lock) .*", (CHECKOUT / "README.md").read_text(), re.MULTILINE)
+    assert rows and set(rows) <= set((CHECKOUT / PAGE).read_text().splitlines())
+    runs = json.loads((CHECKOUT / OUTPUTS[2]).read_text())
+    assert runs["results"]["label"] == runs["coordination"]["label"]
 
 
 def test_a_history_replaces_the_comparison_without_goals_or_notes(checkout: Path) -> None:
@@ -50,7 +54,7 @@ def test_a_history_replaces_the_comparison_without_goals_or_notes(checkout: Path
     findings = {
         "figures": [{"subject": case, "server": name, "name": "rate", "rounds": rounds[name]} for name in rounds],
         "goals": [{"name": "a secret goal"}],
-        "notes": ["zookeeper: version 3.8.0", "a secret note"],
+        "notes": ["zookeeper: version 3.8.0", "a secret note", "synced 4 KiB write, O_DSYNC: p50 142 us"],
         "warnings": ["noisy machine: repeat the run on an idle machine"],
         "trees": {case: "200 znodes, uniform, hot keys"},
     }
@@ -58,7 +62,7 @@ def test_a_history_replaces_the_comparison_without_goals_or_notes(checkout: Path
     (checkout / "history").write_text(json.dumps(run | {"findings": findings}) + "\n")
     generate(checkout, "history")
     page = " ".join((checkout / PAGE).read_text().split())
-    for text in ("writes | 3,000/s (n/a) | 1,500/s", "reads | n/a | n/a", "200 znodes", "5 rounds", "3.8.0"):
+    for text in ("writes | 3,000/s (n/a) | 1,500/s", "reads | n/a | n/a", "200 znodes", "5 rounds", "3.8.0", "142 µs"):
         assert text in page
     assert "secret" not in page and page.count("Other load disturbed") == 1
     assert "2.0×" in (checkout / OUTPUTS[1]).read_text()

@@ -74,7 +74,7 @@ def summary(record: Run) -> Run:
     words = [part for word in record["arguments"] for part in word.split("=", 1)]
     options = dict(zip(words, words[1:], strict=False))
     warnings = "\n".join(findings.get("warnings") or [])
-    sync = re.search(r"synced 4 KiB write.*?p50 (\S+ \w+)", "\n".join(record["machine"]))
+    sync = re.search(r"synced 4 KiB write.*?p50 (\S+ \w+)", "\n".join(findings["notes"]))
     return {
         "command": "results",
         "label": record.get("label") or "",
