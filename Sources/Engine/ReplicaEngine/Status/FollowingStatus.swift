@@ -1,5 +1,5 @@
 internal import Consensus
-package import CoreTypes
+internal import CoreTypes
 
 /// A leader's view of its followers.
 package struct FollowingStatus: Sendable, Equatable {

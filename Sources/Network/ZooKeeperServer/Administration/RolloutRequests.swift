@@ -1,7 +1,7 @@
 import ControlSocket
 import Gateway
 import NIOCore
-package import ReplicaEngine
+internal import ReplicaEngine
 
 /// Answers the commands that accompany a rolling restart: `drain`, `rebalance` and `finalize`.
 struct RolloutRequests {

@@ -1,3 +1,4 @@
+import ReplicaEngine
 import ControlSocket
 import Gateway
 import Logging
