@@ -52,7 +52,8 @@ def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tm
     with Cluster(tmp_path, 3, observers=1) as cluster:
         cluster[4].settings |= HOLD
         for replica in cluster:
-            aviaryctl("restore", tmp_path / "backup", replica.data)
+            if not replica.observes:
+                aviaryctl("restore", tmp_path / "backup", replica.data)
             replica.settings |= {"admin.enableServer": "true", "admin.serverPort": free_port()}
         follower = cluster.start().followers()[0]
         port = follower.settings["admin.serverPort"]
