@@ -42,6 +42,8 @@ public final class ZooKeeperClient: Sendable {
         package var readOnlyServers = ReadOnlyServers.ignore
         /// Whether to ask for an admin connection, which needs no quorum and allows only `administer`.
         package var isAdmin = false
+        /// How long a commit can wait for those of further closures. See `CallQueue`.
+        package var commitHoldMilliseconds: Int64 = 10
 
         /// Creates the default options.
         public init() {}

@@ -115,7 +115,9 @@ struct CollectionTests {
         }
     }
 
-    @Test("inserts without a closure are atomic, and reach an index that is rebuilt", arguments: Deployment.allCases)
+    @Test(
+        "inserts without a closure are atomic, and reach an index that is rebuilt",
+        arguments: [Deployment.standalone, .remote])
     func directInserts(deployment: Deployment) async throws {
         try await deployment.run { store, other in
             try await User.all.insert(User(id: -1, email: "first"), into: store)

@@ -7,6 +7,14 @@ import Testing
 struct TransactionMistakeTests {
     private static let both = [Deployment.standalone, .remote]
 
+    private static func withSmallRequests(_ body: (ZooKeeperClient, MetadataStore) async throws -> Void) async throws {
+        try await Deployment.withStore(changing: { $0.clientPort = 0 }) { store in
+            var options = ZooKeeperClient.Options()
+            options.requestByteCountMax = 400
+            try await body(ZooKeeperClient.connect("127.0.0.1:\(store.clientPort ?? 0)", options: options), store)
+        }
+    }
+
     @Test("increments that read directly lose no update", arguments: Deployment.allCases)
     func directReads(deployment: Deployment) async throws {
         try await deployment.run { store, _ in
@@ -52,15 +60,25 @@ struct TransactionMistakeTests {
         }
     }
 
-    @Test("direct reads beyond the size of a commit are validated, and ignore unrelated writes", arguments: both)
-    func manyDirectReads(deployment: Deployment) async throws {
-        let (count, prefix) = deployment == .remote ? (1_100, String(repeating: "x", count: 1_000)) : (65_537, "")
-        try await deployment.run { store, other in
+    @Test("a closure can read more znodes directly than a multi has operations")
+    func manyDirectReads() async throws {
+        try await Deployment.withStore { store in
+            try await store.write(.concurrent) { transaction in
+                try await transaction.create("/done")
+                for number in 0...65_536 { _ = try store.exists("/\(number)") }
+            }
+            #expect(try store.exists("/done") != nil)
+        }
+    }
+
+    @Test("direct reads beyond the size of a commit are validated, and ignore unrelated writes")
+    func largeDirectReads() async throws {
+        try await Self.withSmallRequests { store, other in
             try await store.put("/n", "0")
             let attempts = Count()
             try await store.write(TransactionOptions(retryLimit: 1)) { transaction in
                 attempts.add()
-                for number in 0..<count { _ = try await store.exists("/\(100_000 + number)\(prefix)") }
+                for number in 0..<30 { _ = try await store.exists("/\(number)") }
                 try await transaction.put("/copy", store.get("/n").data)
                 try await elsewhere { try await other.put(attempts.value == 1 ? "/n" : "/unrelated", "1") }
             }
@@ -70,10 +88,7 @@ struct TransactionMistakeTests {
 
     @Test("direct reads beyond the size of a commit do not conflict forever")
     func busyDirectReads() async throws {
-        try await Deployment.withStore(changing: { $0.clientPort = 0 }) { store in
-            var options = ZooKeeperClient.Options()
-            options.requestByteCountMax = 400
-            let client = try await ZooKeeperClient.connect("127.0.0.1:\(store.clientPort ?? 0)", options: options)
+        try await Self.withSmallRequests { client, store in
             try await store.create("/0")
             await expectError(.conflict, saying: "direct reads") {
                 try await client.write { _ in

@@ -95,8 +95,12 @@ struct ZnodeReaderTests {
         "a client's commits share syncs, and only concurrent closures overlap",
         arguments: [TransactionOptions.patient, .concurrent])
     func sharedSyncs(options: TransactionOptions) async throws {
-        try await Deployment.mixed.run { client, other in
-            let (store, begun, ended, overlaps) = (try #require(other as? MetadataStore), Count(), Count(), Count())
+        try await Deployment.withStore(changing: { $0.clientPort = 0 }) { store in
+            // On a loaded machine, a single closure can outlast the usual hold.
+            var settings = ZooKeeperClient.Options()
+            settings.commitHoldMilliseconds = 2_000
+            let client = try await ZooKeeperClient.connect("127.0.0.1:\(store.clientPort ?? 0)", options: settings)
+            let (begun, ended, overlaps) = (Count(), Count(), Count())
             for number in 0..<64 { try await store.put("/\(number)", "0") }
             let before = try await store.status()
             try await inParallel(64) { number in

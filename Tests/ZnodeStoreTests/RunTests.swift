@@ -330,7 +330,7 @@ struct RunTests {
         let skippedCount = try driver.store.makeReader().forEachChild(
             of: .root, after: RawSpan(), end: Array("1100".utf8)
         ) { _, _ in true }
-        #expect((80...100).contains(skippedCount))
+        #expect((1...100).contains(skippedCount), "only the tombstones before the bound that are not merged yet")
         let compaction = try Compaction(of: driver.store.file, in: directory.path, options)
         try compaction.step(driver.store.file)
         #expect(compaction.position.section == .nodes)

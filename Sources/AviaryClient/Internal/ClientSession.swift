@@ -72,7 +72,6 @@ final class ClientSession: @unchecked Sendable {
     private static let waitingCountMax = 65_536
     private static let sentCountMax = 4
     private static let closeMilliseconds: Int64 = 1_000
-    private static let holdMilliseconds: Int64 = 10
     private static let waitMax = Duration.seconds(365 * 86_400)
 
     init(
@@ -108,9 +107,9 @@ final class ClientSession: @unchecked Sendable {
     }
 
     /// Like `post`, but later requests may overtake this one for a short time. See `CallQueue`.
-    func hold(_ call: ClientCall) {
+    func hold(_ call: ClientCall, milliseconds: Int64) {
         guard submissions.hold(call) else { return }
-        loop.scheduleTask(in: .milliseconds(Self.holdMilliseconds)) { [number = call.number] in
+        loop.scheduleTask(in: .milliseconds(milliseconds)) { [number = call.number] in
             self.takeSubmissions { $0.number == number }
         }
     }
@@ -252,7 +251,7 @@ final class ClientSession: @unchecked Sendable {
         let limit = servers.attemptMilliseconds(sessionTimeout: timeoutMilliseconds)
         attemptDeadline = .now() + .milliseconds(limit)
         ClientBootstrap(group: loop)
-            .channelOption(ChannelOptions.socketOption(.tcp_nodelay), value: 1)
+            .channelOption(ChannelOptions.tcpOption(.tcp_nodelay), value: 1)
             .connectTimeout(.milliseconds(min(limit, Self.connectMillisecondsMax)))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {

@@ -53,8 +53,10 @@ final class RemoteAttempt: AttemptBackend {
             let call = ClientCall(
                 number: number, operation: .multi, body: bytes, isRead: isReadOnly, completion: completion)
             guard let turn else { return session.post(call, releasingHeld: true) }
-            let isHeld = turn.hasSuccessor
-            let mark = client.views.mark { isHeld ? session.hold(call) : session.post(call, releasingHeld: true) }
+            let (isHeld, limit) = (turn.hasSuccessor, client.options.commitHoldMilliseconds)
+            let mark = client.views.mark {
+                isHeld ? session.hold(call, milliseconds: limit) : session.post(call, releasingHeld: true)
+            }
             client.pipeline.marks.append(mark)
             client.pipeline.predictions.append(&transaction.draft)
             turn.end()
