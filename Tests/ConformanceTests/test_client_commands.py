@@ -1,6 +1,7 @@
 """aviaryctl as a client of a server that runs: of aviaryd, and of ZooKeeper."""
 
 import json
+import os
 import subprocess
 
 import pytest
@@ -15,6 +16,11 @@ REFUSED, NO_SUCH_ZNODE, UNAVAILABLE = 1, 66, 69
 def server(server_kind, tmp_path):
     with server_kind(tmp_path / "server") as own:
         yield own.start()
+
+
+def test_a_client_needs_no_privileges(server):
+    wrapper = ["setpriv", "--bounding-set=-all,+dac_override", "--"] if os.geteuid() == 0 else []
+    assert "zookeeper" in aviaryctl("ls", "--server", server.hosts, wrapper=wrapper)
 
 
 def test_znodes_are_made_changed_and_deleted(server):
