@@ -54,7 +54,7 @@ struct UpgradeTests {
         }
 
         /// Reconnects a replica to its peers, in both directions.
-        private func connect(_ replica: TestReplica) {
+        func connect(_ replica: TestReplica) {
             for other in cluster.replicas where other !== replica {
                 for (one, peer) in [(replica, other), (other, replica)] {
                     let refusal = one.engine?.peerConnected(
@@ -115,6 +115,7 @@ struct UpgradeTests {
         let cluster = programs.cluster
         let leader = try #require(cluster.leader)
         let away = try #require(cluster.replicas.first { $0 !== leader })
+        cluster.settle()
         cluster.isolated = [away.identity.replica]
         InstallationTests.write(500, by: leader, in: cluster)
         // This replica has missed the activation.
@@ -194,6 +195,7 @@ struct UpgradeTests {
         let cluster = programs.cluster
         programs.write("before")
         for number in [1, 2] as [UInt8] { try programs.exchange(number, for: 6) }
+        cluster.pass(milliseconds: 100)
         #expect(cluster[1].engine?.finalizeRefusal?.contains("server 3 runs another release") == true)
         programs.holders = [3]
         cluster.loses = { sender, _, body in sender.rawValue == 3 && body.first == 86 }
@@ -209,9 +211,7 @@ struct UpgradeTests {
         for replica in cluster.replicas { replica.engine?.peerDisconnected(away.identity.replica) }
         programs.write("without")
         programs.check(inForce: released)
-        for replica in cluster.replicas {
-            replica.engine?.peerConnected(away.identity.replica, commandVersion: next)
-        }
+        programs.connect(away)
         programs.write("with")
         programs.check(inForce: next)
         for replica in cluster.replicas {
