@@ -1,8 +1,8 @@
-import ReplicaEngine
 import ControlSocket
 import Gateway
 import Logging
 import NIOCore
+import ReplicaEngine
 
 /// A configuration that was read again while the server runs.
 package struct LiveSettings: Sendable {
