@@ -20,7 +20,7 @@ def test_servers_survive_a_null_routed_peer(tmp_path):
             route = ["ip", "route", "add", "blackhole", peer.address]
             subprocess.run(network.wrapper(server.number) + route, check=True)
             time.sleep(0.5)
-        wait_until(lambda: "Invalid argument" in leader.output or not leader.is_running, 60, "the connection ends")
+        wait_until(lambda: "Connection timed out" in leader.output or not leader.is_running, 60, "the connection ends")
         assert leader.is_running, leader.output
         with kazoo(leader) as client:
             client.retry(client.ensure_path, "/written")

@@ -125,18 +125,17 @@ extension PeerTransport {
 
     /// Sets the TCP options of a peer connection.
     ///
-    /// Keep-alive probes and a limit on unacknowledged data let the kernel detect a dead machine or network. A small
+    /// Keep-alive probes and a limit on unacknowledged data reveal a dead machine or network. A small
     /// limit on unsent data keeps urgent messages from waiting behind megabytes in the kernel's buffer.
     private static func setOptions(of channel: any Channel, _ limits: PeerTransportOptions) throws {
         try DirectWrite.install(in: channel)
         guard let options = channel.syncOptions else { return }
         try options.setOption(.socketOption(.so_keepalive), value: 1)
         #if os(Linux)
-        // TCP_KEEPIDLE and TCP_KEEPINTVL in seconds, TCP_KEEPCNT, TCP_USER_TIMEOUT in milliseconds, TCP_NOTSENT_LOWAT.
-        let values: [(CInt, Int)] = [
-            (4, 1), (5, 1), (6, 3), (18, limits.unacknowledgedMillisecondsMax), (25, 2 * PeerOutput.batchByteCount),
-        ]
-        for (name, value) in values {
+        try LinkWatchdog.postponeKernelTimeout(of: channel, beyondMilliseconds: limits.unacknowledgedMillisecondsMax)
+        LinkWatchdog(millisecondsMax: limits.unacknowledgedMillisecondsMax).watch(channel)
+        // TCP_KEEPIDLE and TCP_KEEPINTVL in seconds, and TCP_NOTSENT_LOWAT.
+        for (name, value): (CInt, Int) in [(4, 1), (5, 1), (25, 2 * PeerOutput.batchByteCount)] {
             try options.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: name)), value: value)
         }
         // By default TCP retransmits after 200 ms and doubles that each time, so a few losses in a row stall writes for seconds.

@@ -150,6 +150,7 @@ package final class RunningServer: Sendable {
             (opening.value.clientLoops, opening.value.acceptor(atSecurePort: place.isSecure))
         }.get()
         for line in loops?.lines ?? [] { _ = try await line.started.get() }
+        let longestSession = configuration.sessionTimeoutMilliseconds.upperBound
         return try await ServerBootstrap(group: eventLoop, childGroup: loops?.group ?? eventLoop)
             .serverChannelOption(.backlog, value: Int32(clamping: max(configuration.listenBacklog, 1)))
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -157,6 +158,7 @@ package final class RunningServer: Sendable {
             .serverChannelOption(.maxMessagesPerRead, value: 32)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try LinkWatchdog.postponeKernelTimeout(of: channel, beyondMilliseconds: longestSession)
                     if let loops { try channel.pipeline.syncOperations.addHandler(loops.arrivals) }
                     try channel.pipeline.syncOperations.addHandler(AcceptPause(logger: opening.value.logger))
                 }
