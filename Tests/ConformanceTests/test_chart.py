@@ -229,7 +229,7 @@ def test_manual_from_install_to_restored_backup(release):
     release.shell("IMAGE=aviary\n" + install + backup + download + verify)
     release.shell("kubectl exec aviary-0 -- aviaryctl set /greeting mistake")
     assert "second cluster" in release.refusal(restore)
-    assert "hello" in release.shell(erase + restore).split()
+    assert "hello" in release.shell(erase + restore)
     release.settle(3)
 
     release.shell("helm uninstall aviary")

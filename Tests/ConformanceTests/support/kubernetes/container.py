@@ -1,7 +1,6 @@
 """Stands in for the container runtime. The image is this machine's /usr, and the programs of the Containerfile."""
 
 import contextlib
-import json
 import os
 import re
 import shutil
@@ -42,6 +41,11 @@ def mount(source, target, is_read_only):
     return ["--dir", os.path.dirname(target), "--ro-bind" if is_read_only else "--bind", str(source), target]
 
 
+def child_of(pid):
+    command = ["pgrep", "--parent", str(pid)]
+    return int(wait_until(lambda: subprocess.run(command, capture_output=True).stdout, 60, "the container starts"))
+
+
 class Container:
     """One run of a pod's container, with its own mount and process namespaces."""
 
@@ -53,21 +57,18 @@ class Container:
             variables[entry["name"]] = pod["metadata"][field.removeprefix("metadata.")] if field else entry["value"]
         confined = ["setpriv", f"--reuid={user['runAsUser']}", f"--regid={user['runAsGroup']}"]
         confined += [f"--groups={user['fsGroup']}", "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all"]
-        confined += ["--pdeathsig=KILL", "env", "-i", *(f"{name}={value}" for name, value in variables.items())]
+        confined += ["env", "-i", *(f"{name}={value}" for name, value in variables.items())]
         options = [*mounts, *mount(self.limits(spec, folder), "/sys/fs/cgroup", is_read_only=True)]
         options += ["--unshare-pid", "--as-pid-1", "--proc", "/proc", "--dev", "/dev", "--chdir", "/"]
         if spec["securityContext"]["readOnlyRootFilesystem"]:
             options += ["--remount-ro", "/"]
-        info = folder / "container.json"
-        with open(log, "a") as output, open(info, "w") as report:
+        # The outer process namespace ends the container with the tests. bwrap cannot signal another user's process.
+        command = [*ENDS_WITH_THE_TESTS, *interface.wrapper, "unshare", "--pid", "--mount-proc", "--kill-child"]
+        command += ["bwrap", *options, *confined, *spec["command"], *spec.get("args", [])]
+        with open(log, "a") as output:
             os.chown(log, user["runAsUser"], -1)
-            command = [*ENDS_WITH_THE_TESTS, *interface.wrapper, "bwrap", "--info-fd", str(report.fileno()), *options]
-            command += [*confined, *spec["command"], *spec.get("args", [])]
-            self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, pass_fds=[report.fileno()]
-            )
-        wait_until(lambda: "}" in info.read_text(), 60, f"bwrap starts; see {log}")
-        self.pid = json.loads(info.read_text())["child-pid"]
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+        self.pid = child_of(child_of(self.process.pid))
         #: Runs the command that follows it inside the container.
         self.wrapper = ["nsenter", f"--target={self.pid}", "--mount", "--pid", "--net", "--root", "--wd", *confined]
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):

@@ -67,6 +67,7 @@ class ControlPlane(contextlib.ExitStack):
             f"--root-ca-file={self.certificate}",
             f"--controllers={CONTROLLERS}",
             "--flex-volume-plugin-dir=plugins",
+            "--pvclaimbinder-sync-period=1s",
         )
         for name, zone in ZONES.items():
             labels = {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone}

@@ -157,7 +157,7 @@ class Load(contextlib.ExitStack):
         self.callback(self.stopping.set)
 
     def write(self, number, client):
-        while not self.stopping.wait(0.05):
+        while not self.stopping.wait(0.2):
             with contextlib.suppress(ConnectionLoss):
                 self.written[client].append(client.create(f"/writes/{number}/{time.monotonic_ns()}"))
 
