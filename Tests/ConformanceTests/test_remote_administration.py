@@ -112,6 +112,9 @@ def test_cluster_commands_work_even_without_a_quorum(tmp_path):
         wait_until(
             lambda: aviaryctl_json("cluster", "status", *first, status=(0, 69))["outage"], 30, "the outage", pause=0.5
         )
+        anonymous = ["log-level", "-s", cluster[1].hosts, "--timeout", 1]
+        wait_until(lambda: "not authorized" not in aviaryctl(*anonymous, status=(1, 69)), 30, "refused sessions")
+        aviaryctl(*anonymous, status=69)
         aviaryctl("snapshot", *first, "--allow-stale", "--to", tmp_path / "backup")
         aviaryctl("cluster", "status", "-s", cluster[2].hosts, *login, "--timeout", 0.2, status=69)
         cluster.check_no_crash()

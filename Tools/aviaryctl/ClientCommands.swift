@@ -13,7 +13,9 @@ struct ServerOptions: ParsableArguments {
         name: [.customShort("s"), .customLong("server")],
         help: "The servers, as a comma-separated list of host:port. (default for client commands: 127.0.0.1:2181)")
     var givenServers: String?
-    var servers: String { givenServers ?? "127.0.0.1:2181" }
+    static let defaultServers = "127.0.0.1:2181"
+
+    var servers: String { givenServers ?? Self.defaultServers }
     @Option(help: "How long to wait for a response, in seconds.")
     var timeout: Double = 10
 

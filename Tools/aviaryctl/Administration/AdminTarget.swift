@@ -17,7 +17,7 @@ struct AdminTarget: ParsableArguments {
     @OptionGroup var server: ServerOptions
 
     func validate() throws {
-        guard directory == nil || server.givenServers == nil else {
+        guard directory == nil || server.servers == ServerOptions.defaultServers else {
             throw ValidationError("a data directory cannot be used with --server; give only one of them")
         }
         guard !server.addresses.isEmpty else { throw ValidationError("--server must list at least one host:port") }
@@ -53,9 +53,11 @@ struct AdminTarget: ParsableArguments {
             if let response, response["failure"] == nil { return response }
             reason = response?["failure"] ?? "the server does not support this command; it needs Aviary 0.3 or later"
         } catch let error as AviaryError where error.code == .notAuthorized {
+            // A server without a quorum cannot check the root's ACL. It opens no session either, which reports the outage.
+            try await server.run { _ in }
             reason = """
                 not authorized: only a superuser or the administrator of aviary.closedRoot may do this; use --login \
-                or --tls, or give the data directory on the server's machine. A server without a quorum accepts only a superuser
+                or --tls, or give the data directory on the server's machine
                 """
         }
         throw ExitCode(1).printing("\(server.servers): \(shown(reason.utf8))")
