@@ -13,7 +13,9 @@ need_kubernetes() {
 chart() {
     local folder=$PWD/.build/kubernetes
     phase "install Kubernetes"
-    { need_packages bubblewrap curl jq && need_kubernetes "$folder"; } </dev/null ||
+    { need_packages bubblewrap curl jq procps && need_kubernetes "$folder"; } </dev/null ||
         { fail "installation of Kubernetes, see above"; return; }
-    blackbox "Helm chart" .build/release --kubernetes "$folder" Tests/ConformanceTests/test_chart.py "$@"
+    # Each worker has its own control plane.
+    blackbox "Helm chart" .build/release --kubernetes "$folder" --numprocesses 2 --dist worksteal \
+        Tests/ConformanceTests/test_chart.py "$@"
 }

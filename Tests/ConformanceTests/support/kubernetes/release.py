@@ -38,7 +38,7 @@ class Release:
         }
 
     def attempt(self, script):
-        command = ["timeout", "180", "bash", "-c", PRELUDE + script]
+        command = ["timeout", "600", "bash", "-c", PRELUDE + script]
         return subprocess.run(command, cwd=self.folder, env=self.environment, input="", capture_output=True, text=True)
 
     def shell(self, script):
@@ -59,7 +59,7 @@ class Release:
 
     def wait(self, condition, what):
         try:
-            result = wait_until(lambda: self.nodes.errors or condition(), 90, what, pause=0.3)
+            result = wait_until(lambda: self.nodes.errors or condition(), 180, what, pause=0.3)
             assert not self.nodes.errors, self.nodes.errors[0]
         except AssertionError as failure:
             raise AssertionError(f"{failure}\n{self.logs()}") from None
