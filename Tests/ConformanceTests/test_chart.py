@@ -224,7 +224,7 @@ def test_empty_pods_bootstrap_no_second_cluster(release):
 
 
 def test_manual_from_install_to_restored_backup(release):
-    blocks = re.findall(r"<!-- tested on Kubernetes -->\n```sh\n(.*?)```", MANUAL.read_text(), re.S)
+    blocks = re.findall(r"<!-- tested with the chart -->\n```sh\n(.*?)```", MANUAL.read_text(), re.S)
     install, backup, download, verify, erase, restore = blocks
     release.shell("IMAGE=aviary\n" + install + backup + download + verify)
     release.shell("kubectl exec aviary-0 -- aviaryctl set /greeting mistake")
