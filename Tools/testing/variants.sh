@@ -84,7 +84,7 @@ with_lmdb_1() {
 
 add_sanitized_mutex() {
     local module
-    for module in "$1"/Sources/Aviary* "$1"/Sources/{Core,Storage,Engine,Network}/* "$1"/Tools/aviaryd; do
+    for module in "$1"/Sources/Aviary* "$1"/Sources/{Core,Storage,Engine,Network}/* "$1"/Tools/aviary{d,ctl}; do
         if grep -rqw --include '*.swift' Mutex "$module"; then cp Tools/testing/SanitizedMutex.swift "$module" || return; fi
     done
 }
