@@ -1,5 +1,6 @@
 """Reads that leave the event loop: pages that are not in the page cache, and lists of many znodes."""
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -133,16 +134,18 @@ def test_a_cluster_member_answers_a_close_that_arrives_with_the_end_of_input(tmp
 def test_runs_are_not_merged_ahead_of_schedule_under_a_moderate_write_load(server):
     """Merging each run by itself would write a page for every row."""
     fill(server.start())
-    with connect(server) as wire:
+    with connect(server) as wire, concurrent.futures.ThreadPoolExecutor() as pool:
         wire.create("/hot")
         for start in range(0, 10_000, 500):
             wire.multi(*(multi_set(path(number * 9), b"new") for number in range(start, start + 500)))
-        aviaryctl("snapshot", server.data)
+        # The load begins at once, because waiting for a slow snapshot would be a lull.
+        snapshot = pool.submit(aviaryctl, "snapshot", server.data)
         end = time.monotonic() + 8
-        while time.monotonic() < end:
+        while time.monotonic() < end or not snapshot.done():
             wire.submit_together(*[multi_set("/hot", b"")] * 500)
             assert all(wire.receive().error == 0 for _ in range(500))
             time.sleep(0.1)
+        snapshot.result()
         assert server.figure("store_runs") > 0
     wait_until(lambda: server.figure("store_runs") == 0, 60, "the merge of all runs")
 
