@@ -128,10 +128,11 @@ public final class ZooKeeperClient: Sendable {
                 "\(server) has no quorum and is in read-only mode; restore the quorum, or read possibly stale data with "
                     + "aviaryctl get --read-only or ls --read-only")
         }
-        if case .givenUp = outcome, keys != nil, let reason = session.lastFailure.withLock({ $0 }) {
-            throw CallLimit.error("connecting with TLS (\(reason))")
+        let action = "connecting to \(servers.map { "\($0)" }.joined(separator: ","))"
+        if case .givenUp = outcome, let reason = session.lastFailure.withLock({ $0 }) {
+            throw CallLimit.error("\(action)\(keys == nil ? "" : " with TLS") (\(reason))")
         }
-        _ = try outcome.body("connecting to \(servers.map { "\($0)" }.joined(separator: ","))")
+        _ = try outcome.body(action)
         return client
     }
 

@@ -60,4 +60,4 @@ def test_changes_are_told(server):
 
 def test_nobody_answers():
     said = aviaryctl("get", "/", "--server", f"127.0.0.1:{free_port()}", "--timeout", 0.5, status=UNAVAILABLE)
-    assert "127.0.0.1" in said
+    assert "127.0.0.1" in said and "Connection refused" in said
