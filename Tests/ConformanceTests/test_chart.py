@@ -1,9 +1,11 @@
 """The Helm chart on a real Kubernetes control plane, with its pods in namespaces. See `Tools/test chart`."""
 
 import json
+import os
 import pathlib
 import re
 import secrets
+import shutil
 import time
 
 import pytest
@@ -181,6 +183,40 @@ def test_stopping_pods_keep_the_quorum(release):
     release.crash(0, losing_volumes=True)
     release.check_no_bootstrap(0)
     assert "data-aviary-1 may hold" in release.refusal("kubectl exec aviary-0 -- aviary-pod restore")
+
+
+def test_raising_replicas_undoes_a_scale_down_that_lost_its_quorum(release):
+    release.scale(3)
+    release.shell("kubectl exec aviary-0 -- aviaryctl create /kept hello")
+    release.nodes.partition("aviary-0")
+    release.wait(lambda: not release.roles(), "pod 0 is cut off")
+    with release.logging("is still a member", 1, 2):
+        release.helm("--set replicas=1")
+    release.shell("kubectl delete pod aviary-1 aviary-2 --force --grace-period=0")
+    release.wait(lambda: set(release.nodes.pods) == {"aviary-0"}, "the surplus pods are gone")
+    release.nodes.partition()
+    for count in (3, 1):
+        release.scale(count)
+    assert release.shell("kubectl exec aviary-0 -- aviaryctl get /kept").strip() == "hello"
+
+
+def test_a_nearly_full_volume_keeps_the_newest_backups(release):
+    def back_up(job):
+        release.shell(f"kubectl create job {job} --from=cronjob/aviary-backup")
+        release.shell(f"kubectl wait --for=condition=Complete job/{job} --timeout=90s")
+
+    release.helm("--set replicas=1,backup.enabled=true,backup.suspend=true,backup.keep=10")
+    release.settle(1)
+    back_up("first")
+    volume = release.nodes.volume("aviary-backup")
+    older = [volume / f"aviary-2020010{day}T000000Z.snapshot" for day in range(1, 5)]
+    for path in older:
+        path.touch()
+    # A sparse file makes the free space look small.
+    os.truncate(volume / "latest", shutil.disk_usage(volume).total)
+    back_up("second")
+    assert [path.exists() for path in older] == [False, False, True, True]
+    aviaryctl("verify", volume / "latest")
 
 
 def test_empty_pods_bootstrap_no_second_cluster(release):

@@ -11,6 +11,7 @@ from support.control import aviaryctl, aviaryctl_json, superuser
 from support.expiry import open_session
 from support.server import wait_until
 from support.wire import Closed, Wire
+from test_reload import reload
 
 RETRY = {"max_tries": -1, "delay": 0.05, "max_delay": 0.3}
 
@@ -68,3 +69,14 @@ def test_clients_move_with_their_sessions(tmp_path):
             assert len(client.get_children("/")) == len(clients) + 1
         assert KazooState.SUSPENDED in states and KazooState.LOST not in states
         cluster.check_no_crash()
+
+
+def test_clients_over_a_lowered_limit_stay(tmp_path):
+    with Cluster(tmp_path, 3) as cluster:
+        one = cluster.start()[1]
+        with open_session(one) as first, open_session(one) as second:
+            reload(one, {"maxClientCnxns": 1})
+            assert "2 clients stay" in aviaryctl("cluster", "drain", one.data, status=1)
+            assert first.ping().error == second.ping().error == 0
+            reload(one, {"maxClientCnxns": 2})
+            assert first.is_closed() and second.is_closed()

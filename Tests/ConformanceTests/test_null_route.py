@@ -6,6 +6,7 @@ import time
 import pytest
 
 from support.clients import kazoo
+from support.control import aviaryctl
 from support.network import Network, NetworkedCluster
 from support.server import wait_until
 
@@ -24,3 +25,22 @@ def test_servers_survive_a_null_routed_peer(tmp_path):
         assert leader.is_running, leader.output
         with kazoo(leader) as client:
             client.retry(client.ensure_path, "/written")
+
+
+@pytest.mark.campaign
+def test_a_server_survives_a_null_routed_client(tmp_path):
+    with Network(3) as network, NetworkedCluster(tmp_path, network) as cluster:
+        server, host = cluster[1], network.wrapper(1)
+        # By default, this host's kernel would now give up on the client long before its session expires.
+        subprocess.run([*host, "sh", "-c", "echo 2 > /proc/sys/net/ipv4/tcp_retries2"], check=True)
+        cluster.start()
+
+        def locally(*arguments):
+            return aviaryctl(*arguments, "--server", server.hosts, wrapper=host)
+
+        with kazoo(server, 10) as client:
+            client.get(client.create("/owned", ephemeral=True), watch=lambda _: None)
+            subprocess.run(["ip", "route", "add", "blackhole", server.address], check=True)
+            locally("set", "/owned", "an event that the client cannot acknowledge")
+            subprocess.run([*host, "ip", "route", "add", "blackhole", "10.0.0.4"], check=True)
+            wait_until(lambda: "owned" not in locally("ls", "/"), 60, "the session expires", pause=0.5)

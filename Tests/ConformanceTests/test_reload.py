@@ -41,11 +41,40 @@ def test_limits_change_for_open_connections(server):
         assert wire.ping().error == 0
 
 
-def test_the_peer_secret_changes_while_clients_write(tmp_path):
-    old, new = tmp_path / "old", tmp_path / "new"
-    for path in (old, new):
+@pytest.fixture
+def secret_files(tmp_path):
+    paths = tmp_path / "old", tmp_path / "new"
+    for path in paths:
         path.write_text(path.name * 10)
         path.chmod(0o600)
+    return paths
+
+
+def test_a_link_that_the_quorum_needs_outlives_its_secret(tmp_path, secret_files):
+    old, new = secret_files
+    secret, accepted = "aviary.peerSecretFile", "aviary.acceptedPeerSecretFile"
+    with Cluster(tmp_path, 3, settings={secret: old}) as cluster:
+        one, two, three = cluster.start()
+        wait_until(lambda: peers_away(one) == 0, 30, "all servers are connected", pause=0.2)
+        three.kill()
+        cluster.leader()
+
+        def is_link_closed():
+            return "the peer secret has changed" in one.output + two.output
+
+        for step in ({accepted: new}, {secret: new, accepted: old}, {accepted: None}):
+            for replica in (one, two):
+                reload(replica, step)
+        with open_session(one) as wire:
+            assert wire.set("/", b"").error == 0
+        assert not is_link_closed()
+        three.settings[secret] = new
+        cluster.start(three)
+        wait_until(is_link_closed, 30, "the link with the old secret is closed")
+
+
+def test_the_peer_secret_changes_while_clients_write(tmp_path, secret_files):
+    old, new = secret_files
     secret, accepted = "aviary.peerSecretFile", "aviary.acceptedPeerSecretFile"
     with Cluster(tmp_path, 3, observers=1, settings={secret: old}) as cluster:
         one, two, three, forgotten = cluster.start()

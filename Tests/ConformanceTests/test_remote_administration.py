@@ -3,12 +3,14 @@
 import random
 import re
 
+import pytest
+
 from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json, superuser, znodes
 from support.expiry import open_session
 from support.jute import Reader, Writer
 from support.server import wait_until
-from support.wire import Wire
+from support.wire import Closed, Wire
 from test_busy_clients import ADMINISTER, own_the_root
 
 NO_AUTH = -102
@@ -80,6 +82,15 @@ def test_only_a_superuser_is_served(server, tmp_path):
     assert len(re.findall("command=compact .*result=refused", server.output)) == 3
     assert server.output.count("result=refused") < 500
     assert re.search("command=snapshot .*result=refused user=user:ops", server.output)
+
+
+def test_an_admin_connection_cannot_be_resumed(server):
+    with admin_connection(server.start()) as first:
+        with Wire(server.port) as second, pytest.raises(Closed):
+            second.attach(first.session, version=ADMINISTER)
+        with Wire(server.port) as ordinary:
+            assert ordinary.attach(first.session).timeout == 0
+        assert first.ping().error == 0
 
 
 def test_a_certificate_is_an_identity_and_disabled_commands_stay_disabled(server, keys):
