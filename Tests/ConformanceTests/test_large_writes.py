@@ -138,6 +138,7 @@ def test_lists_during_a_large_clean_up_are_complete(server):
         owner.create("/d/kept")
         for start in range(0, count, 5_000):
             owner.multi(*(multi_create(f"/d/{number}", flags=EPHEMERAL) for number in range(start, start + 5_000)))
+            wire.ping()
         owner.close_session()
         for _ in range(5):
             assert wire.children("/d").body[0] == ["kept"]

@@ -53,7 +53,8 @@ def test_from_the_secret_to_tls_and_to_another_authority_under_load(cluster, key
             wait_until(lambda: replica.output.count("reloaded") == count + 2, 10, "both of its ports have the file")
 
     load = Load(cluster.start(), tmp_path, 3, seed=19)
-    load.options = keys.for_kazoo(keys.app)
+    # Each client knows one server, whose restart can take 15 s under Thread Sanitizer.
+    load.options = keys.for_kazoo(keys.app) | {"timeout": 40}
     try:
         load.start()
         restarts = roll(cluster, {"portUnification": "true"}) + roll(cluster, {"sslQuorum": "true"})

@@ -290,7 +290,8 @@ class History:
             self.lenient += 1
             return
         at = timeline.states[bisect.bisect_right(timeline.zxids, lowest) - 1]
-        self.wrong(f"no place from {lowest:#x} to below {below:#x}, where the znode was {at}", record)
+        limit = "the end" if below == math.inf else f"below {below:#x}"
+        self.wrong(f"no place from {lowest:#x} to {limit}, where the znode was {at}", record)
 
     def fits(self, record: dict, state: State | None) -> bool:
         match record["o"]:

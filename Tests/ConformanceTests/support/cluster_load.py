@@ -79,8 +79,7 @@ class LoadClient:
         self.syncs = syncs
         self.client = KazooClient(
             hosts=hosts,
-            **options,
-            timeout=SESSION_SECONDS,
+            **{"timeout": SESSION_SECONDS} | options,
             connection_retry={"max_tries": -1, "delay": 0.05, "backoff": 1.5, "max_jitter": 0.2, "max_delay": 0.3},
         )
         self.client.add_listener(self.note_state)
