@@ -75,7 +75,8 @@ struct ClusterView {
         if let active = answer["command_version"] {
             let held = answer["upgrade_held"] == "1" ? ", held until aviaryctl cluster finalize" : ""
             let rollback = ["1": "possible", "0": "not possible"][answer["rollback_possible"] ?? ""] ?? "unknown"
-            lines.append("command version \(active)\(held); rollback to the previous release is \(rollback)")
+            lines.append(
+                "command version \(active)\(held); rollback to a release without the newest version is \(rollback)")
         }
         lines += answer.values("policy")
         if leader == nil { lines.append("no leader") }

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: aviary
 description: A ZooKeeper-compatible coordination store
-version: 0.4.0
-appVersion: "0.4"
+version: 0.5.0
+appVersion: "0.5"
 kubeVersion: ">=1.31.0-0"

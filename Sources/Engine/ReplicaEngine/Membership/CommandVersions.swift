@@ -35,8 +35,8 @@ final class CommandVersions {
     /// Until then, this leader ignores holds. The request expires, so that a failed one cannot take effect much later.
     private var finalizingEnd = Tick(rawValue: 0)
 
-    /// The highest version of the previous release.
-    private static let previousMax = CommandVersion.fifth
+    /// A hold keeps back the newest version, even if an earlier release introduced it.
+    private static let heldMax = ProposalHeader.stateMachineVersion - 1
 
     init(
         _ options: EngineOptions, _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults,
@@ -84,7 +84,7 @@ final class CommandVersions {
     /// The highest version that a request may rely on. A standalone server activates it on demand.
     var available: UInt16 {
         if cluster.isClustered { return active }
-        return max(active, min(holds ? Self.previousMax : .max, options.commandVersionMax))
+        return max(active, min(holds ? Self.heldMax : .max, options.commandVersionMax))
     }
 
     // MARK: Holding an upgrade

@@ -90,7 +90,7 @@ extension ZooKeeperServer {
                 "command_version_max", engine.options.commandVersionMax, "The newest command version of this release."),
             .gauge(
                 "rollback_possible", engine.isRollbackPossible.map { $0 ? 1 : 0 } ?? -1,
-                "1 if the previous release can replace this server; -1 if unknown."),
+                "1 if a release without the newest command version can replace this server; -1 if unknown."),
             .flag("upgrade_held", engine.isUpgradeHeld, "1 while an upgrade waits for aviaryctl cluster finalize."),
         ]
     }
