@@ -292,6 +292,14 @@ package final class Connection {
 
     private static let unreadReplyByteCountCeiling = 1 << 30
 
+    /// Bounds the replies to reads that could not wait for the client to read earlier ones.
+    func checkUnreadReplies() {
+        let unreadByteCount = outbox.byteCount + (socket?.unwrittenByteCount ?? 0)
+        if unreadByteCount > Self.unreadReplyByteCountCeiling {
+            cutOff("too much output: \(unreadByteCount) bytes of replies were requested at once")
+        }
+    }
+
     /// Reads that waited for the same write must all be answered now, before the tree changes again, so waiting is not an
     /// option. But their replies must not fill one buffer or grow without limit.
     ///
@@ -301,10 +309,7 @@ package final class Connection {
         // Flushing a finished connection would close it before this reply is appended.
         if outbox.count >= gateway.settings.outputByteCountPause, !isFinished {
             flush()
-            let unreadByteCount = outbox.byteCount + (socket?.unwrittenByteCount ?? 0)
-            if unreadByteCount > Self.unreadReplyByteCountCeiling {
-                cutOff("too much output: \(unreadByteCount) bytes of replies were requested at once")
-            }
+            checkUnreadReplies()
             guard phase != .closed else { return false }
         }
         unsafe reads.execute(
@@ -332,8 +337,10 @@ package final class Connection {
         outbox.replyByteCount += bodyByteCount
         trace.end(operation, xid: xid, replyByteCount: bodyByteCount, receivedAt: receivedAt, of: self)
         throttle?.charge(byteCount: bodyByteCount, at: now)
-        statistics.noteReply(to: operation, xid: xid, zxid: zxid, nanoseconds: now - receivedAt, count: count, at: now)
-        gateway.statistics.noteReply(isWrite: operation.isWrite, nanoseconds: now - receivedAt, count: count)
+        // The cached time does not advance while a request is answered at once.
+        let latency = (now == receivedAt ? gateway.host.nanoseconds : now) - receivedAt
+        statistics.noteReply(to: operation, xid: xid, zxid: zxid, nanoseconds: latency, count: count, at: now)
+        gateway.statistics.noteReply(isWrite: operation.isWrite, nanoseconds: latency, count: count)
         gateway.mark(self)
     }
 

@@ -92,6 +92,7 @@ struct LocalRequest {
             completion()
             reservation.reply = reply
             connection.replied(operation, xid: xid, zxid: zxid, bodyByteCount: reply.byteCount, receivedAt: receivedAt)
+            connection.checkUnreadReplies()
             gateway.load.scheduleStep()
         }
     }

@@ -29,7 +29,10 @@ extension ZooKeeperServer {
             ("Store", Self.size(replica.storeByteCount)), ("Transaction log", Self.size(replica.logByteCount)),
             ("Uptime", Self.duration((now - startedAt) / 1_000_000_000)), ("Release", Release.version),
             ("Command version", "\(engine.commandVersion)\(engine.isUpgradeHeld ? ", held" : "")"),
-            ("Rollback", engine.isRollbackPossible.map { $0 ? "possible" : "not possible" } ?? "unknown"),
+            (
+                "Rollback",
+                engine.isRollbackPossible.map { $0 ? "possible" : "only with this command version" } ?? "unknown"
+            ),
         ])
         addUsage(by: measure, to: &page)
         return page.html(title: title, refreshSeconds: 2)
@@ -193,9 +196,7 @@ extension ZooKeeperServer {
     private static func times(_ times: TimeHistogram) -> String {
         guard times.count > 0 else { return "none yet" }
         return [0.5, 0.99].map { quantile in
-            let microseconds = times.nanoseconds(quantile: quantile) / 1_000
-            // A request that is answered in the event-loop iteration in which it arrived has a latency of zero.
-            if microseconds == 0 { return "0" }
+            let microseconds = (times.nanoseconds(quantile: quantile) + 999) / 1_000
             return microseconds < 1_000
                 ? "\(microseconds) µs" : "\(microseconds / 100 / 10).\(microseconds / 100 % 10) ms"
         }.joined(separator: " / ")
