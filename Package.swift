@@ -20,6 +20,9 @@ let standard: [SwiftSetting] =
 /// The layers below the network use strict memory safety, so every unsafe expression must be marked.
 let strict: [SwiftSetting] = standard + [.strictMemorySafety()]
 
+/// For code that runs once, such as option parsing. Optimizing it would take several times as long as compiling it.
+let cold: [SwiftSetting] = standard + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
@@ -143,6 +146,13 @@ let network: [Target] = [
             nioCore, nioPosix, logging, system, deque,
         ],
         path: "Sources/Network/ZooKeeperServer", swiftSettings: standard),
+    .target(
+        name: "ConfigurationParser",
+        dependencies: [
+            "CoreTypes", "Consensus", "ZnodeTree", "PosixIO", "ReplicaEngine", "Gateway", "TLS", "Login",
+            "Cryptography", "ZooKeeperServer", system,
+        ],
+        path: "Sources/Network/ConfigurationParser", swiftSettings: cold),
 ]
 
 let facade: [Target] = [
@@ -186,28 +196,29 @@ let simulation: [Target] = [
 
 let tools: [Target] = [
     .target(name: "ToolOutput", path: "Tools/ToolOutput", swiftSettings: standard),
+    .target(
+        name: "ServerLog", dependencies: ["CoreTypes", "PosixIO", "ZooKeeperServer", logging, system],
+        path: "Tools/ServerLog", swiftSettings: standard),
     .executableTarget(
         name: "aviaryd",
         dependencies: [
-            "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "PeerTransport", "ZooKeeperServer", nioCore,
-            nioPosix, logging,
-            argumentParser, unixSignals, system,
+            "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "PeerTransport", "ZooKeeperServer",
+            "ConfigurationParser", "ServerLog", nioCore, nioPosix, logging, argumentParser, unixSignals, system,
         ],
-        path: "Tools/aviaryd", swiftSettings: standard),
+        path: "Tools/aviaryd", swiftSettings: cold),
     .executableTarget(
         name: "aviaryctl",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ReplicaEngine", "DirectoryTools",
             "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", "ToolOutput", argumentParser, system,
-            "ZooKeeperServer", nioCore, nioPosix,
+            "ZooKeeperServer", "ConfigurationParser", nioCore, nioPosix,
         ],
         path: "Tools/aviaryctl",
         swiftSettings: standard),
     .executableTarget(
         name: "simulate", dependencies: ["Simulation", "CoreTypes", "ToolOutput", argumentParser],
-        path: "Tools/simulate",
-        swiftSettings: standard),
-    .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: standard),
+        path: "Tools/simulate", swiftSettings: cold),
+    .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: cold),
     .systemLibrary(name: "CSQLite", path: "Benchmarks/CSQLite", providers: [.apt(["libsqlite3-dev"])]),
     .target(
         name: "CBenchmark", path: "Benchmarks/CBenchmark",
@@ -257,7 +268,7 @@ let verification: [Target] = [
         path: "Tests/LMDBWorkload", swiftSettings: standard),
     // Feeds a large number of inputs to the decoders of requests and configuration files.
     .executableTarget(
-        name: "decoder-inputs", dependencies: ["CoreTypes", "ZooKeeperServer", "ZooKeeperWire"],
+        name: "decoder-inputs", dependencies: ["CoreTypes", "ConfigurationParser", "ZooKeeperServer", "ZooKeeperWire"],
         path: "Tests/DecoderInputs", swiftSettings: standard),
     // A program with an embedded store, which a test kills.
     .executableTarget(
@@ -292,6 +303,7 @@ let verification: [Target] = [
         nioCore,
         nioPosix,
         logging, system),
+    tests("ConfigurationParser", "ZooKeeperServer", "CoreTypes", "ReplicaEngine"),
     tests("AviaryCommon", "CoreTypes", "ZooKeeperWire", "ZnodeTransactions"),
     tests("Aviary", "AviaryClient", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
     // Tests of programs that embed a store, compiled with an application's ordinary settings.

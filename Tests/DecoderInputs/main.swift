@@ -1,6 +1,7 @@
 // Fuzzes the decoders of client requests and configuration files, and checks that no input crashes the process, hangs
 // it or leaks memory. Usage: decoder-inputs COUNT [SEED]
 
+import ConfigurationParser
 import CoreTypes
 import Glibc
 import ZooKeeperServer

@@ -38,6 +38,7 @@ import Testing
             (testFile, "sleep(1)", "sleep"),
             (testFile, "try await Task.sleep(for: .seconds(1))", "sleep"),
             ("Package.swift", "let all: [SwiftSetting] = [.unsafeFlags(flags)]", "flags"),
+            ("Package.swift", #"let all = [.unsafeFlags(["-Onone", "-gnone"])]"#, "flags"),
             ("Package.swift", "let flag = \"-O" + "unchecked\"", "flags"),
         ])
     func fires(path: String, text: String, rule: String) {
@@ -47,6 +48,7 @@ import Testing
     @Test(
         "no ban fires on allowed code",
         arguments: [
+            ("Package.swift", #"let cold = [.unsafeFlags(["-Onone"])]"#),
             (toolFile, "let now = Date()\nlet bytes: Data = read()\nTask { await run() }"),
             (testFile, "let die = Int.random(in: 1...6, using: &generator)\nall.shuffle(using: &generator)"),
             (testFile, "#expect(all.contains { $0 != 1 })\nlet flag = !ready && !done(x) || a != b"),

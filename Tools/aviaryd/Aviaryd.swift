@@ -3,6 +3,7 @@ import CoreTypes
 import Glibc
 import Logging
 import PosixIO
+import ServerLog
 import UnixSignals
 import ZooKeeperServer
 
@@ -74,7 +75,7 @@ struct Aviaryd: AsyncParsableCommand {
         do {
             var settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
             if !allowRoot { try DirectoryOwner.check(settings.dataDirectory) }
-            audit = output.forAudit(file: try settings.server.security.auditPath.map(AuditFile.init))
+            audit = output.forAudit(file: try settings.server.security.auditPath.map(openAuditFile))
             settings.protection.auditLogger = Logger(label: "audit") { [audit] _ in audit }
             for warning in settings.warnings { logger.warning("\(warning)") }
             for warning in settings.protection.warnings { logger.warning("\(warning)") }
@@ -89,6 +90,14 @@ struct Aviaryd: AsyncParsableCommand {
         } catch let failure as StartFailure {
             output.write("aviaryd: \(failure.text)")
             throw ExitCode(failure.status.rawValue)
+        }
+    }
+
+    private func openAuditFile(_ path: String) throws(StartFailure) -> AuditFile {
+        do {
+            return try AuditFile(path)
+        } catch {
+            throw StartFailure(.configuration, "\(path): cannot open aviary.auditFile for writing: \(error)")
         }
     }
 

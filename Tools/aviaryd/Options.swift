@@ -1,6 +1,8 @@
 import ArgumentParser
+import ConfigurationParser
 import Glibc
 import Logging
+import ServerLog
 import ZooKeeperServer
 
 /// Options for the configuration and the storage directories.

@@ -1,3 +1,4 @@
+import ConfigurationParser
 import CoreTypes
 import Glibc
 import PeerTransport
@@ -158,7 +159,7 @@ extension Settings {
     private static func myid(_ path: String) throws(StartFailure) -> String? {
         guard access(path, F_OK) == 0 else { return nil }
         do throws(TextFileError) {
-            return PropertiesText.characters(of: try TextFile.bytes(path))
+            return TextEncoding.characters(of: try TextFile.bytes(path))
         } catch {
             throw StartFailure(.configuration, "\(path): cannot read the file: \(error.reason)")
         }

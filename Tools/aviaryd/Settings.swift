@@ -1,3 +1,4 @@
+import ConfigurationParser
 import DurableLog
 import Glibc
 import NIOCore

@@ -1,3 +1,4 @@
+import ConfigurationParser
 import Glibc
 import ReplicaEngine
 import ZooKeeperServer

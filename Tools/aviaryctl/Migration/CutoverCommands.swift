@@ -1,4 +1,5 @@
 import ArgumentParser
+import ConfigurationParser
 import ControlSocket
 import CoreTypes
 import DirectoryTools

@@ -1,3 +1,4 @@
+import ConfigurationParser
 import CoreTypes
 import DirectoryTools
 import Glibc

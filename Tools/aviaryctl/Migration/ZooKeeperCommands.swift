@@ -1,6 +1,7 @@
 import ArgumentParser
 import Aviary
 import AviaryClient
+import ConfigurationParser
 import CoreTypes
 import DirectoryTools
 import ReplicaEngine

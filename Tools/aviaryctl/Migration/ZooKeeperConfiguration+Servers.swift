@@ -1,4 +1,5 @@
 import ArgumentParser
+import ConfigurationParser
 import DirectoryTools
 import Dispatch
 import Glibc

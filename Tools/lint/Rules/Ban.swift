@@ -79,6 +79,8 @@ extension Ban {
         Ban("sleep", ["sleep", "("], "wait for the event itself; a test that sleeps is a bug", in: tests),
         Ban("sleep", ["usleep", "("], "wait for the event itself; a test that sleeps is a bug", in: tests),
         Ban("sleep", ["nanosleep", "("], "wait for the event itself; a test that sleeps is a bug", in: tests),
-        Ban("flags", ["unsafeFlags"], "use the named build settings: unsafe flags hide what is compiled"),
+        Ban(
+            "flags", ["unsafeFlags"], "use the named build settings: the only allowed unsafe flag is -Onone",
+            when: { source, index in (1...4).map { source.token(index + $0).text } != ["(", "[", #""-Onone""#, "]"] }),
     ]
 }

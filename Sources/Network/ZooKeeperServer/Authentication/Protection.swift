@@ -52,7 +52,7 @@ package struct Protection: Sendable {
 
     private static func loadUsers(_ path: String) throws -> WatchedFiles<UserFile> {
         try WatchedFiles([path]) {
-            try UserFile(parsing: PropertiesText.characters(of: $0[path] ?? []), file: path)
+            try UserFile(parsing: TextEncoding.characters(of: $0[path] ?? []), file: path)
         } warnings: { file in
             guard file.users.isEmpty else { return [] }
             return ["\(path): no user can log in: the users file is empty; add a user with aviaryctl user add"]
@@ -61,7 +61,7 @@ package struct Protection: Sendable {
 
     private static func loadJAAS(_ path: String, _ settings: SecuritySettings) throws -> WatchedFiles<JAASSection> {
         try WatchedFiles([path]) { files in
-            let text = PropertiesText.characters(of: files[path] ?? [])
+            let text = TextEncoding.characters(of: files[path] ?? [])
             var section = try JAASSection(named: settings.jaasSection, in: text, file: path)
             if let password = settings.superPassword { section.passwords["super"] = password.text }
             return section
@@ -69,7 +69,7 @@ package struct Protection: Sendable {
             if section.isEmpty {
                 return [
                     "\(path): SASL authentication is disabled: no section \(settings.jaasSection) defines a user or a "
-                        + "keytab; add one, or remove \(SecuritySettingsParser.jaasKey)"
+                        + "keytab; add one, or remove \(SecuritySettings.jaasKey)"
                 ]
             }
             return []

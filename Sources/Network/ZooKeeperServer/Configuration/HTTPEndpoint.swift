@@ -1,4 +1,4 @@
-internal import TLS
+package import TLS
 
 /// A port that serves HTTP or HTTPS.
 package struct HTTPEndpoint: Sendable, Equatable {
@@ -6,9 +6,9 @@ package struct HTTPEndpoint: Sendable, Equatable {
     package var address: String?
     package var port: Int
     /// Nil for plain HTTP.
-    var tls: TLSSettings?
+    package var tls: TLSSettings?
     /// Whether a port with TLS serves plain HTTP as well.
-    var allowsPlain = false
+    package var allowsPlain = false
     /// Whether everything but the health probes is served only over loopback.
     package var servesOnlyProbesRemotely = false
 

@@ -1,5 +1,5 @@
 import CoreTypes
-import Gateway
+package import Gateway
 internal import TLS
 
 /// The settings for serving clients.
@@ -30,11 +30,11 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var outstandingRequestCountMax: Int?
     /// With this many outstanding requests on a connection, the server stops reading from it.
     package var outstandingRequestsPerConnectionMax = Limits.outstandingRequestsPerConnectionMax
-    var rateLimits = RateLimitSettings()
+    package var rateLimits = RateLimitSettings()
     /// The response time from which a request is logged; 0 logs none.
-    var slowRequestMilliseconds = 500
+    package var slowRequestMilliseconds = 500
     /// Whether heavy clients are slowed down after they have delayed a write; see `Backoff`.
-    var usesBackoff = true
+    package var usesBackoff = true
     /// The maximum number of bytes that a client may leave unread before the server drops its connection.
     package var unreadReplyByteCountMax = Limits.unreadReplyByteCountMax
     /// The number of event loops for client sockets, in addition to the engine's.

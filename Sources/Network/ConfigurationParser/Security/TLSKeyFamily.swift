@@ -1,4 +1,5 @@
 internal import TLS
+internal import ZooKeeperServer
 
 /// The configuration keys with one prefix, such as `ssl.quorum.`, that specify a port's key store, trust store and TLS
 /// protocols.

@@ -1,3 +1,5 @@
+internal import ZooKeeperServer
+
 /// The final value of each configuration key, from which the settings that depend on each other are parsed. It also
 /// collects the warnings and errors about those keys.
 final class SettingValues {

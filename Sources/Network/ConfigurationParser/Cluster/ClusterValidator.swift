@@ -1,6 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 import ReplicaEngine
+internal import ZooKeeperServer
 
 /// Validates the cluster configuration. Each function checks one rule.
 struct ClusterValidator {

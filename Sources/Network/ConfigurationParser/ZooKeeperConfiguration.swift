@@ -3,6 +3,7 @@ internal import PosixIO
 package import ReplicaEngine
 internal import SystemPackage
 package import TLS
+package import ZooKeeperServer
 
 /// The configuration of an Apache ZooKeeper that is being replaced. Settings that Aviary would refuse are collected
 /// instead of thrown.
@@ -19,10 +20,10 @@ package struct ZooKeeperConfiguration: Sendable {
         let bytes = try Self.read(path)
         self.properties = properties
         file = ConfigurationFile(unvalidated: bytes, file: path, properties: properties)
-        entries = PropertiesText(parsing: PropertiesText.characters(of: bytes)).entries
+        entries = PropertiesText(parsing: TextEncoding.characters(of: bytes)).entries
         if let dynamic = file.dynamicConfigurationFile {
             let bytes = try Self.read(dynamic)
-            entries += PropertiesText(parsing: PropertiesText.characters(of: bytes)).entries
+            entries += PropertiesText(parsing: TextEncoding.characters(of: bytes)).entries
             // `validate` reports the same problems.
             try? file.addServers(from: bytes, file: dynamic)
         }
@@ -70,7 +71,7 @@ package struct ZooKeeperConfiguration: Sendable {
     package func ownEntry() throws(ConfigurationError) -> ServerEntry? {
         if servers.isEmpty { return nil }
         let path = try dataDirectory() + "/myid"
-        let id = ServerID(ClusterSources.words(ofMyid: PropertiesText.characters(of: try Self.read(path))))
+        let id = ServerID(ClusterSources.words(ofMyid: TextEncoding.characters(of: try Self.read(path))))
         if let own = servers.last(where: { $0.member.id == id }) { return own }
         throw Self.failure(path, "the file must contain only the N of a server.N line in \(file.file)")
     }

@@ -1,6 +1,7 @@
 import Foundation
 import Testing
 
+@testable import ConfigurationParser
 @testable import ZooKeeperServer
 
 @Suite("the classes of ZooKeeper's settings")

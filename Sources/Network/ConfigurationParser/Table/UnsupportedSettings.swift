@@ -1,3 +1,5 @@
+internal import ZooKeeperServer
+
 /// ZooKeeper's settings that are refused, with the remedy.
 enum UnsupportedSettings {
     static let keys: [ConfigurationKey] = [

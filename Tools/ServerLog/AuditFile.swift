@@ -1,18 +1,15 @@
 import Glibc
 import Synchronization
+package import SystemPackage
 
 /// The audit log's file. It is reopened in each second in which it is written, so it can be rotated by renaming.
-final class AuditFile: Sendable {
+package final class AuditFile: Sendable {
     private let path: String
     private let opened: Mutex<(descriptor: Int32, second: time_t)>
 
-    init(_ path: String) throws(StartFailure) {
+    package init(_ path: String) throws(Errno) {
         let descriptor = Self.open(path)
-        guard descriptor >= 0 else {
-            throw StartFailure(
-                .configuration, "\(path): cannot open aviary.auditFile for writing: \(String(cString: strerror(errno)))"
-            )
-        }
+        guard descriptor >= 0 else { throw Errno(rawValue: errno) }
         self.path = path
         opened = Mutex((descriptor, time(nil)))
     }

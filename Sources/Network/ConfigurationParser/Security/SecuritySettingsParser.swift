@@ -3,10 +3,10 @@ internal import Gateway
 internal import Login
 internal import TLS
 internal import ZnodeTree
+internal import ZooKeeperServer
 
 /// The keys of `SecuritySettings`. A setting that asks for a protection that would not take effect is an error.
 enum SecuritySettingsParser {
-    static let jaasKey = "java.security.auth.login.config"
     static let keys = ports + identities + access + limits
 
     private static let ports: [ConfigurationKey] = [
@@ -28,7 +28,8 @@ enum SecuritySettingsParser {
             }),
         // Java accepts a URL, and a second equals sign that means "use only this file".
         .honored(
-            jaasKey, atEnd: .text { $0.security.jaasPath = String($1.trimmingPrefix("=").trimmingPrefix("file:")) }),
+            SecuritySettings.jaasKey,
+            atEnd: .text { $0.security.jaasPath = String($1.trimmingPrefix("=").trimmingPrefix("file:")) }),
         .honored("sasl.serverconfig", atEnd: .text { $0.security.jaasSection = $1 }),
         .honored("kerberos.removeHostFromPrincipal", atEnd: .flag { $0.security.kerberosNaming.removesHost = $1 }),
         .honored("kerberos.removeRealmFromPrincipal", atEnd: .flag { $0.security.kerberosNaming.removesRealm = $1 }),
@@ -203,7 +204,7 @@ enum SecuritySettingsParser {
     private static func readSuperDigest(_ key: String, _ settings: inout SecuritySettings, _ values: SettingValues) {
         guard let identity = values.text(key) else { return }
         let parts = identity.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-        let lengths = settings.digest.algorithms.map(Authenticator.hashLength)
+        let lengths = settings.digest.hashLengths
         guard parts.count == 2, !parts[0].isEmpty, lengths.contains(parts[1].utf8.count) else {
             return values.refuse(
                 key,
@@ -228,7 +229,7 @@ enum SecuritySettingsParser {
         for scheme in settings.requiredSchemes {
             switch scheme {
             case "sasl" where settings.jaasPath == nil:
-                values.refuse(cause, "requires SASL: set \(Self.jaasKey) to a JAAS file")
+                values.refuse(cause, "requires SASL: set \(SecuritySettings.jaasKey) to a JAAS file")
             case "user" where settings.usersPath == nil:
                 values.refuse(cause, "requires the user scheme: set aviary.usersFile")
             case "x509" where ![.want, .need].contains(settings.clientTLS?.clientCertificate):

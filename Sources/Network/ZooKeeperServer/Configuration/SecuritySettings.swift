@@ -1,6 +1,6 @@
-import Gateway
-internal import Login
-internal import TLS
+package import Gateway
+package import Login
+package import TLS
 package import ZnodeTree
 
 /// The TLS, authentication and access settings of the configuration. `Protection` holds the contents of the files that
@@ -11,51 +11,58 @@ package struct SecuritySettings: Equatable, Sendable {
     /// The address of the TLS-only client port; nil to use the address of the plain port.
     package var secureAddress: String?
     /// Whether the plain port serves TLS, too.
-    var unifiesClientPort = false
+    package var unifiesClientPort = false
     /// Nil unless a client port serves TLS.
-    var clientTLS: TLSSettings?
-    var peerTLS: TLSSettings?
+    package var clientTLS: TLSSettings?
+    package var peerTLS: TLSSettings?
     /// `sslQuorum`.
     package var dialsPeersWithTLS = false
     /// `portUnification`.
-    var unifiesPeerPort = false
+    package var unifiesPeerPort = false
     /// `quorum.auth.serverRequireSasl`: even servers on loopback need a secret or certificates.
     package var requiresPeerAuthentication = false
 
     /// The certificate field that becomes the client's `x509` identity.
-    var certificateField = X509Certificate.Field.subject
-    var digest = DigestSettings()
-    var jaasPath: String?
-    var jaasSection = "Server"
-    var kerberosNaming = Kerberos.Naming()
-    var usersPath: String?
+    package var certificateField = X509Certificate.Field.subject
+    package var digest = DigestSettings()
+    package var jaasPath: String?
+    package var jaasSection = "Server"
+    package var kerberosNaming = Kerberos.Naming()
+    package var usersPath: String?
     /// The identities that are exempt from all ACLs.
-    var superUsers: [ClientIdentities.Identity] = []
+    package var superUsers: [ClientIdentities.Identity] = []
     /// The password of the SASL user `super`.
-    var superPassword: Password?
+    package var superPassword: Password?
     /// If not empty, a client must authenticate with one of these schemes.
-    var requiredSchemes: [String] = []
-    var keepsFailedSASLClients = false
+    package var requiredSchemes: [String] = []
+    package var keepsFailedSASLClients = false
 
     package var aclSetting = ACLSetting.check
-    var closesRoot = false
+    package var closesRoot = false
     /// Whether every identity with all permissions on the root may send admin commands over the client port.
-    var rootOwnersAdminister = false
+    package var rootOwnersAdminister = false
     /// Whether monitoring output includes paths that are not world-readable.
-    var showsAllNames = false
-    var unauthenticatedCountMax = 1_024
-    var unauthenticatedPerAddressMax = 256
+    package var showsAllNames = false
+    package var unauthenticatedCountMax = 1_024
+    package var unauthenticatedPerAddressMax = 256
     /// The audit log's file; nil if audit lines go to the server log.
     package var auditPath: String?
 
+    /// The key that sets `jaasPath`.
+    package static let jaasKey = "java.security.auth.login.config"
+
+    package init() {}
+
     /// Whether a client must authenticate. Allowing the `ip` scheme removes the requirement, because every connection
     /// has an `ip` identity from the start, as in ZooKeeper.
-    var requiresLogin: Bool { !requiredSchemes.isEmpty && !requiredSchemes.contains("ip") }
+    package var requiresLogin: Bool { !requiredSchemes.isEmpty && !requiredSchemes.contains("ip") }
 }
 
 /// A string that must not appear in messages.
-struct Password: Equatable, Sendable, CustomReflectable {
+package struct Password: Equatable, Sendable, CustomReflectable {
     let text: String
 
-    var customMirror: Mirror { Mirror(self, children: []) }
+    package init(text: String) { self.text = text }
+
+    package var customMirror: Mirror { Mirror(self, children: []) }
 }

@@ -1,13 +1,13 @@
 import CoreTypes
 import Glibc
-import Logging
+package import Logging
 import PosixIO
 import Synchronization
 import ZooKeeperServer
 
 /// Formats log messages, one per line, and queues them for standard error or for the audit file.
-struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
-    enum Format: String, Sendable, CaseIterable {
+package struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
+    package enum Format: String, Sendable, CaseIterable {
         case text
         case json
     }
@@ -24,9 +24,9 @@ struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
     private let sharedLevel = SharedLevel()
     /// Overrides the shared level in this copy.
     private var ownLevel: Logger.Level?
-    var metadata: Logger.Metadata = [:]
+    package var metadata: Logger.Metadata = [:]
 
-    init(format: Format, level: Logger.Level) {
+    package init(format: Format, level: Logger.Level) {
         self.format = format
         standardError = LineQueue { Self.line(format, .warning, Self.dropMessage, [("lines", "\($0)")]) }
         setSharedLevel(level)
@@ -35,7 +35,7 @@ struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
     private static let dropMessage = "log lines were dropped, because their destination stalled"
 
     /// The handler for audit lines. Those that the file does not take go to standard error.
-    func forAudit(file auditFile: AuditFile?) -> LogOutput {
+    package func forAudit(file auditFile: AuditFile?) -> LogOutput {
         var audit = self
         (audit.isAudit, audit.ownLevel) = (true, .info)
         audit.file = auditFile.map { auditFile in
@@ -49,30 +49,30 @@ struct LogOutput: AdjustableLogHandler, QueuedLogHandler {
         return audit
     }
 
-    var isBehind: Bool { standardError.isBehind || file?.isBehind == true }
-    var droppedLineCount: Int { standardError.droppedCount + (file?.droppedCount ?? 0) }
+    package var isBehind: Bool { standardError.isBehind || file?.isBehind == true }
+    package var droppedLineCount: Int { standardError.droppedCount + (file?.droppedCount ?? 0) }
 
     /// Queues text for standard error, even if ordinary lines are being dropped.
-    func write(_ text: String) { standardError.append((text + "\n").utf8, isAudit: true) }
+    package func write(_ text: String) { standardError.append((text + "\n").utf8, isAudit: true) }
 
-    func flush() {
+    package func flush() {
         file?.flush()
         standardError.flush()
     }
 
-    var logLevel: Logger.Level {
+    package var logLevel: Logger.Level {
         get { ownLevel ?? sharedLevel.value.withLock { $0 } }
         set { ownLevel = newValue }
     }
 
-    func setSharedLevel(_ level: Logger.Level) { sharedLevel.value.withLock { $0 = level } }
+    package func setSharedLevel(_ level: Logger.Level) { sharedLevel.value.withLock { $0 = level } }
 
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+    package subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
         set { metadata[key] = newValue }
     }
 
-    func log(event: LogEvent) {
+    package func log(event: LogEvent) {
         let pairs = metadata.merging(event.metadata ?? [:]) { $1 }
             .map { (key: $0.key, value: $0.value.description) }.sorted { $0.key < $1.key }
         let line = Self.line(format, event.level, event.message.description, pairs)

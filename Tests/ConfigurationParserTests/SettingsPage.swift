@@ -1,4 +1,4 @@
-@testable import ZooKeeperServer
+@testable import ConfigurationParser
 
 /// Generates `docs/reference/zookeeper-settings.md` from the table that the parser uses.
 enum SettingsPage {
@@ -18,7 +18,7 @@ enum SettingsPage {
         return """
             # ZooKeeper settings
 
-            <!-- Generated from Sources/Network/ZooKeeperServer/Configuration by ZooKeeperSettingTests with REWRITE=1. -->
+            <!-- Generated from Sources/Network/ConfigurationParser by ZooKeeperSettingTests with REWRITE=1. -->
 
             Every key and system property in ZooKeeper 3.9's administrator guide is honored, ignored or unsupported. This page
             also lists common keys that the guide omits. Any other key is ignored with a warning.

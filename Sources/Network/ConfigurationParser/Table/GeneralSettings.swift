@@ -1,5 +1,6 @@
 import CoreTypes
 import ReplicaEngine
+internal import ZooKeeperServer
 
 /// The keys of the directories, the client port, the storage and the cluster. Each is valid on its own.
 enum GeneralSettings {

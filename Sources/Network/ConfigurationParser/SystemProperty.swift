@@ -1,3 +1,5 @@
+internal import ZooKeeperServer
+
 /// A setting that ZooKeeper reads from the JVM, given as `-Dname=value`.
 package struct SystemProperty: Equatable, Sendable {
     package var name: String
@@ -23,7 +25,7 @@ package struct SystemProperty: Equatable, Sendable {
         let others = [
             "zookeeper.log.", "zookeeper.root.", "zookeeper.console.", "zookeeper.tracelog.", "zookeeper.jmx.",
         ]
-        let unprefixed = ["jute.maxbuffer", SecuritySettingsParser.jaasKey, "readonlymode.enabled"]
+        let unprefixed = ["jute.maxbuffer", SecuritySettings.jaasKey, "readonlymode.enabled"]
         return unprefixed.contains(name) || name.hasPrefix("znode.container.")
             || name.hasPrefix("zookeeper.") && !others.contains { name.hasPrefix($0) }
     }

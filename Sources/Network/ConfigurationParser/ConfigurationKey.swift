@@ -1,4 +1,5 @@
 import ReplicaEngine
+internal import ZooKeeperServer
 
 /// The declaration of a configuration key, or of several that belong together: the name, the class, and how a value is
 /// validated and stored.

@@ -1,4 +1,5 @@
 internal import TLS
+internal import ZooKeeperServer
 
 /// Reads the keys of the admin port and the metrics ports. A port that asks for TLS never falls back to plain HTTP silently.
 struct HTTPSettingsParser {

@@ -2,6 +2,7 @@ import CoreTypes
 import ReplicaEngine
 import Testing
 
+@testable import ConfigurationParser
 @testable import ZooKeeperServer
 
 @Suite("Servers in zoo.cfg")

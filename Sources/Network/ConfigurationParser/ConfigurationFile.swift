@@ -1,6 +1,7 @@
 import CoreTypes
 import Gateway
 package import ReplicaEngine
+package import ZooKeeperServer
 
 /// A parsed ZooKeeper configuration file: its settings, warnings and errors.
 ///
@@ -86,7 +87,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     ///   - bytes: the whole file, in any encoding that editors save it in.
     ///   - file: its name, for messages.
     package init(parsing bytes: [UInt8], file: String) throws(ConfigurationError) {
-        try self.init(parsing: PropertiesText.characters(of: bytes), file: file)
+        try self.init(parsing: TextEncoding.characters(of: bytes), file: file)
     }
 
     /// Parses and validates a file on its own.
@@ -102,7 +103,7 @@ package struct ConfigurationFile: Equatable, Sendable {
 
     /// Parses a file far enough to find this server's `server.N` line. The caller must then call `validate`.
     package init(unvalidated bytes: [UInt8], file: String, properties: [SystemProperty]) {
-        self.init(unvalidated: PropertiesText.characters(of: bytes), file: file, properties: properties)
+        self.init(unvalidated: TextEncoding.characters(of: bytes), file: file, properties: properties)
     }
 
     private init(unvalidated text: String, file: String, properties: [SystemProperty]) {
@@ -146,7 +147,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     package mutating func addServers(from bytes: [UInt8], file name: String) throws(ConfigurationError) {
         source = name
         defer { source = file }
-        for entry in PropertiesText(parsing: PropertiesText.characters(of: bytes)).entries {
+        for entry in PropertiesText(parsing: TextEncoding.characters(of: bytes)).entries {
             let key = ConfigurationKey.find(entry.key)
             switch key?.treatment {
             case .ignored(let reason): warn(entry.line, "ignoring \(entry.key): \(reason)")
@@ -285,20 +286,4 @@ package struct ConfigurationError: Error, Equatable, Sendable, CustomStringConve
     package init(problems: [ConfigurationNote]) { self.problems = problems }
 
     package var description: String { problems.map(\.description).joined(separator: "\n") }
-}
-
-/// A warning or an error about one line of a configuration file.
-package struct ConfigurationNote: Equatable, Sendable, CustomStringConvertible {
-    package var file: String
-    /// Starts at 1; 0 if the note is about the whole file.
-    package var line: Int
-    package var text: String
-
-    package init(file: String, line: Int, text: String) {
-        self.file = file
-        self.line = line
-        self.text = text
-    }
-
-    package var description: String { line > 0 ? "\(file):\(line): \(text)" : "\(file): \(text)" }
 }

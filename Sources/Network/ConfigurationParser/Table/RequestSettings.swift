@@ -1,4 +1,5 @@
 import Gateway
+internal import ZooKeeperServer
 
 /// The keys that decide which requests the server serves, and how fast.
 enum RequestSettings {
