@@ -96,6 +96,29 @@ struct DamagedLogTests {
         cluster.expectAgreement()
     }
 
+    @Test("a leader that cannot fetch a corrupt value steps down before the outage reaches three seconds")
+    func corruptLeader() throws {
+        let cluster = try TestCluster.serving()
+        let damaged = cluster.replicas[0]
+        for number in 0..<5 {
+            damaged.create("/n\(number)")
+            cluster.settle()
+        }
+        cluster.pass(milliseconds: 500)
+        for replica in cluster.replicas { replica.crash() }
+        #expect(damaged.damageLog(at: "/n1"))
+        cluster.loses = { _, _, body in
+            guard case .consensus(.learn)? = try? PeerWire.decode(body.span.bytes).message else { return false }
+            return true
+        }
+        for replica in cluster.replicas { try replica.start(now: cluster.now) }
+        damaged.engine?.campaign()
+        cluster.pass(milliseconds: 2_500)
+        let notices = try #require(damaged.engine).takeNotices().map(\.description)
+        #expect(notices.contains { $0.hasPrefix("transferring leadership reason=a committed write is corrupt") })
+        #expect(cluster.leader != nil && cluster.leader !== damaged)
+    }
+
     @Test("a corrupt value is fetched from a peer, whichever replica leads", arguments: [0, 1, 2], ["/n3", "/n29"])
     func damage(place: Int, path: String) throws {
         let cluster = try TestCluster.serving()

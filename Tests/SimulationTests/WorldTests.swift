@@ -50,12 +50,6 @@ struct WorldTests {
         #expect(report.counters.syncedReadsAnswered > 0)
     }
 
-    @Test("a group whose sync failed does not allow damage to the header before it")
-    func damageBeforeFailedSyncCampaign() {
-        let report = World(options(55_710_061, steps: 20_000)).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
     @Test("a replica that is down when the network heals makes new connections at its next start")
     func refusedStartAtTheEnd() {
         let world = World(options(1))
@@ -70,63 +64,13 @@ struct WorldTests {
         for replica in world.replicas { world.abandon(replica) }
     }
 
-    @Test(
-        "messages lost on a slow link are resent even if the link is never idle",
-        arguments: [1_230_001_123, 70_829_532])
-    func lostOnSlowLinkCampaign(seed: UInt64) {
-        let options = options(seed, steps: 20_000)
-        let report = World(options).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
-    /// In the first seed, the leader has lost its vote and the only voter is configured never to lead. In the second,
-    /// the first value that a replica accepts as the sole voter is torn.
-    @Test("a cluster that shrinks to one voter keeps working", arguments: [1_420_000_072, 1_510_000_317])
-    func lastVoterCampaign(seed: UInt64) {
-        var options = options(seed, steps: 20_000)
-        options.isChanging = true
-        let report = World(options).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
-    @Test("a disk that is full from the start explains a gap in the change feed, like any full disk")
-    func feedOnFullDiskCampaign() {
-        var options = options(86_001_168, steps: 20_000)
-        options.isChanging = true
-        let report = World(options).run()
-        #expect(report.failure == nil && report.counters.fullDisks > 0, "\(report)")
-    }
-
-    @Test("a session that expires before its own replica has applied its opening is known to have ended")
-    func expiryBeforeOpening() {
-        var options = options(17_983_263_884, steps: 20_000)
-        options.voterCount = 5
-        options.observerCount = 1
-        options.clientCount = 2
-        let report = World(options).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
-    @Test("writes continue after a leader with saturated links loses a proposal")
-    func lossOnSaturatedLinks() {
-        var options = options(179_854_554_141, steps: 20_000)
-        (options.voterCount, options.observerCount, options.clientCount) = (5, 1, 2)
-        let report = World(options).run()
-        #expect(report.failure == nil && report.counters.ailingReplicas == 1, "\(report)")
-    }
-
-    @Test("writes continue while one of a leader's saturated links breaks")
-    func breakOfSaturatedLink() {
-        let report = World(options(97_002_077, steps: 20_000)).run()
-        #expect(report.failure == nil && report.counters.ailingReplicas == 1, "\(report)")
-    }
-
-    @Test("a sole voter waits once for its observers, however many slots are torn")
-    func manyTornSlots() {
-        var options = options(98_002_076, steps: 20_000)
-        options.isChanging = true
-        let report = World(options).run()
-        #expect(report.failure == nil, "\(report)")
+    @Test("a disk that is full from the start counts as a full disk, which explains a gap in the change feed")
+    func diskFullFromTheStart() throws {
+        let worlds = (UInt64(1)...1_000).lazy.map { World(self.options($0)) }
+        let world = try #require(worlds.first { $0.hardship.ailment == .fullDisk })
+        world.begin()
+        #expect(world.counters.fullDisks == 1)
+        for replica in world.replicas { world.abandon(replica) }
     }
 
     @Test("a single server, standalone or the only member, meets all guarantees", arguments: 1...4)
@@ -178,47 +122,6 @@ struct WorldTests {
             counters.add(report.counters)
         }
         #expect(counters.pipelinedCommits > 0 && counters.failedCommits > 0 && counters.oldViewReads > 0)
-    }
-
-    @Test("a view that opens within a slot is checked once a replica has completed that slot")
-    func viewWithinSlot() {
-        var options = options(226_054_149, steps: 20_000)
-        options.runsTransactions = true
-        let report = World(options).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
-    @Test("one lost batch does not flood a leader's slow link with copies")
-    func slowLink() {
-        let report = World(options(70_169, steps: 20_000)).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
-    @Test("a leader that cannot fetch its corrupt slots steps down before the outage reaches three seconds")
-    func corruptLeader() {
-        let report = World(options(600_220, steps: 20_000)).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
-    @Test("a leader whose links flap hands over, so that the other replicas serve reads again")
-    func flappingLinks() {
-        let report = World(options(71_080_133, steps: 20_000)).run()
-        #expect(report.failure == nil, "\(report)")
-    }
-
-    @Test(
-        "a leader on a saturated slow link hands over to a voter with fast links", arguments: [71_000_388, 80_005_081])
-    func slowLeader(seed: UInt64) {
-        let report = World(options(seed, steps: 20_000)).run()
-        #expect(report.failure == nil && report.counters.ailingReplicas == 1, "\(report)")
-    }
-
-    @Test("slots that take long to apply are not mistaken for flapping links")
-    func longSlots() {
-        var options = options(208_973_572, steps: 20_000)
-        (options.voterCount, options.observerCount) = (5, 1)
-        let report = World(options).run()
-        #expect(report.failure == nil, "\(report)")
     }
 
     @Test("five voters and one observer meet all guarantees")

@@ -19,7 +19,7 @@ struct RunCommand: ParsableCommand {
             """)
 
     @Option(help: "Number of seeds to run.") var seeds: UInt64 = 20
-    @Option(help: "The first seed.") var firstSeed: UInt64 = 1
+    @Option(help: "The first seed. (default: 1, or a mutant's recorded seed)") var firstSeed: UInt64?
     @Option(help: "Number of voters. A single voter is standalone in most seeds.") var replicas = 3
     @Option(help: "Number of observers.") var observers = 0
     @Flag(help: "Start the first replica standalone or as the sole voter.") var growing = false
@@ -28,6 +28,7 @@ struct RunCommand: ParsableCommand {
     @Option(help: "Number of clients per replica.") var clients = 2
     @Option(help: "Number of events in the fault-injection phase.") var steps = 20_000
     @Option(help: "Name of a bug to inject, or \"all\" to try each in turn.") var mutant: String?
+    @Option(help: "Steer the runs as the subcommand situations does.") var situation: Situation?
     @Flag(help: "Continue after a seed fails.") var keepGoing = false
     @Flag(help: "Fail if some kind of fault or repair never occurs.") var requireAll = false
     @Flag(help: "Print the parameters and results of each seed.") var verbose = false
@@ -63,11 +64,13 @@ struct RunCommand: ParsableCommand {
         options.isChanging = changing
         options.clientCount = clients
         options.stepCount = steps
+        options.situation = situation
         return options
     }
 
     /// Runs the seeds, all of which must pass.
     private func check() throws {
+        let firstSeed = firstSeed ?? 1
         let line = "simulate --seeds \(seeds) \(options(firstSeed))"
         print(line)
         let clock = ContinuousClock()
@@ -111,12 +114,14 @@ struct RunCommand: ParsableCommand {
 
     /// Requires that at least one of `mutant.seedCountMax` seeds fails.
     private func hunt(_ mutant: Mutant) throws {
+        let firstSeed = firstSeed ?? mutant.firstSeed
         for seed in firstSeed..<(firstSeed + UInt64(mutant.seedCountMax)) {
             var options = options(seed)
             options.mutant = mutant
             let report = runWorld(options)
             guard let failure = report.failure else { continue }
-            print("\(mutant.rawValue): found with seed \(seed): \(String(failure.description.prefix(240)))")
+            let run = "run \(seed - firstSeed + 1) of \(mutant.seedCountMax)"
+            print("\(mutant.rawValue): found with seed \(seed), in \(run): \(String(failure.description.prefix(240)))")
             return
         }
         print("\(mutant.rawValue): NOT FOUND in \(mutant.seedCountMax) seeds: \(options(firstSeed))")

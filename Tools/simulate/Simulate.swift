@@ -6,5 +6,5 @@ struct Simulate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
         abstract: "Run real engines over a simulated network, clocks and disks, and check all guarantees.",
-        subcommands: [RunCommand.self, MatrixCommand.self], defaultSubcommand: RunCommand.self)
+        subcommands: [RunCommand.self, SituationsCommand.self, MatrixCommand.self], defaultSubcommand: RunCommand.self)
 }

@@ -245,6 +245,7 @@ final class Transactors {
                 return
             }
             uncheckedReads.append((view.zxid, step, seen))
+            if view.zxid > checkedZxid { world.situations.note(.viewWithinSlot) }
             if view.zxid < states[states.count - 1].zxid { world.counters.oldViewReads += 1 }
         }
     }

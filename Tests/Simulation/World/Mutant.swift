@@ -230,6 +230,18 @@ package enum Mutant: String, CaseIterable, Sendable {
         }
     }
 
+    /// Where the search begins by default. Record the seed that `simulate --mutant` prints when it needs many runs.
+    package var firstSeed: UInt64 {
+        switch self {
+        case .learnerVotes: 5_076
+        case .faultyAsNone: 5_041
+        case .readIndexStale, .readIndexReused: 5_036
+        case .leaseUnnoted, .acceptedEarly, .promiseWithoutEntries, .promiseForgotten: 5_033
+        case .votesBeforeReadmission, .readBeforeEvents: 5_030
+        default: 5_021
+        }
+    }
+
     /// The number of consecutive seeds within which at least one must detect the bug.
     package var seedCountMax: Int {
         switch self {

@@ -68,6 +68,7 @@ final class SimulatedTransport: PeerNetwork {
     func disconnected(_ peer: SimulatedReplica) {
         guard isConnected(with: peer) else { return }
         links[Int(peer.id.rawValue)] = nil
+        world.situations.disconnected(own, from: peer.id)
         world.duplicate?.noteDisconnection(of: peer)
         member.peerDisconnected(peer.id)
     }

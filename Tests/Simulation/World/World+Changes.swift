@@ -23,7 +23,8 @@ extension World {
 
     private func drawChange() -> ServerChange {
         let countMin = options.mayHaveSoleVoter ? 1 : 3
-        let voterCount = countMin + generator.index(replicas.count - countMin + 1)
+        let countMax = options.situation?.needsSoleVoter == true ? countMin : replicas.count
+        let voterCount = countMin + generator.index(countMax - countMin + 1)
         let drawn = replicas.shuffled(using: &generator)
         var change = ServerChange()
         change.replacesAll = true

@@ -97,7 +97,10 @@ extension World {
         }
         // Do not corrupt the header of the last durable group, or make any of its blocks unreadable. No later group
         // proves that it was synced, so recovery could not tell the damage from a write that a crash left incomplete.
-        if bytes.overlaps(group.header) || nemesis == .unreadable, group.ordinal >= lastDurable { return nil }
+        if bytes.overlaps(group.header) || nemesis == .unreadable, group.ordinal >= lastDurable {
+            if group.ordinal != map.groups.last?.ordinal { situations.note(.damageBeforeFailedSync) }
+            return nil
+        }
         return LogDamageSite(group.path, bytes, in: map)
     }
 

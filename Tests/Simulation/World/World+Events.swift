@@ -112,7 +112,9 @@ extension World {
     /// Sends a peer message from an engine. First it checks the message, and lets injected faults and injected bugs
     /// (`Mutant`) alter it.
     func send(_ body: [UInt8], from replica: SimulatedReplica, to receiver: ReplicaID) {
-        switch decode(body)?.message {
+        let message = decode(body)?.message
+        if let message { situations.sent(message, body, from: replica, to: receiver) }
+        switch message {
         case .consensus(.accept(let accept))?:
             if proposals.proposed(accept) { counters.inheritedSuffixes += 1 }
             expectMember(receiver, toGet: accept.slot, accept.value, from: replica)
@@ -192,6 +194,11 @@ extension World {
         let removed = replica.removals.due(at: replica.face.tick, in: engine)
         heldUpgrade?.tick(replica, engine)
         replica.host?.tick()
+        situations.tick(engine)
+        for notice in engine.takeNotices() {
+            logEvent("\(replica) logs: \(notice)")
+            situations.logged(notice)
+        }
         replica.removals.endGrace(of: removed, at: engine.appliedSlot)
         noteReadmission(of: replica)
         noteStoreRecovery(of: replica, engine)

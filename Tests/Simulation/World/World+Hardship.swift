@@ -46,6 +46,7 @@ extension World {
 
     /// Draws the target of the next fault.
     func drawVictim() -> SimulatedReplica {
+        if options.situation?.needsSoleVoter == true, let leader { return leader }
         let drawn = generator.index(replicas.count)
         return replicas[hardship.ailing ?? drawn]
     }

@@ -36,6 +36,7 @@ extension World {
         if isNew {
             tenant?.check(applied)
             transactors?.check(applied)
+            for event in applied.sessionEvents { situations.applied(event) }
         }
         expect { () throws(Violation) in
             try agreement.applied(slot, checksum: applied.checksum, lastZxid: lastZxid, by: replica.node)
@@ -87,5 +88,6 @@ extension World {
         noteOpening(of: session)
         let step = nextHistoryStep()
         sessions[session]?.lastAnswer = step
+        situations.served(session)
     }
 }

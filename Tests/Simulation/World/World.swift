@@ -39,6 +39,7 @@ package final class World {
     /// Nil in most runs with an injected bug, so that the bug is caught by the checker that is meant for it.
     private(set) var service: ServiceWatch?
     private(set) lazy var expiries = ExpiryWatch(self)
+    private(set) lazy var situations = SituationWatch(self)
     private(set) lazy var sessionFaults = SessionFaults(self)
     /// The time by which the current phase must end.
     private(set) var deadline = SimulatedTime.zero
@@ -109,6 +110,7 @@ package final class World {
         origin = Origin(options, hardship)
         agreement = SlotAgreement(after: origin.restoredSlot)
         proposals = ProposalWatch(after: origin.restoredSlot)
+        options.situation?.adjust(&plan)
         hardship.adjust(&plan)
         sessionPlan = SessionPlan(options, hardship)
         sessionPlan.adjust(&plan)
@@ -168,7 +170,7 @@ package final class World {
         return WorldReport(
             options: options, plan: plan, failure: failure, traceHash: trace.value, counters: counters,
             network: network.counters, hardship: hardship, sessionPlan: sessionPlan, origin: origin,
-            stepCount: stepCount, time: now,
+            situations: situations.reached, stepCount: stepCount, time: now,
             operationCount: history.operations.count, undecidedCount: undecidedCount)
     }
 

@@ -125,6 +125,8 @@ package struct WorldOptions: Hashable, Sendable {
     package var clientCount = 2
     /// The number of events in the safety phase.
     package var stepCount = 20_000
+    /// The situation towards which the run is steered.
+    package var situation: Situation?
     /// The bug to inject.
     package var mutant: Mutant? {
         didSet {
@@ -160,7 +162,8 @@ extension WorldOptions: CustomStringConvertible {
     package var description: String {
         let growing = (isGrowing ? " --growing" : "") + (isChanging ? " --changing" : "")
         let bug = mutant.map { " --mutant \($0.rawValue)" } ?? ""
+        let steering = situation.map { " --situation \($0.rawValue)" } ?? ""
         return "--first-seed \(seed) --replicas \(voterCount) --observers \(observerCount) --clients \(clientCount) "
-            + "--steps \(stepCount)" + growing + (runsTransactions ? " --transactions" : "") + bug
+            + "--steps \(stepCount)" + growing + (runsTransactions ? " --transactions" : "") + bug + steering
     }
 }

@@ -11,6 +11,7 @@ package struct WorldReport: Sendable {
     package var hardship: Hardship
     var sessionPlan: SessionPlan
     var origin: Origin
+    package var situations: Set<Situation>
     package var stepCount: UInt64
     package var time: SimulatedTime
     package var operationCount: Int
@@ -27,6 +28,7 @@ extension WorldReport: CustomStringConvertible {
             \(plan)
             \(hardship); \(origin); sessions: \(sessionPlan)
             \(counts); \(network)
+            situations: \(situations.map(\.rawValue).sorted())
             \(stepCount) steps, \(time.rawValue) us, \(operationCount) operations, trace \
             \(String(traceHash, radix: 16))
             """
