@@ -42,6 +42,17 @@ need_packages() {
     return 1
 }
 
+# need_build_tools: the headers of all products at once, because installing some later can cause a rebuild.
+need_build_tools() { need_swift && need_packages liblmdb-dev liblz4-dev libssl-dev libsqlite3-dev; }
+
+# swift_build CONFIGURATION [option]...: all scripts use the same flags, so that they share their builds. The debug build
+# leaves out the data for debuggers, which takes time to produce.
+swift_build() {
+    local flags=()
+    [ "$1" = release ] || flags=(-debug-info-format none)
+    swift build -c "$@" "${flags[@]}"
+}
+
 # need_unpacked COMMAND PACKAGE: puts a command on the PATH. Debian's package is unpacked, not installed: that would
 # start a service.
 need_unpacked() {

@@ -1,6 +1,9 @@
 """Fixtures of the black-box tests. Every test runs aviaryd as its users do: as a process, over its port."""
 
+import contextlib
 import pathlib
+import shutil
+import tempfile
 
 import pytest
 
@@ -21,6 +24,7 @@ def pytest_addoption(parser):
     parser.addoption("--sequences", type=int, default=4, help="how many random sequences are played to each server")
     parser.addoption("--seed", type=int, default=None, help="the seed of a workload, to play it again")
     parser.addoption("--client-loops", type=int, help="aviary.clientLoops of every server that has settings")
+    parser.addoption("--memory-folder", help="a folder on a tmpfs for the files of tests without the marker disk")
     parser.addoption("--tls", action="store_true", help="clients reach standalone servers over TLS")
     parser.addoption("--unit", action="store_true", help="servers run under the restrictions of the systemd unit")
     parser.addoption("--applications", help="the folder into which Tools/test applications has installed them")
@@ -45,7 +49,7 @@ def pytest_configure(config):
 def pytest_ignore_collect(collection_path, config):
     """These files need something that only a part of `Tools/test full` builds or installs."""
     needs = {"test_upgrade.py": "--former", "test_upgrade_from_0_2.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
-    needs["test_upgrade_from_0_3.py"] = "--former"
+    needs |= {"test_upgrade_from_0_3.py": "--former", "test_upgrade_from_0_4.py": "--former"}
     needs |= {"test_clickhouse.py": "--applications", "test_applications.py": "--applications"}
     needs["test_chart.py"] = "--kubernetes"
     option = needs.get(collection_path.name)
@@ -69,6 +73,22 @@ def _variant(request, tmp_path_factory):
 
 
 @pytest.fixture
+def tmp_path(tmp_path, request):
+    """A new server fills 96 MiB of log segments, which on a disk delays the syncs of all other tests."""
+    memory = request.config.getoption("--memory-folder")
+    if not memory or request.node.get_closest_marker("disk"):
+        yield tmp_path
+        return
+    failed_before = request.session.testsfailed
+    with tempfile.TemporaryDirectory(dir=memory, ignore_cleanup_errors=True) as folder:
+        yield pathlib.Path(folder)
+        if request.session.testsfailed > failed_before:
+            # Sockets and pipes cannot be copied.
+            with contextlib.suppress(shutil.Error):
+                shutil.copytree(folder, tmp_path, symlinks=True, dirs_exist_ok=True)
+
+
+@pytest.fixture
 def report(record_property):
     """Takes a line that the run prints at its end: a seed, a figure."""
     return lambda line: record_property("report", line)
@@ -79,9 +99,11 @@ def server_kind(request):
     return ZooKeeper if request.config.getoption("--server") == "zookeeper" else Aviary
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def oracle(tmp_path_factory):
-    """One ZooKeeper for all comparisons. It leaves empty containers: when it deletes them is not to be compared."""
+    """A ZooKeeper for one file's comparisons: a session that another file has left would take a zxid when it expires.
+
+    It keeps empty containers, because the time of their deletion cannot be compared."""
     with ZooKeeper(tmp_path_factory.mktemp("zookeeper")) as server:
         yield server.start(environment={"JAVA_TOOL_OPTIONS": f"-Dznode.container.checkIntervalMs={10**9}"})
 

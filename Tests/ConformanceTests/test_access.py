@@ -80,6 +80,7 @@ def test_the_page_is_no_way_around_a_login(server):
         assert ask(server, "/commands/snapshot", {"Authorization": f"digest {LOGIN.decode()}"})[0] == 403
 
 
+@pytest.mark.smoke
 def test_events_need_the_right_to_read(server):
     """CVE-2024-23944; and a watch that is set again does not tell when a znode was changed."""
     with client(server.start(), LOGIN) as owner, client(server) as other:
@@ -90,6 +91,7 @@ def test_events_need_the_right_to_read(server):
         assert other.receive().path == "/visible"
 
 
+@pytest.mark.smoke
 def test_digests_are_for_those_who_may_change_them(server):
     """CVE-2019-0201."""
     with client(server.start(), LOGIN) as owner, client(server) as other:

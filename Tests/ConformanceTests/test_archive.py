@@ -36,6 +36,7 @@ def wait_until_archived(server):
     wait_until(lambda: server.figure("archive_lag_ms") == 0, 60, "the archive is complete")
 
 
+@pytest.mark.smoke
 def test_a_clean_stop_completes_the_archive(server, archive, tmp_path):
     for name in ("first", "second"):
         create(server.start(), f"/{name}")

@@ -69,6 +69,7 @@ def major_faults(server, thread_name):
     return sum(counts)
 
 
+@pytest.mark.disk
 def test_the_event_loop_does_not_wait_for_a_cold_store(server):
     fill(server.start())
     restart_cold(server)
@@ -94,6 +95,7 @@ def test_the_event_loop_does_not_wait_for_a_cold_store(server):
 
 
 @pytest.mark.parametrize("is_cold", [False, True])
+@pytest.mark.disk
 def test_connections_that_share_a_lookahead_keep_their_order(server, is_cold):
     fill(server.start())
     if is_cold:
@@ -150,6 +152,7 @@ def test_runs_are_not_merged_ahead_of_schedule_under_a_moderate_write_load(serve
     wait_until(lambda: server.figure("store_runs") == 0, 60, "the merge of all runs")
 
 
+@pytest.mark.disk
 def test_replay_loads_the_pages_of_a_slot_together(server):
     fill(server.start())
     restart_cold(server)
@@ -164,9 +167,11 @@ def test_replay_loads_the_pages_of_a_slot_together(server):
     # Without the lookahead, page faults and their read-ahead would read most of the store.
     with open(f"/proc/{server.process.pid}/io") as counters:
         read_bytes = next(int(line.split()[1]) for line in counters if line.startswith("read_bytes"))
-    assert read_bytes < (server.data / "store/znodes.mdb").stat().st_size // 4
+    assert server.figure("startup_slots_replayed") > 0
+    assert 1_000_000 < read_bytes < (server.data / "store/znodes.mdb").stat().st_size // 4
 
 
+@pytest.mark.disk
 def test_writes_to_a_store_that_seemed_warm_still_get_a_lookahead(server):
     fill(server.start())
     with connect(server) as wire:
@@ -183,6 +188,7 @@ def test_writes_to_a_store_that_seemed_warm_still_get_a_lookahead(server):
     assert server.figure("store_cold_lookups") - before >= 50
 
 
+@pytest.mark.disk
 def test_a_follower_loads_the_pages_of_accepted_slots(tmp_path):
     with Cluster(tmp_path, 3) as cluster:
         cluster.start()

@@ -41,6 +41,7 @@ def check_restored(client, old_zxid: int):
     assert stat.mzxid > old_zxid
 
 
+@pytest.mark.smoke
 def test_a_server_is_restored_from_one_file(server, tmp_path):
     backup = tmp_path / "backup"
     server.start()
@@ -71,6 +72,7 @@ def test_a_server_is_restored_from_one_file(server, tmp_path):
     aviaryctl("verify", server.data)
 
 
+@pytest.mark.smoke
 def test_a_cluster_that_lost_everything_is_restored_on_every_server(tmp_path):
     with Cluster(tmp_path, 3) as cluster:
         cluster.start()

@@ -11,9 +11,8 @@ import pytest
 from support.bystander import Bystander
 from support.clients import fresh_path, kazoo
 from support.jute import Writer
-from support.cluster import Cluster
 from support.server import wait_until
-from support.wire import OPEN_ACL, Closed, Op, Wire, create_body, multi_body, multi_get
+from support.wire import OPEN_ACL, Closed, Op, Wire, create_body, multi_get
 
 HTTP = b"GET / HTTP/1.1\r\nHost: localhost:2181\r\nUser-Agent: curl/8.0\r\nAccept: */*\r\n\r\n"
 # The first flight of a TLS 1.3 client: handshake record, client hello.
@@ -46,6 +45,7 @@ def send_and_drain(port: int, data: bytes, seconds: float = 5.0) -> bytes:
         return answer
 
 
+@pytest.mark.smoke
 def test_garbage(shared, seed, report):
     """Random bytes: closed at once when they claim an impossible length, otherwise waited for; never an answer."""
     generator = random.Random(seed)
@@ -111,7 +111,6 @@ def test_half_frames_and_silence(shared):
         connection.close()
 
 
-@pytest.mark.slow
 def test_silence_is_ended(shared):
     """A connection that never becomes a session is closed after a while; one with a session is not."""
     with socket.create_connection(("127.0.0.1", shared.port), timeout=30) as silent, Wire(shared.port) as wire:
@@ -166,6 +165,7 @@ def test_many_frames_in_one_write(shared):
             assert struct.unpack(">i", wire.receive_frame()[:4]) == (xid,)
 
 
+@pytest.mark.smoke
 def test_mutated_requests(shared, seed):
     """Valid requests with bytes changed: an answer or a close, and the server lives."""
     generator = random.Random(seed)
@@ -186,8 +186,9 @@ def test_mutated_requests(shared, seed):
     answered = 0
     for _ in range(600):
         if wire is None:
-            wire = Wire(shared.port, seconds=5)
-            wire.connect(timeout=4000)
+            wire = Wire(shared.port, seconds=10)
+            # An expiry must not pass for a close that the request caused.
+            wire.connect(timeout=40_000)
         op, body = generator.choice(bodies)
         frame = bytearray(struct.pack(">ii", answered + 1, op) + body)
         for _ in range(generator.choice([1, 1, 2, 4])):
@@ -210,6 +211,7 @@ def test_a_reader_that_does_not_read(shared, bystander):
     with Wire(shared.port) as wire:
         wire.connect()
         assert wire.create(path, b"x" * 1_000_000).error == 0
+        sent = shared.figure("response_bytes")
         wire.socket.setblocking(False)
         body = struct.pack(">ii", 1, Op.GET_DATA) + Writer().string(path).boolean(False).bytes
         frame = struct.pack(">i", len(body)) + body
@@ -222,24 +224,27 @@ def test_a_reader_that_does_not_read(shared, bystander):
             except OSError:
                 break
         wait_until(lambda: bystander.count > before + 50, deadline - time.monotonic(), "the other client goes on")
-        assert resident_megabytes(shared.process.pid) < 700
+        assert 1_000_000 < shared.figure("response_bytes") - sent < 100_000_000, "it asked for 400 MB"
 
 
-def resident_megabytes(pid: int) -> float:
+def resident_megabytes(pid: int, field: str = "VmRSS") -> float:
     with open(f"/proc/{pid}/status") as status:
-        return next(int(line.split()[1]) for line in status if line.startswith("VmRSS:")) / 1024
+        return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
 
 
-def test_many_connections_come_and_go(shared):
+def test_many_connections_come_and_go(server):
     """Sessions opened and dropped in hundreds leave nothing behind that stops the next one."""
+    server.start()
     for _ in range(10):
-        wires = [Wire(shared.port) for _ in range(40)]
+        wires = [Wire(server.port) for _ in range(40)]
         for wire in wires:
             wire.connect(timeout=4000)
         for index, wire in enumerate(wires):
             if index % 2:
                 wire.close_session()
             wire.close()
+    wait_until(lambda: server.figure("global_sessions") == 0, 30, "the dropped sessions expire", pause=0.2)
+    assert server.figure("num_alive_connections") <= 1
 
 
 def test_too_many_connections_of_one_address(server):
@@ -252,7 +257,7 @@ def test_too_many_connections_of_one_address(server):
             wires.append(Wire(server.port))
             wires[-1].connect()
         with Wire(server.port) as further:
-            with pytest.raises((Closed, OSError)):
+            with pytest.raises((Closed, ConnectionError)):
                 further.connect()
         assert all(wire.ping().error == 0 for wire in wires)
         wires.pop().close()
@@ -331,44 +336,3 @@ def test_one_request_for_gigabytes_is_refused(shared):
         assert wire.create(path, data).error == 0
         assert wire.multi(*[multi_get(path)] * 5_000, op=Op.MULTI_READ).error == -8
         assert wire.delete(path).error == 0
-
-
-@pytest.mark.alone
-def test_linearizable_reads_do_not_gather_without_end(tmp_path):
-    """One answer of the leader lets all of them go at once."""
-    with Cluster(tmp_path, 3) as cluster:
-        cluster.start()
-        server = cluster.followers()[0]
-        with Wire(server.port, seconds=30) as wire:
-            wire.connect()
-            assert wire.create("/read", b"x" * 1_000_000).error == 0
-            assert wire.auth("reads", b"linearizable").error == 0
-            before = resident_megabytes(server.process.pid)
-            reads = multi_body(*[multi_get("/read")] * 60)
-            wire.submit_together(*[(Op.MULTI_READ, reads)] * 60)
-            with pytest.raises(Closed):
-                while True:
-                    wire.receive()
-        with kazoo(server) as other:
-            assert other.exists("/read")
-            assert resident_megabytes(server.process.pid) < before + 1_500
-        cluster.check_no_crash()
-
-
-@pytest.mark.alone
-def test_reads_behind_a_write_do_not_gather_without_end(shared):
-    """They are all answered before the next slot: whoever asks for gigabytes so is cut off, and nobody else notices."""
-    path, data = fresh_path("behind"), b"x" * 1_000_000
-    with Wire(shared.port, seconds=30) as wire:
-        wire.connect()
-        assert wire.create(path, data).error == 0
-        before = resident_megabytes(shared.process.pid)
-        reads = multi_body(*[multi_get(path)] * 60)
-        write = Writer().string(path).buffer(data).int32(-1).bytes
-        wire.submit_together((Op.SET_DATA, write), *[(Op.MULTI_READ, reads)] * 60)
-        with pytest.raises(Closed):
-            while True:
-                wire.receive()
-    with Wire(shared.port) as other:
-        assert other.connect().session_id != 0
-        assert resident_megabytes(shared.process.pid) < before + 1_500

@@ -2,7 +2,6 @@
 
 import functools
 import json
-import pathlib
 import re
 import xml.etree.ElementTree
 
@@ -11,9 +10,7 @@ import pytest
 from support.bench import BRIEF, figures, run_bench
 from support.server import Aviary
 
-pytestmark = pytest.mark.slow
-
-LIMITS = pathlib.Path(__file__).parents[2] / "Benchmarks" / "count-limits.txt"
+pytestmark = pytest.mark.benchmark
 
 
 @pytest.fixture
@@ -166,40 +163,6 @@ def test_a_timeline_shows_its_event(bench, replicas, seconds, event):
     assert len(chart["lines"][0]["y"]) == 10 * seconds
     assert figures(document, "longest pause")["set/2x1", "aviaryd"] > 0
     assert bool(figures(document, "old values")) == (replicas > 1)
-
-
-def test_no_write_is_quicker_than_the_slow_disk(bench):
-    p50 = figures(bench(f"slow-disk --delay-microseconds 20000 --writers 1 --wait-percents 50 {BRIEF}"), "p50")
-    assert p50["disk +20.0 ms, set/1x1", "aviaryd"] >= 20e6
-    assert p50["disk +20.0 ms, set/1x1", "wait-50%"] >= 30e6
-
-
-@pytest.mark.alone
-def test_the_writers_of_a_slow_disk_share_one_sync(bench):
-    """In two cohorts, each waiting for the other's sync, eight writers take a quarter of a sync each."""
-    run = bench("slow-disk --delay-microseconds 40000 --writers 8 --wait-percents 0 --rounds 1 --seconds 2 --warm-up-seconds 1 --repeats 0")
-    assert figures(run, "syncs each")["disk +40.0 ms, set/8x1", "aviaryd"] < 0.2
-
-
-@pytest.mark.alone
-def test_client_loops_take_the_sockets_off_the_engine(bench):
-    """With one loop a request costs it a read and a write; with more it only wakes them, once for many requests."""
-    run = bench(f"cores --loops 0,2 --workloads get/64x1 {BRIEF} --seconds 1")
-    calls, crossings = figures(run, "its reads and writes"), figures(run, "crossings each")
-    assert calls["get/64x1", "loops-0"] >= 1.9 and crossings["get/64x1", "loops-0"] == 0
-    assert calls["get/64x1", "loops-2"] < 1 and 0 < crossings["get/64x1", "loops-2"] < 1
-
-
-@pytest.mark.alone
-def test_counts_keep_their_limits(bench):
-    findings = bench("counts --limits", LIMITS)["findings"]
-    assert {goal["name"] for goal in findings["goals"]} == {f"{one['subject']}:{one['name']}" for one in findings["figures"]}
-
-
-def test_a_count_beyond_its_limit_fails(bench, tmp_path):
-    (tmp_path / "limits").write_text("set:syncs <= 0.9\nset:system-calls >= 3 # read, write, answer\n")
-    goals = bench("counts --requests 20 --rounds 1 --limits limits", status=2)["findings"]["goals"]
-    assert [goal["holds"] for goal in goals] == [False, True]
 
 
 @pytest.mark.campaign

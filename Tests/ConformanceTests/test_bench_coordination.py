@@ -4,9 +4,9 @@ import collections
 
 import pytest
 
-from support.bench import figures, run_bench
+from support.bench import run_bench
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.benchmark
 
 SMALL = "--keys 16 --children 3000 --drained 1500 --clients 150 --waiters 5 --items 50 --consumers 4"
 BRIEF = "--rounds 1 --seconds 0.01 --warm-up-seconds 0"
@@ -35,13 +35,3 @@ def test_selected_rows_have_several_rounds(tmp_path):
         ("list 10", "aviaryd", 2), ("list 10", "floor", 2), ("change and list 10", "aviaryd", 2),
         ("lock with 5 waiters", "aviaryd", 2),
     ]
-
-
-@pytest.mark.alone
-@pytest.mark.parametrize("clients, seconds", [(300, 4), pytest.param(10_000, 10, marks=pytest.mark.campaign)])
-def test_losing_a_server_causes_no_second_election_and_expires_no_session(tmp_path, clients, seconds):
-    line = f"coordination failover --servers aviaryd --clients {clients} --session-seconds {seconds}"
-    document = run_bench(tmp_path, line)
-    leader, follower = ("leader killed", "aviaryd"), ("follower killed", "aviaryd")
-    assert figures(document, "elections") == {leader: 1, follower: 0}
-    assert figures(document, "expired sessions") == {leader: 0, follower: 0}

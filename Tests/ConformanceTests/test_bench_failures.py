@@ -10,6 +10,8 @@ import pytest
 
 from support.server import Aviary, four_letter_word, wait_until
 
+pytestmark = pytest.mark.benchmark
+
 BRIEF = "--rounds 1 --warm-up-seconds 0 --history runs.jsonl"
 
 
@@ -132,7 +134,6 @@ def test_a_server_that_answers_wrongly(tmp_path):
         assert "the value of another key" in failure(tmp_path, f"sweep --servers mine={address} --workload get/1x1 {BRIEF}")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["set/2x2", "set/2x2@1000"])
 def test_a_server_that_dies_under_load(tmp_path, workload):
     with Aviary(tmp_path) as server:

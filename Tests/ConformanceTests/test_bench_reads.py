@@ -8,11 +8,12 @@ import pytest
 
 from support.server import Aviary
 
+pytestmark = pytest.mark.benchmark
+
 SERVERS = ["local", "read-index", "lease", "zookeeper", "etcd"]
 WORKLOADS = ["get/1x1", "mixed/3x4"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("servers", [["local", "lease"], pytest.param(SERVERS, marks=pytest.mark.campaign)])
 def test_reads_of_every_server_are_a_share_of_local_ones(tmp_path, servers):
     program = Aviary.executable.parent / "aviary-bench"

@@ -12,7 +12,7 @@ from support.jute import Writer
 from support.server import Aviary, ZooKeeper
 from support.wire import Op, Wire
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.benchmark
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from support.bench import BRIEF, figures, run_bench
 from support.clients import kazoo
 from support.server import Aviary
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.benchmark
 
 
 def test_a_workload_file_shapes_the_tree_and_restores_it(tmp_path):

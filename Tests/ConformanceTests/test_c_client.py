@@ -33,14 +33,14 @@ close 0
 
 @pytest.fixture(scope="module")
 def program(tmp_path_factory):
-    assert shutil.which("gcc"), "gcc is missing: install gcc (Tools/test does)"
+    assert shutil.which("gcc"), "gcc is missing: install gcc (Tools/test extended does)"
     program = tmp_path_factory.mktemp("client") / "client"
     built = subprocess.run(
         ["gcc", "-std=c11", "-D_GNU_SOURCE", "-DTHREADED", "-Wall", "-Wextra", "-o", program, SOURCE, "-lzookeeper_mt", "-lpthread"],
         capture_output=True,
         text=True,
     )
-    assert built.returncode == 0, f"the C client needs libzookeeper-mt-dev (Tools/test installs it):\n{built.stderr}"
+    assert built.returncode == 0, f"the C client needs libzookeeper-mt-dev (Tools/test extended installs it):\n{built.stderr}"
     return program
 
 

@@ -51,6 +51,7 @@ def server(tmp_path):
         yield own
 
 
+@pytest.mark.smoke
 def test_transactions_are_whole_and_survive_a_crash(server):
     names = [f"/e{number}" for number in range(5_000)]
     with connect(server.start()) as wire:

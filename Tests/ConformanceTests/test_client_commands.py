@@ -9,6 +9,8 @@ import pytest
 from support.control import aviaryctl
 from support.server import Aviary, free_port, wait_until
 
+pytestmark = pytest.mark.smoke
+
 REFUSED, NO_SUCH_ZNODE, UNAVAILABLE = 1, 66, 69
 
 

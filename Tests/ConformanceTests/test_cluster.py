@@ -49,6 +49,7 @@ def check_changes(replicas, bystanders):
             assert version == bystander.count and data == b"%d" % (version - 1), replica.name
 
 
+@pytest.mark.smoke
 def test_the_lead_moves_when_it_is_told_to(cluster):
     target = cluster.followers()[-1]
     assert "run the command on the leader" in aviaryctl("leader", "move", target.data, status=1)
@@ -86,6 +87,7 @@ def test_json_log_lines_have_fields(tmp_path):
     assert line["message"] == "leader changed" and line["leader"] in ("1", "2", "3") and int(line["slot"]) >= 1
 
 
+@pytest.mark.smoke
 def test_every_server_serves(cluster):
     """Created on one, read and watched on the others, and a lock that all three want."""
     seen, held = [], []
@@ -124,6 +126,7 @@ def test_modes_are_said(cluster):
     assert modes == ["follower", "follower", "leader"]
 
 
+@pytest.mark.smoke
 def test_a_client_moves_with_its_session(cluster):
     """From server to server, by id and password: the ephemerals stay, and the order of its writes."""
     with Wire(cluster[1].port) as wire:
@@ -167,6 +170,7 @@ def test_who_moved_is_closed_where_it_was(cluster):
         new.close_session()
 
 
+@pytest.mark.smoke
 def test_leader_is_killed(cluster, report):
     """Under writes at both others: they see a short pause and nothing else. It comes back, and has everything."""
     leader, (one, two) = cluster.leader(), cluster.followers()
@@ -247,6 +251,7 @@ def test_follower_is_killed(cluster, report):
     cluster.wait_until_equal()
 
 
+@pytest.mark.smoke
 def test_all_are_killed(cluster):
     """At one moment, under writes: all that was acknowledged is there again, and so are the sessions."""
     written = []
@@ -295,7 +300,6 @@ def test_five_serve_while_two_are_dead(tmp_path):
         cluster.check_no_crash()
 
 
-@pytest.mark.slow
 @pytest.mark.alone
 def test_without_a_majority_nothing_is_acknowledged(cluster):
     """Writes wait; after a third of its time a session is cut off; when a majority is back it is there, and goes on."""

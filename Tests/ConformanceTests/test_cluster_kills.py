@@ -30,8 +30,8 @@ def kills(request):
     return request.config.getoption("--kills") or DEFAULT_KILLS
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("replicas", [3, pytest.param(5, marks=pytest.mark.campaign)])
+@pytest.mark.disk
 def test_leaders_fall_and_nobody_notices(replicas, tmp_path, seed, kills, report):
     report(f"cluster of {replicas}: seed {seed}")
     choices = random.Random(seed)

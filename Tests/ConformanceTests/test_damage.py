@@ -146,7 +146,6 @@ def sparse_copy(source: str, target: str):
     shutil.copymode(source, target)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", [pytest.param("clean", marks=pytest.mark.campaign), pytest.param("marked", marks=pytest.mark.campaign), "killed"])
 def test_a_flipped_bit_makes_no_lie(kind, tmp_path, request, report):
     seed = request.config.getoption("--seed") or random.SystemRandom().randrange(1 << 32)
@@ -177,7 +176,6 @@ def distinct(lies: list[str]) -> list[str]:
     return list(kinds.values())
 
 
-@pytest.mark.slow
 def test_damage_to_the_store_is_repaired_from_log_and_snapshot_or_said(tmp_path):
     """A store that is gone altogether: rebuilt if the rest proves everything, refused with the way out if not."""
     damage = Damage(tmp_path, "clean")

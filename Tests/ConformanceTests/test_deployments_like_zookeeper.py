@@ -13,7 +13,6 @@ from test_server_lists import outcome
 from test_tls_algorithms import make_key
 from test_trust_stores import KEYTOOL, is_admitted, run
 
-pytestmark = pytest.mark.slow
 LIMITS = {"initLimit": 20, "syncLimit": 10}
 
 

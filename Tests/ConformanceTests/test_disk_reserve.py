@@ -17,8 +17,6 @@ from support.wire import Closed, Wire, multi_create, multi_delete, multi_set
 
 DISK_BYTES = 360 << 20
 BALLAST = [f"/ballast{number}" for number in range(50_000)]
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def disk(tmp_path):
@@ -114,9 +112,14 @@ def test_commands_that_lack_space_fail_and_change_nothing(server, disk):
     contents.write(server.port, "kept", 3000)
     aviaryctl("snapshot", server.data, wrapper=disk.wrapper)
     contents.write(server.port, "later", 6000)
-    filler = disk.fill()
+    fillers = []
+    # The server releases spare files when it notices the full disk.
+    while disk.free():
+        fillers.append(disk.fill())
+        time.sleep(2)
     assert "space" in aviaryctl("compact", server.data, status=1, wrapper=disk.wrapper)
-    filler.unlink()
+    for filler in fillers:
+        filler.unlink()
     assert server.stop() == 0
     store = disk.view / "data/store"
     files = {path.name: path.read_bytes() for path in store.iterdir()}

@@ -73,7 +73,6 @@ def check(client, wanted: dict[str, bytes], acknowledged: dict[str, int]):
         judge(*reads.popleft())
 
 
-@pytest.mark.slow
 @pytest.mark.campaign
 def test_load_survives_a_kill(server, report):
     wanted = {ROOT: b""}
@@ -130,7 +129,7 @@ def line_count(path: pathlib.Path) -> int:
     return path.read_bytes().count(b"\n") if path.exists() else 0
 
 
-@pytest.mark.slow
+@pytest.mark.disk
 def test_embedded_load_survives_kills(tmp_path, report):
     lines = []
     # Several times over: one load is done in a fifth of a second.

@@ -2,9 +2,13 @@
 
 import time
 
+import pytest
+
 from support.clients import fresh_path
 from support.server import wait_until
 from support.wire import CONTAINER, Event, Op, Wire, create_body
+
+pytestmark = pytest.mark.smoke
 
 
 def test_an_event_carries_the_zxid_of_its_transaction(shared):

@@ -17,8 +17,6 @@ from support.server import Aviary, ZooKeeper, wait_until
 from support.wire import EPHEMERAL, Op, Wire, create_body
 from test_zookeeper_data import write, znodes
 
-pytestmark = pytest.mark.slow
-
 
 def connect(server) -> Wire:
     wire = Wire(server.port, seconds=60)

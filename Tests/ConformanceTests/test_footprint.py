@@ -13,7 +13,6 @@ def resident_byte_count(server) -> int:
         return next(int(line.split()[1]) * 1024 for line in status if line.startswith("VmRSS:"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("loops, kibibytes", [(0, 6), (2, 8)])
 def test_idle_connections(server, report, loops, kibibytes):
     """With its session."""
@@ -40,7 +39,6 @@ def test_idle_connections(server, report, loops, kibibytes):
             wire.close()
 
 
-@pytest.mark.slow
 def test_watches(server, report):
     """At most 200 bytes each, with the path that is watched."""
     server.start()
@@ -57,4 +55,5 @@ def test_watches(server, report):
         watch(50_000, count)
         each = (resident_byte_count(server) - before) / count
         report(f"a watch costs {each:.0f} bytes")
+        assert server.figure("watch_count") == 1_000_000
         assert each <= 200

@@ -45,7 +45,6 @@ def write_until_refused(wire: Wire, contents: Contents, name: str, data: bytes =
     raise AssertionError("the disk did not fill up")
 
 
-@pytest.mark.slow
 def test_full_while_serving(server, disk, report):
     server.start(wrapper=disk.wrapper)
     contents = Contents()
@@ -66,7 +65,7 @@ def test_full_while_serving(server, disk, report):
         assert contents.missing(server.port) == [], "reads go on, and nothing acknowledged is lost"
         assert b"Mode:" in four_letter_word(server.port, b"srvr")
         assert wire.ping().error == 0
-        server.wait_for_output("no space|full|ENOSPC", re.escape(str(server.data)))
+        server.wait_for_output("no space|is full|ENOSPC", re.escape(str(server.data)))
 
         disk.remount(LARGER)
 
@@ -81,7 +80,6 @@ def test_full_while_serving(server, disk, report):
     assert contents.missing(server.port) == []
 
 
-@pytest.mark.slow
 def test_killed_while_full(server, disk):
     """Killed while nothing can be written: it starts again without room, and has everything."""
     server.start(wrapper=disk.wrapper)
@@ -103,7 +101,6 @@ def test_killed_while_full(server, disk):
     assert contents.missing(server.port) == []
 
 
-@pytest.mark.slow
 def test_a_full_replica_serves_no_old_data(tmp_path, disk, report):
     """The others go on; its clients are sent away once what it has is older than a third of their session's timeout."""
     with Cluster(tmp_path, 3) as cluster:
@@ -136,6 +133,7 @@ def test_a_full_replica_serves_no_old_data(tmp_path, disk, report):
                     if newer in written:
                         oldest = max(oldest, time.monotonic() - written[newer])
             report(f"a full replica served data of {oldest:.2f} s at most to a session of {timeout:g} s")
+            assert writer.ping().error == 0, "only the reader was disconnected"
             assert oldest < timeout / 3 + 1
             with pytest.raises(Closed), Wire(full.port, seconds=60) as another:
                 another.connect(timeout=40_000)
@@ -156,7 +154,7 @@ def test_no_room_from_the_start(server, disk):
     """A first start without room is refused, with the directory and how much room it takes."""
     disk.fill(leaving=1 << 20)
     said = server.refuse(wrapper=disk.wrapper)
-    assert str(server.data) in said and re.search(r"no space|room|full", said, re.IGNORECASE), said
+    assert str(server.data) in said and re.search(r"space|room|full", said.replace(str(server.data), ""), re.IGNORECASE), said
 
 
 def test_a_broken_connection_is_no_answer(server, disk):
@@ -176,7 +174,6 @@ def test_a_broken_connection_is_no_answer(server, disk):
             raise AssertionError("the connection was closed instead of an answer") from None
 
 
-@pytest.mark.slow
 def test_cluster_status_reports_a_leader_that_refuses_writes(tmp_path, disk):
     with Cluster(tmp_path, 1, observers=1, settings={"aviary.reserveDiskSpace": "false"}) as pair:
         voter, observer = pair

@@ -74,7 +74,6 @@ def test_one_becomes_three(cluster):
     assert all(votes(replica) for replica in cluster)
 
 
-@pytest.mark.slow
 def test_writes_go_on_while_the_others_catch_up(cluster):
     """Clients write all the time; what was acknowledged is there at the end, and nobody waits for long."""
     first = cluster[1]

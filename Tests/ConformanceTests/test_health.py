@@ -109,7 +109,6 @@ def test_the_age_of_the_newest_snapshot_survives_a_restart(server):
     assert 0 <= server.figure("snapshot_age_seconds") <= time.time() - begun
 
 
-@pytest.mark.slow
 def test_a_full_disk_is_measured_and_explained(server, tmp_path):
     with SmallDisk(tmp_path / "disk", DISK_BYTES) as disk:
         server.data = disk.folder / "data"

@@ -80,6 +80,7 @@ def test_much_output_survives_the_wait_for_a_large_read(server):
         wire.submit_together((Op.MULTI, children), LIST, multi_get("/wide"))
         assert wire.receive().error == 0
         assert [len(wire.receive().body[0]) for _ in range(2)] == [9_000, 100_000]
+    assert server.figure("large_reads") == 1
 
 
 def test_missed_events_precede_those_of_changes_during_the_restore(server):

@@ -25,7 +25,6 @@ def write(server, operation, numbers, value=VALUE):
             assert wire.multi(*batch).error == 0
 
 
-@pytest.mark.slow
 def test_a_compaction_ends_under_sustained_writes(server):
     write(server.start(), multi_create, range(600))
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -49,7 +48,6 @@ def test_a_compaction_fits_in_a_limited_address_space(server, gibibytes):
         aviaryctl("compact", server.data)
 
 
-@pytest.mark.slow
 def test_a_rebuild_does_not_hold_the_log_in_memory(server):
     server.settings["aviary.snapshotMegabytes"] = 1000
     write(server.start(), multi_create, range(3000))
@@ -61,7 +59,8 @@ def test_a_rebuild_does_not_hold_the_log_in_memory(server):
         while not concurrent.futures.wait([started], 0.01).done:
             peak = max(peak, int(re.search(r"RssAnon:\s+(\d+)", status.read_text())[1]) << 10)
         started.result()
-    assert peak < 250_000_000 and server.figure("znode_count") > 3000
+    assert server.figure("startup_slots_replayed") >= 300
+    assert 0 < peak < 250_000_000 and server.figure("znode_count") > 3000
 
 
 def test_a_scrub_replaces_a_corrupt_snapshot(server):
@@ -79,7 +78,6 @@ def test_a_scrub_replaces_a_corrupt_snapshot(server):
     aviaryctl("verify", server.data)
 
 
-@pytest.mark.slow
 def test_restarts_do_not_postpone_the_scrub(server):
     record = server.data / "store/next-scrub"
     server.start().stop()

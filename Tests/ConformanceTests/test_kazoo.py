@@ -18,6 +18,8 @@ from kazoo.security import make_acl, make_digest_acl
 
 from support.clients import fresh_path, kazoo
 
+pytestmark = pytest.mark.smoke
+
 
 @pytest.fixture
 def client(shared):

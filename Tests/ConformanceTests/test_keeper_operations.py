@@ -28,6 +28,7 @@ def numbered(path, number=-1):
     return Writer().string(path).int32(number).bytes
 
 
+@pytest.mark.smoke
 def test_lists(wire):
     path = fresh_path("lists")
     wire.create(path)
@@ -56,6 +57,7 @@ def test_lists(wire):
     assert isinstance(event, Event) and event.path == path
 
 
+@pytest.mark.smoke
 def test_lists_tell_nothing_of_what_may_not_be_read(wire):
     path = fresh_path("secret")
     wire.create(path)

@@ -118,7 +118,6 @@ def test_each_denied_read_has_its_own_result_as_in_zookeeper(shared, oracle):
             assert reply.body[:-1] == [(Op.ERROR, NO_AUTH, NO_AUTH)] * 200
 
 
-@pytest.mark.slow
 def test_every_feature_flag_on_a_queue_of_ten_thousand_files(server):
     """An S3Queue table writes in batches of 1,000 files, reads 10,000 at once, and is dropped in one multi."""
     table = BLOCKS.removesuffix("/blocks/202603_")

@@ -58,7 +58,6 @@ def test_a_long_turn_goes_to_the_log_in_parts(server):
         assert server.figure("proposal_count") - before >= 2
 
 
-@pytest.mark.slow
 @pytest.mark.alone
 def test_three_servers(tmp_path):
     """Written at a follower and at the leader; a replica that was away gets it, too."""

@@ -2,9 +2,11 @@
 
 import socket
 import struct
+import time
 
 import pytest
 
+from support.expiry import expiry_bound
 from support.jute import Writer
 from support.server import wait_until
 from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
@@ -93,9 +95,16 @@ def test_a_pipeline_of_large_reads_keeps_its_session_alive(server):
     server.settings["minSessionTimeout"] = 1_000
     with connect(server.start()) as owner, Wire(server.port, seconds=60) as reader:
         fill(owner)
-        reader.connect(timeout=1_000)
-        reader.submit_together(*[(Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/d").bytes)] * 600)
-        assert [reader.receive().error for _ in range(600)] == [0] * 600
+        assert reader.connect(timeout=1_000).timeout == 1_000
+        # The pipeline grows until it outlasts the latest expiry of a silent session.
+        count, seconds = 100, 0
+        while seconds < expiry_bound(1):
+            count *= 2
+            assert count < 100_000
+            started = time.monotonic()
+            reader.submit_together(*[(Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/d").bytes)] * count)
+            assert [reader.receive().body for _ in range(count)] == [COUNT] * count
+            seconds = time.monotonic() - started
         assert reader.exists("/d").error == 0
 
 
@@ -139,6 +148,7 @@ def test_lists_during_a_large_clean_up_are_complete(server):
         for start in range(0, count, 5_000):
             owner.multi(*(multi_create(f"/d/{number}", flags=EPHEMERAL) for number in range(start, start + 5_000)))
             wire.ping()
+        assert wire.exists("/d").body.child_count == count + 1
         owner.close_session()
         for _ in range(5):
             assert wire.children("/d").body[0] == ["kept"]

@@ -58,6 +58,7 @@ def check_refused(server, options: dict):
 
 
 @pytest.mark.filterwarnings("ignore:Passing SASL configuration")
+@pytest.mark.smoke
 def test_digest_md5_with_kazoo(server, jaas):
     server.settings["superUser.1"] = "root"
     server.start(environment={"SERVER_JVMFLAGS": f"-D{JAAS}={jaas}"})

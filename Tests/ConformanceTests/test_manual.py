@@ -74,6 +74,7 @@ def known_keys(server) -> tuple[set[str], tuple[str, ...]]:
     return {key for key in listed if "*" not in key}, tuple(key[:-1] for key in listed if key.endswith("*"))
 
 
+@pytest.mark.smoke
 def test_configuration_keys(server):
     keys, families = known_keys(server)
     documented = documented_keys()
@@ -127,6 +128,7 @@ def monitored(server) -> set[str]:
     return {re.sub(r"^condition_\w+", "condition_NAME", name) for name in found}
 
 
+@pytest.mark.smoke
 def test_metrics(keys, tmp_path):
     """Some metrics exist only on a leader, with TLS, with a quota, or while the server is not ready."""
     with Cluster(tmp_path, 2) as cluster:
@@ -188,10 +190,12 @@ def explained_options(section: str) -> set[str]:
     return {name.split()[0] for name in names(section) if name.startswith("-")}
 
 
+@pytest.mark.smoke
 def test_aviaryd_options():
     assert explained_options(sections("command-line")["aviaryd"]) == set(commands("aviaryd")["aviaryd"])
 
 
+@pytest.mark.smoke
 def test_aviaryctl_commands_and_options():
     actual = commands("aviaryctl")
     page = sections("command-line")
@@ -209,6 +213,7 @@ def test_aviaryctl_commands_and_options():
     assert documented == {command: set(options.values()) for command, options in actual.items()}
 
 
+@pytest.mark.smoke
 def test_examples_use_existing_commands_and_options():
     actual = commands("aviaryd") | commands("aviaryctl")
     actual["aviaryctl snapshot"] = actual["aviaryctl snapshot create"]

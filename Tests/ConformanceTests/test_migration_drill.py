@@ -197,7 +197,6 @@ def drill(tmp_path, tmp_path_factory, snapshots, report):
     return run
 
 
-@pytest.mark.slow
 def test_a_small_move_and_the_way_back(drill):
     drill("3.9", 2_000, kills=True, goes_back=True, elects=True)
 

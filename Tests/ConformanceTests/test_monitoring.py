@@ -119,6 +119,7 @@ def test_lists_in_words(server):
         assert 1_700_000_000_000 < int(fields["est"]) < 4_000_000_000_000, "milliseconds since 1970"
 
 
+@pytest.mark.smoke
 def test_metrics(server):
     with kazoo(server) as client:
         for number in range(20):
@@ -133,11 +134,32 @@ def test_metrics(server):
         assert samples[("znode_count",)] == float(figures(server)["zk_znode_count"])
         for name in ("num_alive_connections", "avg_latency", "open_file_descriptor_count", "fsynctime_count", "uptime"):
             assert samples[(name,)] > 0, name
-        assert samples[("updatelatency", ("quantile", "0.99"))] >= 0
         for name in ("aviary_write_seconds", "aviary_read_seconds", "aviary_durable_write_seconds"):
             assert families[name].type == "histogram"
             counts = [sample.value for sample in families[name].samples if sample.name == f"{name}_bucket"]
             assert counts == sorted(counts) and counts[-1] == samples[(f"{name}_count",)] >= 20
+
+
+@pytest.mark.smoke
+def test_latencies_agree_with_those_that_a_client_measures(server):
+    def seconds(call):
+        started = time.monotonic()
+        assert call().error == 0
+        return time.monotonic() - started
+
+    with Wire(server.port) as wire:
+        wire.connect()
+        assert four_letter_word(server.port, b"srst")
+        # Large enough to take more than a millisecond, which is the unit of the percentiles.
+        write = seconds(lambda: wire.multi(*[multi_create(f"/{number}") for number in range(5_000)]))
+        reads = sum(seconds(lambda: wire.get("/0")) + seconds(lambda: wire.exists("/0")) for _ in range(10))
+    lines = get(server.admin_port, "/metrics")[1].splitlines()
+    samples = dict(line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
+    assert 0 < float(samples["aviary_read_seconds_sum"]) < reads
+    assert 0 < float(samples["aviary_write_seconds_sum"]) < write
+    assert 0 < float(samples['updatelatency{quantile="0.99"}']) < write * 1000
+    text = re.sub("<[^>]*>", " ", get(server.admin_port, "/")[1])
+    assert re.search(r"Read latency, p50 / p99\s+[1-9][\d.]* [µm]s / [1-9]", text)
 
 
 def check_described(metrics: str):
@@ -207,6 +229,7 @@ def check_known(metrics: str):
     assert [name for name in sorted(names) if not re.search(rf"^{name}[ {{]", metrics, re.MULTILINE)] == []
 
 
+@pytest.mark.smoke
 def test_pages_show_text_as_text(server):
     name, data = "<script>alert('a')&%2F ü", b"</pre><b>bold</b>"
     with kazoo(server) as client:

@@ -15,7 +15,7 @@ from support.disturbances import Load, contents, final_reads
 from support.network import Host, Network, NetworkedCluster, ZooKeeperHost
 from support.server import ZooKeeper, wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.campaign]
+pytestmark = pytest.mark.campaign
 FAULT_SECONDS = 2.5
 
 

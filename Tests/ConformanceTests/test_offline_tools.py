@@ -40,6 +40,7 @@ def server(tmp_path):
         yield own
 
 
+@pytest.mark.smoke
 def test_what_there_is(server, tmp_path):
     found = aviaryctl_json("inspect", server.data)
     assert found["would_start"] and not found["clean_stop"] and found["ephemerals"] == 1
@@ -68,6 +69,7 @@ def test_terminals_are_safe_from_paths(server):
     assert "\x1b" not in aviaryctl("store", "get", server.data, "/\u202eevil")
 
 
+@pytest.mark.smoke
 def test_the_past_comes_back(server, tmp_path):
     """Somebody deleted /config: who, when, and what it held."""
     *found, _ = aviaryctl("log", "grep", "/config", server.data, "--operation", "delete").splitlines()

@@ -487,7 +487,6 @@ def test_a_checkpoint_is_not_retried_after_a_fatal_error_of_lmdb(library, tmp_pa
         assert "before" in write(server.start(), "/after")
 
 
-@pytest.mark.slow
 def test_a_store_whose_writes_fail_with_eio_is_rebuilt(library, tmp_path):
     fault = tmp_path / "fault"
     with Aviary(tmp_path / "server") as server:

@@ -19,7 +19,7 @@ from support.cluster import Cluster
 from support.disk import SmallDisk
 from support.server import Aviary
 
-pytestmark = [pytest.mark.slow, pytest.mark.campaign]
+pytestmark = pytest.mark.campaign
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
 
 

@@ -20,6 +20,7 @@ from support.server import Aviary, Server, ZooKeeper, four_letter_word
 from support.shortest import shortest, without_haste
 
 LENGTH = 300
+SHRINKING_SECONDS = 120
 #: After a minute aviaryd deletes empty containers: before that it is started anew.
 LIFE_SECONDS = 45
 #: With a checkpoint every few writes: what was written long ago is then read from the store and not from memory.
@@ -78,7 +79,12 @@ class Comparison:
         steps = Generator(seed, self.is_old).sequence(LENGTH)
         if not self.differs(steps):
             return
-        steps = without_haste(shortest(steps, self.differs), self.differs)
+        deadline = time.monotonic() + SHRINKING_SECONDS
+
+        def still_differs(fewer):
+            return time.monotonic() < deadline and self.differs(fewer)
+
+        steps = without_haste(shortest(steps, still_differs), still_differs)
         shown = "\n".join(map(str, steps))
         heard = self.problems[tuple(steps)]
         pytest.fail(f"aviaryd differs (--seed {seed} --sequences 1) when\n{shown}\n\nWhat was heard, to the difference:\n{heard}")

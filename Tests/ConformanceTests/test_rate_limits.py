@@ -71,7 +71,6 @@ def test_delayed_requests_keep_their_order_and_each_ping_gets_one_reply(tmp_path
             assert wire.close_session().xid > 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("backlog", [1, 2], ids=["pings arrive", "pings follow a large request"])
 def test_kazoo_keeps_its_session_through_a_wait_longer_than_its_timeout(server, backlog):
     server.settings |= SHORT_SESSIONS | {"aviary.rateLimit.session.bytes": 200_000}
@@ -84,7 +83,6 @@ def test_kazoo_keeps_its_session_through_a_wait_longer_than_its_timeout(server, 
         assert changes == [] and server.figure("rate_limit_delays") == backlog
 
 
-@pytest.mark.slow
 def test_a_client_that_queues_more_than_the_server_reads_ahead_keeps_its_connection(server):
     server.settings["aviary.rateLimit.session.bytes"] = 12_000_000
     with kazoo(server.start(), timeout=20) as client:
@@ -96,13 +94,13 @@ def test_a_client_that_queues_more_than_the_server_reads_ahead_keeps_its_connect
         assert changes == [] and server.figure("rate_limit_delays") > 0
 
 
-@pytest.mark.slow
 def test_the_swift_client_keeps_its_session_with_a_backlog(server):
     server.settings |= SHORT_SESSIONS | {"aviary.rateLimit.session.requests": 20}
     command = [Aviary.find().with_name("client-check"), server.start().hosts, "backlog"]
     assert subprocess.check_output(command, env=os.environ | {"SESSION_TIMEOUT": "3000"}, timeout=60) == b"done\n"
 
 
+@pytest.mark.smoke
 def test_a_delayed_client_that_goes_silent_still_expires(server):
     server.settings |= SHORT_SESSIONS | {"aviary.rateLimit.session.bytes": 1000}
     with connect(server.start(), timeout=1500) as wire:

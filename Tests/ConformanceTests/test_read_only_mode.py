@@ -139,6 +139,7 @@ def test_the_mode_is_reported_and_the_server_is_not_ready(survivor):
     assert json.loads(http(survivor.admin_port, "/commands/isro")[1])["read_only"] is True
 
 
+@pytest.mark.smoke
 def test_kazoo_keeps_its_session_through_a_partition(tmp_path):
     with Cluster(tmp_path, 2, observers=1, settings=SETTINGS) as cluster:
         leader = cluster.start().leader()
@@ -163,7 +164,6 @@ def test_kazoo_keeps_its_session_through_a_partition(tmp_path):
         cluster.check_no_crash()
 
 
-@pytest.mark.slow
 def test_the_java_client_on_a_server_that_started_without_a_quorum(tmp_path):
     with Cluster(tmp_path, 2, settings=SETTINGS) as cluster:
         server, other = cluster.start()

@@ -11,6 +11,8 @@ from kazoo.recipe.cache import TreeCache
 from support.clients import fresh_path, kazoo
 from support.server import wait_until
 
+pytestmark = pytest.mark.smoke
+
 
 @pytest.fixture
 def path(request):

@@ -91,6 +91,7 @@ def write(replica, path):
         return set(client.get_children("/")) - {"zookeeper"}
 
 
+@pytest.mark.smoke
 def test_add_demote_promote_remove(cluster):
     one, two, three = first = begin(cluster, 3)
     write(one, "/before")
@@ -246,7 +247,6 @@ def test_the_last_voter_is_not_told_to_ask_others_for_what_is_damaged(cluster):
     assert "--lossy" in aviaryctl("repair", one.data, status=74)
 
 
-@pytest.mark.slow
 @pytest.mark.campaign
 def test_a_newcomer_takes_a_snapshot_of_servers_that_founded_nothing(cluster):
     for replica in cluster:
@@ -294,7 +294,6 @@ def test_a_backup_does_not_bring_its_servers_along(cluster, tmp_path):
     assert write(others[0], "/new") == {"kept", "new"} and voters(others[0]) == [4, 5, 6]
 
 
-@pytest.mark.slow
 def test_reads_by_leases_miss_nothing(tmp_path, report):
     """Reads without a sync are held to the rule for those behind one, while servers die and hang."""
     settings = {"aviary.linearizableReads": "true", "aviary.leaseMilliseconds": 250}
@@ -336,7 +335,6 @@ def reconfigure(cluster, members, numbers):
     return wanted
 
 
-@pytest.mark.slow
 def test_one_becomes_three_then_five_then_three_others_then_one(cluster, tmp_path, report):
     """Clients know the first server alone, and follow the list. No session is lost, and the history is linearizable."""
     start_alone(cluster[1])

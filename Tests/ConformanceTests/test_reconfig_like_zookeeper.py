@@ -3,7 +3,6 @@
 import functools
 import re
 
-import pytest
 from kazoo.exceptions import  KazooException
 
 from support.clients import kazoo
@@ -130,7 +129,6 @@ def on_both(folder, settings, questions):
     return found
 
 
-@pytest.mark.slow
 def test_answers_are_alike(tmp_path):
     theirs, ours = on_both(tmp_path, SETTINGS | {"standaloneEnabled": "true"}, answers)
     assert theirs["no quorum"] == "NewConfigNoQuorumError" and theirs["zkCli"].count("Committed new configuration:") == 2
@@ -139,7 +137,6 @@ def test_answers_are_alike(tmp_path):
     assert ours == theirs
 
 
-@pytest.mark.slow
 def test_it_is_off_unless_switched_on(tmp_path):
     theirs, ours = on_both(tmp_path, {}, lambda side: [line for line in run(side[1], "reconfig -remove 3") if "econfig" in line])
     assert ours == theirs != []

@@ -153,7 +153,6 @@ def short_logs(tmp_path):
         yield three.start()
 
 
-@pytest.mark.slow
 def test_one_that_was_away_catches_up(cluster, writes, report):
     victim = cluster.followers()[0]
     write(cluster.leader(), 1_000)
@@ -177,7 +176,6 @@ def await_return_beside(cluster, victim, begun: float) -> tuple[float, float]:
     return served, time.monotonic() - begun
 
 
-@pytest.mark.slow
 def test_one_that_was_away_for_longer_than_the_logs_takes_a_snapshot(short_logs, writes, report):
     cluster = short_logs
     victim = cluster.followers()[0]
@@ -195,7 +193,6 @@ def test_one_that_was_away_for_longer_than_the_logs_takes_a_snapshot(short_logs,
     check_equal(cluster)
 
 
-@pytest.mark.slow
 @pytest.mark.campaign
 def test_a_large_snapshot_is_waited_for(short_logs, report):
     """A donor reads it through for longer than a silent one is waited for."""
@@ -223,17 +220,15 @@ def test_a_large_snapshot_is_waited_for(short_logs, report):
     check_equal(cluster)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_leader", [pytest.param(False, marks=pytest.mark.campaign), True])
 def test_a_damaged_log_is_repaired(cluster, writes, report, request, is_leader):
     seed = request.config.getoption("--seed") or random.SystemRandom().randrange(1 << 32)
     write(cluster.leader(), writes)
     victim = cluster.leader() if is_leader else cluster.followers()[0]
     victim.kill()
-    segments = sorted((victim.data / "log").glob("*.segment")) or sorted(
-        path for path in (victim.data / "log").iterdir() if path.is_file())
-    segment = max(segments, key=lambda path: path.stat().st_mtime)
+    segment = min((victim.data / "log").glob("log-0*"))
     flipped = flip_blocks(segment, 20, random.Random(seed))
+    assert flipped == 20
     begun = time.monotonic()
     victim.launch()
     served, equal = await_return(cluster, victim, begun)
@@ -242,7 +237,6 @@ def test_a_damaged_log_is_repaired(cluster, writes, report, request, is_leader):
     check_equal(cluster)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_logs", [True, False])
 def test_a_damaged_store_is_made_anew(writes, report, request, has_logs):
     cluster = request.getfixturevalue("cluster" if has_logs else "short_logs")
@@ -260,11 +254,10 @@ def test_a_damaged_store_is_made_anew(writes, report, request, has_logs):
     served, equal = await_return(cluster, victim, begun)
     how = "with its logs" if has_logs else "without snapshots and logs"
     report(f"{flipped} pages of a store damaged, {how} (seed {seed}): {describe(victim, served, equal)}")
-    victim.wait_for_output("the store")
+    victim.wait_for_output("the store was rebuilt from|replacing the store" if has_logs else "snapshot installed")
     check_equal(cluster)
 
 
-@pytest.mark.slow
 def test_a_store_damaged_while_it_serves_is_replaced(cluster, report):
     """Nobody knows before a page is read; then a snapshot of another replica takes its place, without a restart."""
     victim = cluster.followers()[0]
@@ -297,7 +290,6 @@ def test_a_store_damaged_while_it_serves_is_replaced(cluster, report):
     check_equal(cluster)
 
 
-@pytest.mark.slow
 @pytest.mark.campaign
 def test_a_wiped_replica_with_much_to_learn(short_logs, writes, report):
     cluster = short_logs

@@ -49,6 +49,7 @@ def test_jobs_and_snapshots_are_audited(server, tmp_path):
     aviaryctl("snapshot", *remote, "--to", backup, "--to-zxid", 1, status=64)
 
 
+@pytest.mark.smoke
 def test_only_a_superuser_is_served(server, tmp_path):
     superuser(tmp_path, server)
     server.settings |= {"audit.enable": "true", "aviary.rootOwnersAdminister": "true"}

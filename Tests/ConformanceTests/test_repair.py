@@ -4,6 +4,8 @@ import random
 import subprocess
 import time
 
+import pytest
+
 from support.clients import kazoo
 from support.cluster import Cluster
 from support.control import aviaryctl
@@ -115,6 +117,7 @@ def flip(file):
     file.write_bytes(content)
 
 
+@pytest.mark.smoke
 def test_an_identity_has_a_copy(server):
     identity, copy = server.data / "identity", server.data / "identity.copy"
     server.start()

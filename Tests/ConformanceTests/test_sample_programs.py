@@ -106,7 +106,6 @@ def seed(request, report):
     return seed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count, remote", PLACES)
 def test_job_queue(tmp_path, seed, server, count, remote):
     """Each job that was added is begun, never by two at once, and finished once."""
@@ -126,7 +125,6 @@ def test_job_queue(tmp_path, seed, server, count, remote):
     assert len(finished) > 50
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count, remote", PLACES)
 def test_shared_settings(tmp_path, seed, server, count, remote):
     """No change that returned is lost, and each was made of the one before."""
@@ -145,7 +143,6 @@ def test_shared_settings(tmp_path, seed, server, count, remote):
     assert {writer: value for writer, value in last.items() if found.get(writer, 0) < value} == {}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count, remote", PLACES)
 def test_scheduler(tmp_path, seed, server, count, remote):
     """One leads at a time, and somebody goes on when a leader is gone."""
@@ -157,7 +154,6 @@ def test_scheduler(tmp_path, seed, server, count, remote):
     assert len(set(terms)) >= (KILLS if count == 1 else 1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count, remote", PLACES)
 def test_collections_match_their_model(tmp_path, seed, server, count, remote, monkeypatch):
     """The programs compare records, indexes and acknowledgements with a model, and write "failed" on a difference."""

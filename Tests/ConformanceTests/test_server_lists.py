@@ -57,7 +57,6 @@ def observations(side):
     return found
 
 
-@pytest.mark.slow
 def test_a_new_ensemble_looks_as_zookeepers_does(tmp_path):
     theirs, ours = on_both(tmp_path, SETTINGS, observations)
     assert theirs["stat"] == (True, True, -1, True) and theirs["unauthorized 0.0.0.0"] == "NoAuthError"

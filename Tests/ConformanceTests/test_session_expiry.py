@@ -21,8 +21,6 @@ from support.links import LinkedCluster
 from support.server import wait_until
 from support.wire import PING_XID, Closed, Event, Op, Wire, multi_get
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def cluster(tmp_path):

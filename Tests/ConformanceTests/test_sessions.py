@@ -43,6 +43,7 @@ def test_a_session_lives_over_a_reconnect(shared, client, path):
         owner.delete(f"{path}/e")
 
 
+@pytest.mark.smoke
 def test_a_session_is_taken_over_with_id_and_password(shared, client, path):
     with kazoo(shared) as owner:
         owner.create(f"{path}/e", b"x", ephemeral=True)
@@ -85,7 +86,7 @@ def test_data_watches_follow_over_a_reconnect(shared, client, path):
         assert last.wait(15), seen
 
 
-@pytest.mark.slow
+@pytest.mark.smoke
 def test_a_silent_session_expires_and_takes_its_ephemerals(shared, client, path):
     """No ping for the session's time: gone within twice that time and a tick, and not before it."""
     deleted = threading.Event()
@@ -104,7 +105,6 @@ def test_a_silent_session_expires_and_takes_its_ephemerals(shared, client, path)
             assert late.attach(session).session_id == 0
 
 
-@pytest.mark.slow
 def test_pings_keep_a_session(shared, client, path):
     """Pinged more often than its time, a session lives well beyond that time."""
     with Wire(shared.port) as pinging:
@@ -130,7 +130,7 @@ def test_a_dropped_connection_does_not_end_its_session(shared, client, path):
     assert client.exists(f"{path}/e") is None
 
 
-@pytest.mark.slow
+@pytest.mark.smoke
 def test_sessions_and_ephemerals_live_over_a_restart(server, tmp_path):
     """A server that comes back in time finds its sessions waiting, and lets them end afterwards as always."""
     server.start()

@@ -18,7 +18,7 @@ def start(*arguments) -> subprocess.Popen:
     )
 
 
-@pytest.mark.parametrize("kind", ["aviaryd", "zookeeper"])
+@pytest.mark.parametrize("kind", [pytest.param("aviaryd", marks=pytest.mark.smoke), "zookeeper"])
 def test_calls(kind, request):
     server = request.getfixturevalue("shared" if kind == "aviaryd" else "oracle")
     output = start(f"127.0.0.1:{server.port}", "calls").communicate(timeout=60)[0]
@@ -36,7 +36,6 @@ def either(request, tmp_path):
         yield own.start()
 
 
-@pytest.mark.slow
 def test_watches_survive_a_restart(either):
     program = start(either.hosts, "watches")
     assert program.stdout.readline() == "watching\n"
@@ -47,7 +46,6 @@ def test_watches_survive_a_restart(either):
     assert program.communicate(timeout=30)[0] == "done\n"
 
 
-@pytest.mark.slow
 def test_sessions_end_under_a_program_that_stood_still(either):
     program = start(either.hosts, "sessions")
     assert program.stdout.readline() == "open\n"
@@ -58,7 +56,6 @@ def test_sessions_end_under_a_program_that_stood_still(either):
     assert program.communicate(timeout=30)[0] == "done\n"
 
 
-@pytest.mark.slow
 def test_goes_on_through_kills(server, report):
     server.start()
     program = start(f"127.0.0.1:{server.port}", "through", 3_000)
@@ -75,7 +72,6 @@ def test_goes_on_through_kills(server, report):
     assert server.stop() in server.good_exits
 
 
-@pytest.mark.slow
 def test_goes_on_at_the_next_server(tmp_path, report):
     """Each server of three is killed in turn, and the leader among them: no write is lost, and the session lives on."""
     with Cluster(tmp_path, 3) as cluster:

@@ -75,7 +75,6 @@ def test_pings_follow_the_granted_timeout(monkeypatch):
         assert [struct.unpack_from(">ii", read_frame(stream))[1] for _ in range(2)] == [Op.EXISTS, Op.PING]
 
 
-@pytest.mark.slow
 def test_frozen_servers_are_skipped(shared):
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(10) as pool:
         frozen = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(15)]
@@ -84,7 +83,6 @@ def test_frozen_servers_are_skipped(shared):
         assert list(lists) == ["config\nquota\n"] * 10
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fate", ["wiped", "restored"])
 def test_sessions_end_when_the_server_loses_writes(server, tmp_path, fate):
     with running(server.start().hosts, "history") as program:
@@ -102,7 +100,6 @@ def test_sessions_end_when_the_server_loses_writes(server, tmp_path, fate):
         assert program.stdout.read() == "done\n"
 
 
-@pytest.mark.slow
 def test_a_session_survives_an_outage_longer_than_its_timeout(server):
     with running(server.start().hosts, "outage") as program:
         with paused(program):
@@ -172,7 +169,6 @@ def test_a_server_without_sasl_fails_the_connect(kind, request, monkeypatch):
     assert "notAuthorized: SASL authentication failed" in output(request.getfixturevalue(kind).hosts, "calls")
 
 
-@pytest.mark.slow
 def test_kerberos(server, tmp_path, monkeypatch):
     with Realm(tmp_path / "realm") as realm:
         own, app = realm.keytab("zookeeper/127.0.0.1"), realm.keytab("app/worker")

@@ -47,7 +47,7 @@ def test_the_restrictions_take_effect(tmp_path):
     assert statuses == [0, 1, -signal.SIGSYS]
 
 
-@pytest.mark.slow
+@pytest.mark.disk
 def test_cold_pages_are_loaded_off_the_event_loop_even_if_the_probe_fails(server, tmp_path):
     fill(server.start(wrapper=unit.wrapper(tmp_path)))
     for failing in ("", "mincore"):
@@ -75,7 +75,6 @@ def test_a_standalone_server_reports_its_life_cycle(server, tmp_path_factory):
     assert server.process.wait(30) == 0
 
 
-@pytest.mark.slow
 def test_the_first_server_of_a_cluster_starts_without_its_peers(tmp_path):
     manager = Manager(f"@aviary-test-{os.getpid()}")
     with Cluster(tmp_path, 3) as cluster:

@@ -43,6 +43,7 @@ def openssl(server, keys, key, *options) -> bool:
     return b"imok" in subprocess.run(list(map(str, command)), input=b"ruok\n", capture_output=True, timeout=30).stdout
 
 
+@pytest.mark.smoke
 def test_kazoo_with_and_without_a_certificate(server, keys):
     keys.secure(server, {"ssl.clientAuth": "want", "X509AuthenticationProvider.superUser": "CN=other"}).start()
     hosts, value, events = server.secure_hosts, bytes(range(256)) * 4000, queue.Queue()

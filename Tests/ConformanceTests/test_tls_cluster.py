@@ -38,7 +38,6 @@ def roll(cluster, settings: dict) -> list[Disturbance]:
     return done
 
 
-@pytest.mark.slow
 def test_from_the_secret_to_tls_and_to_another_authority_under_load(cluster, keys, tmp_path, report):
     secret, second = tmp_path / "secret", Keys(tmp_path / "second")
     secret.write_text("0123456789abcdef")

@@ -43,6 +43,7 @@ def restore(server, *arguments, status=0) -> str:
     return aviaryctl("restore-subtree", *arguments, "-s", server.hosts, status=status)
 
 
+@pytest.mark.smoke
 def test_the_log_tells_who_did_it_and_whether_it_worked(server, tmp_path):
     with kazoo(server, auth_data=ALICE) as client:
         client.create("/a/b", makepath=True)
@@ -68,6 +69,7 @@ def test_the_log_tells_who_did_it_and_whether_it_worked(server, tmp_path):
     assert "- /a/b" in difference
 
 
+@pytest.mark.smoke
 def test_every_source_restores_data_acls_types_and_counters(server, tmp_path, login):
     with kazoo(server, auth_data=ALICE) as client, Wire(server.port) as wire:
         wire.connect(timeout=40_000)

@@ -31,6 +31,7 @@ def test_zookeeper_is_reported_as_unsupported(oracle):
         client.delete("/counter")
 
 
+@pytest.mark.smoke
 def test_a_commit_and_an_observation_survive_a_kill(server):
     server.start()
     program = start("client-check", server.hosts, "views")
@@ -47,6 +48,7 @@ def test_a_commit_and_an_observation_survive_a_kill(server):
         program.kill()
 
 
+@pytest.mark.smoke
 def test_a_running_embedded_store_is_inspected_and_backed_up(tmp_path):
     port, data, journal = free_port(), tmp_path / "data", tmp_path / "journal"
     journal.touch()
@@ -105,6 +107,7 @@ def test_an_embedded_store_survives_a_full_disk(tmp_path, history, burst, free_b
         assert not is_rejected("4x2x1000000")
 
 
+@pytest.mark.benchmark
 def test_the_embedded_benchmark_compares_with_sqlite(tmp_path):
     sizes = ["--rows", "500", "--keys", "1000", "--delta-keys", "100", "--rounds", "1", "--seconds", "0.02"]
     command = [Aviary.executable.parent / "aviary-bench", "embedded", *sizes, "--json", "--directory", tmp_path]
@@ -112,6 +115,7 @@ def test_the_embedded_benchmark_compares_with_sqlite(tmp_path):
     assert len(table) == 10 and all(row["aviary"][0] > 0 and row["sqlite"][0] > 0 for row in table.values()), table
 
 
+@pytest.mark.benchmark
 def test_the_collections_benchmark_compares_with_sqlite(tmp_path):
     sizes = ["--records", "500", "--rounds", "1", "--seconds", "0.02", "--json", "--directory", tmp_path]
     command = [Aviary.executable.parent / "aviary-bench", "collections", *sizes]

@@ -11,8 +11,6 @@ from support.expiry import Deletion, open_session, transfer_leadership
 from support.server import wait_until
 from support.wall_clock import HOUR, YEAR, WallClock
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def clock(tmp_path):

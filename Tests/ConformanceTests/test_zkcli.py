@@ -17,8 +17,8 @@ SCRIPT = pathlib.Path("/usr/share/zookeeper/bin/zkCli.sh")
 def run(server, *lines: str) -> list[str]:
     """Plays the lines to one zkCli and gives what it answered, without its prompts and greetings."""
     java = shutil.which("java")
-    assert java, "java is missing: install default-jre-headless (Tools/test does)"
-    assert ZOOKEEPER_JAR.exists() and SCRIPT.exists(), "zkCli is missing: install Debian's zookeeper (Tools/test does)"
+    assert java, "java is missing: install default-jre-headless (Tools/test extended does)"
+    assert ZOOKEEPER_JAR.exists() and SCRIPT.exists(), "zkCli is missing: install Debian's zookeeper (Tools/test extended does)"
     tls = [f"-D{key}={value}" for key, value in TLS_PORTS[server.port].for_java().items()] if TLS_PORTS else []
     ran = subprocess.run(
         [java, "-XX:TieredStopAtLevel=1", *tls, "-cp", CLASSPATH, "org.apache.zookeeper.ZooKeeperMain"]

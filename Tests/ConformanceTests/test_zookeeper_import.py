@@ -18,7 +18,6 @@ def launch_ensemble_of_one(member):
     wait_until(lambda: member.mode == "leader", 60, "ZooKeeper leads")
 
 
-@pytest.mark.slow
 def test_a_client_that_saw_a_later_epoch_resumes_its_session(tmp_path):
     """The files are from before the last election, as those of a leader that was stopped first."""
     settings = {"initLimit": 10, "syncLimit": 5, "standaloneEnabled": "false"}
@@ -45,7 +44,6 @@ def test_a_client_that_saw_a_later_epoch_resumes_its_session(tmp_path):
             assert made["last_zxid"] == written < seen < made["first_zxid"] <= wire.create("/later").zxid
 
 
-@pytest.mark.slow
 def test_a_missing_log_at_the_start_of_an_epoch_is_refused(tmp_path):
     """ZooKeeper starts on the same files, without the writes of the missing log."""
     settings = {"initLimit": 10, "syncLimit": 5, "standaloneEnabled": "false", "snapCount": 10, "preAllocSize": 64}
@@ -71,7 +69,6 @@ def test_a_missing_log_at_the_start_of_an_epoch_is_refused(tmp_path):
             assert [wire.exists(path).error == 0 for path in ("/1-29", "/2-0", "/2-29")] == [True, False, True]
 
 
-@pytest.mark.slow
 def test_a_path_that_is_reused_during_a_snapshot_is_replayed_as_zookeeper_does(tmp_path):
     def read(server):
         with Wire(server.port) as wire:

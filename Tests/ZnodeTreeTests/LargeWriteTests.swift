@@ -236,7 +236,10 @@ private final class TreePair {
 
 @Suite("Large writes")
 struct LargeWriteTests {
-    @Test("results, notifications, reads, views and checkpoints do not depend on the steps", arguments: 1...6)
+    @Test("more seeds give the same results in steps", arguments: 3...6)
+    func equivalenceCampaign(seed: Int) throws { try equivalence(seed: seed) }
+
+    @Test("results, notifications, reads, views and checkpoints do not depend on the steps", arguments: 1...2)
     func equivalence(seed: Int) throws {
         let pair = try TreePair(seed: UInt64(seed))
         for number in 0..<3_000 { try pair.step(version: number < 300 ? 1 : 2) }

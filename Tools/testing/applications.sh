@@ -22,7 +22,7 @@ applications() {
     local folder=$PWD/.build/applications
     phase "install applications"
     {
-        need_blackbox_tools && need_clickhouse_server "$folder/clickhouse" && need_chdb "$folder/chdb" &&
+        need_clickhouse_server "$folder/clickhouse" && need_chdb "$folder/chdb" &&
             need_traefik "$folder/traefik"
     } </dev/null || { fail "installation of the applications, see above"; return; }
     blackbox "applications" .build/release --applications "$folder" Tests/ConformanceTests/test_{applications,clickhouse}.py

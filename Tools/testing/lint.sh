@@ -16,7 +16,6 @@ lint() {
     check "swift format: run swift format -i -r Package.swift ${folders[*]}" \
         swift format lint --strict --parallel -r Package.swift "${folders[@]}"
     check "project lint" .build/debug/lint .
-    wait_for_installer
     need_linters || { fail "lint: the linters for Python and shell are missing, see above"; return; }
     mapfile -t python < <(new_files py python)
     mapfile -t typed < <(new_files py python | grep -v '^Tests/')

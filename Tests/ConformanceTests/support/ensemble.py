@@ -25,7 +25,7 @@ SECONDS = 300
 
 
 def java(version: str, znode_count: int = 0) -> list[str]:
-    assert version == "3.8" or NEWER_JARS.exists(), "ZooKeeper 3.9 is missing: Tools/test downloads it"
+    assert version == "3.8" or NEWER_JARS.exists(), "ZooKeeper 3.9 is missing: Tools/test extended downloads it"
     heap = 256 + znode_count // 1_600
     large = [f"-Xms{heap}m", "-Xmn128m", "-XX:+UseTransparentHugePages"]
     tuning = large if znode_count > 500_000 else ["-XX:TieredStopAtLevel=1"]

@@ -11,10 +11,10 @@ class Writer:
     """Builds a record, big-endian, front to back."""
 
     def __init__(self):
-        self.bytes = b""
+        self._pieces = bytearray()
 
     def raw(self, value: bytes):
-        self.bytes += value
+        self._pieces += value
         return self
 
     def boolean(self, value: bool):
@@ -47,6 +47,10 @@ class Writer:
         for permissions, scheme, identity in entries:
             self.int32(permissions).string(scheme).string(identity)
         return self
+
+    @property
+    def bytes(self):
+        return bytes(self._pieces)
 
 
 class Reader:

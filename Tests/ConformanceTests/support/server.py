@@ -305,8 +305,8 @@ class ZooKeeper(Server):
 
     def command(self) -> list[str]:
         java = shutil.which("java")
-        assert java, "java is missing: install default-jre-headless (Tools/test does)"
-        assert ZOOKEEPER_JAR.exists(), f"{ZOOKEEPER_JAR} is missing: install Debian's zookeeper (Tools/test does)"
+        assert java, "java is missing: install default-jre-headless (Tools/test extended does)"
+        assert ZOOKEEPER_JAR.exists(), f"{ZOOKEEPER_JAR} is missing: install Debian's zookeeper (Tools/test extended does)"
         configuration = self.folder / "zoo.cfg"
         configuration.write_text(
             f"tickTime=2000\ndataDir={self.data}\nclientPort={self.port}\nclientPortAddress=127.0.0.1\n"

@@ -151,23 +151,25 @@ class Wire:
         self.send(b"".join(struct.pack(">i", len(payload)) + payload for payload in payloads))
 
     def _receive_exactly(self, count: int) -> bytes:
-        data = b""
+        data = bytearray()
         while len(data) < count:
             try:
-                piece = self.socket.recv(count - len(data))
+                piece = self.socket.recv(min(count - len(data), 1 << 18))
             except ConnectionResetError:
                 piece = b""
             if not piece:
                 raise Closed(f"closed after {len(data)} of {count} bytes")
             data += piece
-        return data
+        return bytes(data)
 
     def receive_frame(self) -> bytes:
         """The next frame's payload; `Closed` when the server closed, `TimeoutError` when it says nothing."""
         return self._receive_exactly(struct.unpack(">i", self._receive_exactly(4))[0])
 
-    def is_closed(self, seconds: float = 10.0) -> bool:
-        """Whether the server closes this connection within the time, without another byte."""
+    def is_closed(self, seconds: float = 5.0) -> bool:
+        """Whether the server closes this connection within the time, without another byte.
+
+        The time must be well below the ten seconds after which the server closes any idle connection."""
         self.socket.settimeout(seconds)
         try:
             return self.socket.recv(1) == b""

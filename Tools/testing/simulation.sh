@@ -1,0 +1,43 @@
+# shellcheck shell=bash disable=SC2154
+# Sourced by Tools/test: runs the simulator.
+
+# check_in_parallel COMMAND...: runs command lines, one per CPU at a time. Each is one test.
+check_in_parallel() (
+    local command
+    for command in "$@"; do
+        while [ "$(jobs -rp | wc -l)" -ge "$(nproc)" ]; do wait -n; done
+        {
+            local output=$logs/output-$BASHPID began=$SECONDS
+            check "$command" timeout --foreground 3600 bash -c "$command" >"$output" 2>&1 </dev/null || tail -40 "$output"
+            printf '%6d s  %s\n' $((SECONDS - began)) "$command"
+        } &
+    done
+    wait
+)
+
+# Every commit runs seeds of its own, always the same ones.
+first_seed() { echo $((16#0$(git rev-parse HEAD 2>/dev/null | cut -c1-7) + 1)); }
+
+simulate=.build/release/simulate
+
+# simulate_seeds FIRST SCALE [COMMAND]...: runs 85 seeds for each unit of SCALE, beside the other commands.
+simulate_seeds() {
+    local run="$simulate --first-seed $1 --seeds"
+    phase "simulation"
+    check_in_parallel "${@:3}" \
+        "$run $(($2 * 50))" \
+        "$run $(($2 * 10)) --changing" \
+        "$run $(($2 * 10)) --replicas 5 --observers 1" \
+        "$run $(($2 * 5)) --growing" \
+        "$run $(($2 * 4)) --transactions" \
+        "$run $2 --transactions --growing --changing" \
+        "$run $(($2 * 3)) --replicas 1" \
+        "$run $(($2 * 2)) --replicas 1 --observers 1"
+}
+
+simulation() {
+    build release --product simulate && build release --product decoder-inputs || return
+    simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 2000000"
+}
+
+simulation_campaign() { build release --product simulate && simulate_seeds $(($(first_seed) + 1000)) 10; }
