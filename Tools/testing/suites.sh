@@ -22,7 +22,7 @@ swift_tests() {
     phase "$1"
     # The store's tests record a process's system calls; without strace they fail and say so.
     need_packages strace
-    timeout --foreground 3600 "$PWD/${swift_test_folder:-.build/debug}/aviaryPackageTests.xctest" \
+    NO_COLOR=1 timeout --foreground 3600 "$PWD/${swift_test_folder:-.build/debug}/aviaryPackageTests.xctest" \
         --testing-library swift-testing "${@:2}" 2>&1 </dev/null |
         tee "$log" | grep -E '^(✘|↳)|^[✔✘] Test run with|Fatal error|invariant broken|error:'
     status=${PIPESTATUS[0]}
