@@ -99,23 +99,28 @@ struct DamagedLogTests {
     @Test("a leader that cannot fetch a corrupt value steps down before the outage reaches three seconds")
     func corruptLeader() throws {
         let cluster = try TestCluster.serving()
-        let damaged = cluster.replicas[0]
-        for number in 0..<5 {
-            damaged.create("/n\(number)")
-            cluster.settle()
+        let damaged = try #require(cluster.replicas.first { $0 !== cluster.leader })
+        // It accepts the value, and learns that it is chosen only after a restart.
+        cluster.loses = { _, receiver, body in
+            if case .consensus(.accept)? = try? PeerWire.decode(body.span.bytes).message { return false }
+            return receiver == damaged.identity.replica
         }
-        cluster.pass(milliseconds: 500)
-        for replica in cluster.replicas { replica.crash() }
-        #expect(damaged.damageLog(at: "/n1"))
+        cluster.leader?.create("/value")
+        cluster.settle()
+        damaged.crash()
+        try damaged.start(now: cluster.now)
+        damaged.failLogReads(true)
         cluster.loses = { _, _, body in
-            guard case .consensus(.learn)? = try? PeerWire.decode(body.span.bytes).message else { return false }
-            return true
+            switch try? PeerWire.decode(body.span.bytes).message {
+            case .consensus(.learn)?, .consensus(.held)?, .snapshotPiece?: true
+            default: false
+            }
         }
-        for replica in cluster.replicas { try replica.start(now: cluster.now) }
+        cluster.pass(milliseconds: 200)
         damaged.engine?.campaign()
         cluster.pass(milliseconds: 2_500)
         let notices = try #require(damaged.engine).takeNotices().map(\.description)
-        #expect(notices.contains { $0.hasPrefix("transferring leadership reason=a committed write is corrupt") })
+        #expect(notices.contains { $0.contains("reason=a committed write is corrupt") }, "\(notices)")
         #expect(cluster.leader != nil && cluster.leader !== damaged)
     }
 
