@@ -3,6 +3,14 @@
 # Prints to standard error, for whoever must act on it.
 say() { printf '%s\n' "$*" >&2; }
 
+# stop_children PID: ends all descendants, which would otherwise outlive an interrupted script.
+stop_children() {
+    local child children
+    children=$(cat /proc/"$1"/task/*/children 2>/dev/null)
+    [ "$1" = $$ ] || kill "$1" 2>/dev/null
+    for child in $children; do stop_children "$child"; done
+}
+
 # need_swift: the one thing that is not installed here.
 need_swift() {
     command -v swift >/dev/null && return 0

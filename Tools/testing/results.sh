@@ -10,14 +10,6 @@ phase_name='' phase_began=0 phase_suffix='' background=''
 trap 'stop_children $$; rm -rf "${scratch[@]}"' EXIT
 trap 'exit 130' INT
 
-# stop_children PID: background commands ignore Ctrl-C, and would outlive this script.
-stop_children() {
-    local child children
-    children=$(cat /proc/"$1"/task/*/children 2>/dev/null)
-    [ "$1" = $$ ] || kill "$1" 2>/dev/null
-    for child in $children; do stop_children "$child"; done
-}
-
 end_phase() {
     [ -z "$phase_name" ] || printf '%6d s  %s\n' $((SECONDS - phase_began)) "$phase_name$phase_suffix" >>"$logs/phases"
     phase_name=''
@@ -40,6 +32,8 @@ fail() {
     say "FAILED: $1"
     return 1
 }
+
+has_passed() { [ -e "$logs/ok-run" ]; }
 
 # total passed|failed
 total() { awk '{ sum += $1 } END { print sum + 0 }' "$logs/$1"; }
@@ -72,6 +66,6 @@ finish() {
     printf '%6d s  total\n\n' "$SECONDS"
     sed -E 's/^[0-9]+/failed:/' "$logs/failed"
     printf '%d passed, %d failed\n' "$(total passed)" "$(total failed)"
-    [ -e "$logs/ok-run" ]
+    has_passed
     exit
 }

@@ -10,6 +10,8 @@ slow_swift_tests+='|^ReplicaEngineTests\.(Places|FillingDisk|DamagedLog|SlowDisk
 # WorldTests/seeds stays in the first tier.
 slow_swift_tests+='|^SimulationTests\.(CorruptionMatrix|LargeHistory|Linearizability)Tests/'
 slow_swift_tests+='|\.WorldTests/(memory|determinism|singleServer|growth|transactions|manyReplicas)'
+# These tests use real timers, so they must not run at low priority beside a build.
+timed_modules='(Aviary|Program)Tests\.'
 
 # shellcheck disable=SC2120 # Tools/test passes options.
 smoke_tests() { blackbox "black-box tests of the debug build" .build/debug "$conformance" "${workers[@]}" -m smoke "$@"; }
@@ -27,7 +29,7 @@ first_tier() {
 }
 
 rest_of_debug_build() {
-    swift_tests "slow Swift tests" --filter "$slow_swift_tests" --skip Campaign
+    swift_tests "slow Swift tests" --filter "$slow_swift_tests" --skip "Campaign|^$timed_modules"
     documentation
 }
 
@@ -36,6 +38,7 @@ extended_tier() {
     build debug --build-tests || return
     need_packages strace
     in_background rest_of_debug_build
+    swift_tests "slow Swift tests with timers" --filter "$slow_swift_tests" --skip "Campaign|^(?!$timed_modules)"
     build_programs
     status=$?
     join_background
@@ -88,24 +91,36 @@ source_checksum() {
     } | sha256sum | cut -c1-16
 }
 
+passed_parts=.build/passed-parts
+
+# forget_part NAME: a part that fails by itself must run again in the full tier.
+forget_part() {
+    local pattern=$1
+    case $1 in
+    full) return ;;
+    all | lint | unit | smoke | blackbox | simulation) pattern='quick|extended' ;;
+    esac
+    [ ! -e $passed_parts ] || sed -i -E "/ ($pattern)/d" $passed_parts
+}
+
 # full_tier [--restart]: records each part that passes, with a checksum of the sources.
 full_tier() {
-    local record=.build/passed-parts part entry
+    local part entry
     case ${1:-} in
     '') ;;
-    --restart) rm -f $record ;;
+    --restart) rm -f $passed_parts ;;
     *) refuse "unexpected argument $1" ;;
     esac
     for part in quick extended campaigns variants benchmarks applications chart explore "${releases[@]/#/upgrade }" lmdb \
         sanitizers; do
         entry="$(source_checksum) $part"
-        if grep -qsxF "$entry" $record; then
-            echo "skipping $part, which has passed on these sources"
+        if grep -qsxF "$entry" $passed_parts; then
+            phase "$part: skipped, because it has passed on these sources (--restart runs it)"
             continue
         fi
         touch "$logs/ok-part"
         # shellcheck disable=SC2086 # A part can have an argument.
         run_part $part
-        if [ -e "$logs/ok-part" ] && [ "$entry" = "$(source_checksum) $part" ]; then echo "$entry" >>$record; fi
+        if [ -e "$logs/ok-part" ] && [ "$entry" = "$(source_checksum) $part" ]; then echo "$entry" >>$passed_parts; fi
     done
 }

@@ -21,6 +21,7 @@ upgrade() {
     commit=$(git rev-parse -q --verify --short=8 "${release_commits[$1]:-$1}^{commit}") ||
         { fail "upgrade: this clone lacks $1; name a commit or one of ${releases[*]}, or run git fetch --unshallow"; return; }
     former=$PWD/.build/former/$commit
+    build_programs || return
     build_former "$commit" "$former" || { fail "build of aviaryd of $1"; return; }
     for release in "${releases[@]}"; do
         if git merge-base --is-ancestor "${release_commits[$release]}" "$commit"; then base=$release; fi
