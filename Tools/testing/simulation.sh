@@ -35,9 +35,13 @@ simulate_seeds() {
         "$run $(($2 * 2)) --replicas 1 --observers 1"
 }
 
+build_simulator() { build release --product simulate && build release --product decoder-inputs; }
+
 simulation() {
-    build release --product simulate && build release --product decoder-inputs || return
-    simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 2000000"
+    build_simulator || return
+    simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000"
 }
 
-simulation_campaign() { build release --product simulate && simulate_seeds $(($(first_seed) + 1000)) 10; }
+simulation_campaign() {
+    build_simulator && simulate_seeds $(($(first_seed) + 1000)) 10 ".build/release/decoder-inputs 2000000"
+}
