@@ -13,8 +13,11 @@ extension ConsensusReplica {
         guard ballot.replica == sender.replica, mayVote else { return }
         guard ballot >= promised else { return reject(to: sender.replica, into: &effects) }
         if ballot > promised || role != .follower { leaveRole(following: .none, ballot: ballot, into: &effects) }
-        recordBallot(ballot, into: &effects)
         restartElectionWait()
+        // Responses to a repeated request would pile up behind a stalled disk.
+        guard ballot > recordedBallot || promiseReplyToken == .none else { return }
+        recordBallot(ballot, into: &effects)
+        if issued > durable { promiseReplyToken = issued }
         effects.send(.promise(makePromise(ballot, firstSlot: firstSlot)), to: sender.replica, after: issued)
     }
 
@@ -163,7 +166,11 @@ extension ConsensusReplica {
 
     /// Rejects a ballot as too low. The reply need not wait for the disk, because it only informs the sender of a
     /// higher ballot.
-    mutating func reject(to replica: ReplicaID, into effects: inout Effects) {
+    ///
+    /// A candidate stays silent until its own promise is durable. Otherwise it would depose a leader or a rival that it
+    /// cannot replace yet, and that one would outbid it. It wants to be outbid only if the sender is far ahead.
+    mutating func reject(to replica: ReplicaID, chosenThrough slot: Slot = .none, into effects: inout Effects) {
+        guard !awaitsOwnPromise || isFar(chosenThrough, behind: slot) else { return }
         effects.send.append(Envelope(to: replica, .reject(promised: promised)))
     }
 }

@@ -46,6 +46,11 @@ extension ConsensusReplica {
         requestMissing(preferring: catchUp.askedPeer, into: &effects)
     }
 
+    /// Whether the response to the fetch in flight may be arriving.
+    var isFetchArriving: Bool {
+        catchUp.asked != nil && catchUp.patience > 0 && isValueArriving(from: catchUp.askedPeer)
+    }
+
     /// The first range of chosen slots whose values are missing locally. Corrupt slots take precedence.
     private var missingSlots: SlotRange? {
         let limit = UInt64(configuration.fetchSlotCountMax) - 1
@@ -118,7 +123,7 @@ extension ConsensusReplica {
         if let damaged = catchUp.damaged.first(where: { $0.last >= first }), damaged.first <= end {
             end = damaged.first.previous
         }
-        guard first >= firstRetainedSlot, first <= end else {
+        guard first >= firstRetainedSlot, first <= end, !isInTransit(first, to: sender.replica) else {
             effects.send.append(Envelope(to: sender.replica, .unavailable(firstSlot: firstRetainedSlot)))
             return
         }
@@ -126,7 +131,8 @@ extension ConsensusReplica {
     }
 
     /// Handles a peer's reply that it cannot serve a fetch. If the peer's log starts after the requested slot, this
-    /// replica needs a snapshot. Otherwise the slot is corrupt at the peer, and the retry goes to another peer.
+    /// replica needs a snapshot. Otherwise the slot is corrupt at the peer or already in transit from it, and a retry goes to
+    /// another peer.
     mutating func receiveUnavailable(_ firstSlot: Slot, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard let asked = catchUp.asked, catchUp.askedPeer == sender.replica else { return }
         if firstSlot > asked.first {
@@ -134,6 +140,7 @@ extension ConsensusReplica {
             effects.snapshotNeed = SnapshotNeed(peer: sender.replica, firstSlot: firstSlot)
             catchUp.deadline = now.adding(milliseconds: electionTimeoutMilliseconds)
         } else {
+            catchUp.patience = 0
             catchUp.deadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
         }
     }

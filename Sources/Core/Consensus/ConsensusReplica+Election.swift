@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// Leader election: failure detection, pre-vote, phase 1 and role changes.
+/// Leader election: failure detection, pre-vote and role changes.
 extension ConsensusReplica {
     /// Starts the replica. Call it once, before any other input. A sole voter campaigns immediately.
     package mutating func start(at tick: Tick, into effects: inout Effects) {
@@ -29,7 +29,7 @@ extension ConsensusReplica {
 
     /// Restarts the election timer with a delay just long enough to keep two replicas from starting elections
     /// simultaneously.
-    private mutating func shortenElectionWait() {
+    mutating func shortenElectionWait() {
         lastContact = now
         electionWaitMilliseconds = 1 + handicapMilliseconds + jitter(below: configuration.disconnectJitterMilliseconds)
     }
@@ -88,6 +88,10 @@ extension ConsensusReplica {
         preVotes = 0
         preVoteBallot = ballot
         if isLeaderLost { shortenElectionWait() } else { restartElectionWait() }
+        sendPreVotes(for: ballot, into: &effects)
+    }
+
+    func sendPreVotes(for ballot: Ballot, into effects: inout Effects) {
         for (index, peer) in peers.enumerated() where index != ownIndex {
             effects.send.append(
                 Envelope(to: peer.replica, .preVote(ballot: ballot, chosenThrough: chosenThrough)))
@@ -101,7 +105,7 @@ extension ConsensusReplica {
     }
 
     /// This replica's ballot in the round after the highest one seen.
-    private var nextBallot: Ballot { Ballot(round: seen.round + 1, replica: configuration.identity.replica) }
+    var nextBallot: Ballot { Ballot(round: seen.round + 1, replica: configuration.identity.replica) }
 
     /// The most by which one message can raise the highest ballot round that this replica has seen.
     static let roundStepMax: UInt64 = 1 << 32
@@ -136,8 +140,10 @@ extension ConsensusReplica {
         // Only a replica whose log has failed stays silent. A replica that is about to become a voter does reply,
         // because it may vote once a leader has filled the slots before the new membership becomes active.
         guard !isFenced else { return }
+        // This is the poll of the candidate that this replica has promised.
+        if ballot == promised, role == .follower, leader == .none { lastContact = now }
         let isLeaderAlive =
-            role == .leader
+            role == .leader || isCampaigning
             || leader != .none && !isLeaderLost && leader != sender.replica
                 && now.rawValue < lastContact.rawValue + electionTimeoutMilliseconds
         let isGranted =
@@ -152,95 +158,22 @@ extension ConsensusReplica {
         _ ballot: Ballot, isGranted: Bool, promised: Ballot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
         seen = max(seen, promised)
-        guard role == .preCandidate, ballot == preVoteBallot, let index = peerIndex(of: sender.replica) else { return }
+        guard let index = peerIndex(of: sender.replica) else { return }
+        if role == .candidate, promised == leadership.ballot { noteSupport(of: index) }
+        guard role == .preCandidate, ballot == preVoteBallot else { return }
         guard isGranted else {
             // The peer has promised a higher ballot, so retry above it. This terminates because ballots increase.
             if promised >= ballot { askForPreVotes(into: &effects) }
             return
         }
+        if addPreVote(of: index) { campaign(into: &effects) }
+    }
+
+    /// - Returns: whether the peers in `preVotes` and this replica are a quorum.
+    mutating func addPreVote(of index: Int) -> Bool {
         preVotes |= 1 << UInt64(index)
         let votes = preVotes
-        if isQuorumEverywhere({ votes & (1 << UInt64($0)) != 0 }) { campaign(into: &effects) }
-    }
-
-    // MARK: Phase 1
-
-    /// Starts phase 1 with a ballot higher than any seen. The replica promises the ballot itself, and sends `prepare`
-    /// only after that promise is durable. After a restart it therefore knows that it has used the ballot, and never
-    /// leads the same ballot again.
-    package mutating func campaign(into effects: inout Effects) {
-        guard mayVote else { return }
-        let ballot = nextBallot
-        leaveRole(following: .none, ballot: ballot, into: &effects)
-        role = .candidate
-        isLeaderLost = false
-        recordedBallot = ballot
-        restartElectionWait()
-        leadership = Leadership()
-        leadership.ballot = ballot
-        leadership.promiseToken = issue(.promise(ballot), into: &effects)
-        effects.role = roleState
-        for index in peers.indices { peers[index].begin(at: .none, now: now) }
-        sendPrepare(into: &effects)
-    }
-
-    /// Sends `prepare` to every voter that has not promised. The messages wait until this replica's own promise is
-    /// durable.
-    mutating func sendPrepare(into effects: inout Effects) {
-        leadership.prepareDeadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
-        let prepare = Message.prepare(ballot: leadership.ballot, firstSlot: chosenThrough.next)
-        for (index, peer) in peers.enumerated() where index != ownIndex && isVoterSomewhere(peer.replica) {
-            if leadership.replies.contains(where: {
-                $0.identity.replica == peer.replica && $0.identity.incarnation == peer.incarnation
-            }) {
-                continue
-            }
-            effects.send(prepare, to: peer.replica, after: issued)
-        }
-    }
-
-    /// Handles phase 1b.
-    mutating func receivePromise(
-        _ promise: Promise, from sender: ReplicaIdentity, into effects: inout Effects
-    ) {
-        guard promise.ballot == leadership.ballot, role == .candidate || role == .leader else { return }
-        let known = leadership.replies.firstIndex { $0.identity == sender }
-        // A leader may still need promises after it has a quorum of them: if some report corrupt records, the quorum
-        // may not determine the value of a slot inherited from earlier ballots. `isDecided` is true once every
-        // inherited slot has been proposed again.
-        let isDecided = isServing && leadership.nextSlot > leadership.inheritedThrough
-        if isDecided, known != nil || leadership.promisedThrough.rawValue == .max { return }
-        if let known {
-            // Replace this sender's earlier promise. The sender cannot have accepted a value under a lower ballot since
-            // then, but it may have lost values to corruption or learned chosen ones.
-            leadership.replies[known].promise = promise
-        } else {
-            leadership.replies.append(PromiseReply(identity: sender, promise: promise))
-            leadership.promisesTick = nil
-        }
-        if let index = peerIndex(of: sender.replica) { peers[index].lastHeard = now }
-        if role == .candidate {
-            leadIfPromised(into: &effects)
-        } else {
-            takeLatePromise(promise, into: &effects)
-        }
-    }
-
-    /// Handles a rejection: a peer has promised a higher ballot.
-    mutating func receiveReject(_ promised: Ballot, into effects: inout Effects) {
-        seen = max(seen, promised)
-        guard role == .candidate || role == .leader, promised > leadership.ballot else { return }
-        let wasLeader = role == .leader
-        leaveRole(following: .none, ballot: self.promised, into: &effects)
-        if wasLeader {
-            // Either another replica leads now, or the rejection comes from a replica that promised a higher ballot in
-            // its own failed campaign and has now reconnected. In the second case the cluster has no leader, although
-            // the other peers still follow this replica, so start an election without waiting for the full timeout.
-            isLeaderLost = true
-            shortenElectionWait()
-        } else {
-            restartElectionWait()
-        }
+        return isQuorumEverywhere { votes & (1 << UInt64($0)) != 0 }
     }
 
     // MARK: Roles

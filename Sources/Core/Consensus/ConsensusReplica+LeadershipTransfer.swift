@@ -2,16 +2,19 @@ package import CoreTypes
 
 /// Giving up leadership, on request or after a local disk failure.
 extension ConsensusReplica {
+    /// How long a transfer waits for the proposals in flight. That costs little, because later writes wait for them anyway.
+    private static let drainMillisecondsMax: UInt64 = 10_000
+
     /// Transfers leadership to `target`, or to the most up-to-date voter if `target` is `none` (Ongaro, §3.10). The
     /// leader stops proposing, waits until all its proposals are chosen, and then tells the target to campaign. If the
-    /// target does not take over within an election timeout, this leader resumes. A repeated request does not extend that
-    /// pause.
+    /// target does not take over within an election timeout after that, this leader resumes. A target with a slow disk can
+    /// still take over later. A repeated request does not extend the pause.
     package mutating func transferLeadership(to target: ReplicaID, into effects: inout Effects) {
         guard role == .leader, let replica = target == .none ? mostAdvancedPeer : target,
             replica != configuration.identity.replica, isVoter(replica)
         else { return }
         if replica != leadership.transferTarget {
-            leadership.transferDeadline = now.adding(milliseconds: electionTimeoutMilliseconds)
+            leadership.transferDeadline = now.adding(milliseconds: Self.drainMillisecondsMax)
         }
         leadership.transferTarget = replica
         leadership.isTransferSent = false
@@ -35,6 +38,8 @@ extension ConsensusReplica {
             leadership.transferTarget = .none
         } else if !leadership.isTransferSent, !leadership.isServing || chosenThrough.next == leadership.nextSlot {
             leadership.isTransferSent = true
+            leadership.transferDeadline = min(
+                leadership.transferDeadline, now.adding(milliseconds: electionTimeoutMilliseconds))
             announceChosen(into: &effects)
             effects.send.append(Envelope(to: leadership.transferTarget, .lead(ballot: leadership.ballot)))
         }

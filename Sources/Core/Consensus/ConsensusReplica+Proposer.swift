@@ -63,6 +63,7 @@ extension ConsensusReplica {
         invariant(token <= issued, "a record that was never issued is reported as durable")
         guard token > durable else { return }
         durable = token
+        if promiseReplyToken <= token { promiseReplyToken = .none }
         switch role {
         case .leader:
             countOwnVotes()

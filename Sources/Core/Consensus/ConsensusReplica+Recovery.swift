@@ -311,11 +311,11 @@ extension ConsensusReplica {
     /// the new ballot does no harm.
     mutating func isCatchUpStalled() -> Bool {
         // Count time as stalled only while the leader is recovering slots inherited from earlier ballots. A serving
-        // leader can inherit more slots when new voters promise. A slot that is already proposed and may only be
-        // waiting for a lease to expire does not count as missing.
+        // leader can inherit more slots when new voters promise. A slot is not missing if it is already proposed, and so
+        // waits for a disk or a lease, or if its value may be in transit.
         let isInheriting = !leadership.isServing || leadership.nextSlot <= leadership.inheritedThrough
-        let isHeldBack = hasLeases && firstOpenSlot == chosenThrough.next && firstOpenSlot < leadership.nextSlot
-        if leadership.learnedThrough != chosenThrough || !isInheriting || isHeldBack {
+        let isProposed = firstOpenSlot == chosenThrough.next && firstOpenSlot < leadership.nextSlot
+        if leadership.learnedThrough != chosenThrough || !isInheriting || isProposed || isFetchArriving {
             leadership.learnedThrough = chosenThrough
             leadership.learnedTick = now
         }

@@ -7,9 +7,7 @@ extension ConsensusReplica {
         now = max(now, tick)
         switch role {
         case .leader: leaderTick(into: &effects)
-        case .candidate:
-            electionTick(into: &effects)
-            if role == .candidate, now >= leadership.prepareDeadline { sendPrepare(into: &effects) }
+        case .candidate: candidateTick(into: &effects)
         case .follower, .preCandidate: electionTick(into: &effects)
         }
         catchUpTick(into: &effects)
@@ -96,6 +94,7 @@ extension ConsensusReplica {
             guard let heard = peers[index].lastHeard, heard.rawValue + wait > now.rawValue else { continue }
             if isSending { fillHoles(of: index, into: &effects) }
             guard !isSending || peers[index].sent.isEmpty, isSilent || !hasVoted else { continue }
+            guard peers[index].admitResend(after: wait, now: now) else { continue }
             peers[index].rewind(to: firstOpenSlot, now: now)
             sendAccepts(to: index, into: &effects)
         }
@@ -192,7 +191,9 @@ extension ConsensusReplica {
 
     mutating func receiveHeartbeat(_ heartbeat: Heartbeat, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard heartbeat.ballot.replica == sender.replica else { return }
-        guard heartbeat.ballot >= promised else { return reject(to: sender.replica, into: &effects) }
+        guard heartbeat.ballot >= promised else {
+            return reject(to: sender.replica, chosenThrough: heartbeat.chosenThrough, into: &effects)
+        }
         follow(heartbeat.ballot, into: &effects)
         if heartbeat.confirmedTick.rawValue > 0, heartbeat.confirmedTick <= now {
             confirmedTick = max(confirmedTick ?? heartbeat.confirmedTick, heartbeat.confirmedTick)

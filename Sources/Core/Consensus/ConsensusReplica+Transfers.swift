@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import DequeModule
 
 /// Progress of messages that take a long time to transmit, because they are large or the network is slow.
 extension ConsensusReplica {
@@ -35,11 +36,13 @@ extension ConsensusReplica {
             known[index].lastHeard.map { now < $0.adding(milliseconds: electionTimeoutMilliseconds) } ?? false
         }
         let isSaturated = !known.indices.allSatisfy(isIdle) && !isQuorumEverywhere { isIdle($0) && isAlive($0) }
+        func isSpare(_ index: Int) -> Bool { isIdle(index) && known[index].lastHeard?.rawValue ?? 0 > since }
         let limit = leadership.backlogSlotCountMax
         if limit == .max {
             if isSaturated { leadership.backlogSlotCountMax = max(unchosenSlotCount, Self.backlogSlotCountMin) }
-        } else if leadership.stalledSlot != firstOpenSlot {
-            // A broken link is idle too, so the limit changes only gradually, and only while slots are chosen.
+        } else if leadership.stalledSlot != firstOpenSlot || isQuorumEverywhere(isSpare) {
+            // A broken link is idle too, so the limit changes only gradually, and only while slots are chosen or idle
+            // links carry heartbeats. In that case the slots wait for slow disks, which can sync many more at once.
             let next = isSaturated ? max(limit - 1, Self.backlogSlotCountMin) : limit + limit / 4
             leadership.backlogSlotCountMax = next > configuration.windowSlotCountMax ? .max : next
         }
@@ -54,6 +57,15 @@ extension ConsensusReplica {
     /// The slots that this leader has proposed after the chosen prefix.
     private var unchosenSlotCount: UInt64 {
         leadership.nextSlot.rawValue - min(firstOpenSlot, leadership.nextSlot).rawValue
+    }
+
+    /// Whether this leader's `accept` for a slot may still wait on a busy link. A copy would arrive even later.
+    func isInTransit(_ slot: Slot, to replica: ReplicaID) -> Bool {
+        guard role == .leader, let index = peerIndex(of: replica), let tick = peers[index].sendingTick else {
+            return false
+        }
+        return now < tick.adding(milliseconds: configuration.retransmitMilliseconds)
+            && peers[index].sent.contains { $0.slot == slot }
     }
 
     /// Whether a value is arriving from a peer. A slot that seems to be missing may be that value, because the

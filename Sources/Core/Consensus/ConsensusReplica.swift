@@ -10,7 +10,7 @@ internal import DequeModule
 /// The steps of the protocol, and the files that implement them:
 /// 1. A replica that loses contact with its leader holds a pre-vote (`+Election`).
 /// 2. It makes its own promise of a higher ballot durable, then asks the others to promise. One promise covers all
-///    slots from the first that it does not know to be chosen (`+Election`, `+Acceptor`).
+///    slots from the first that it does not know to be chosen (`+Candidate`, `+Acceptor`).
 /// 3. With a quorum of promises it becomes the leader. In each slot with a reported value it proposes the value of the
 ///    highest ballot, and it fills gaps with no-ops (`+Recovery`, `RecoveryDecision`).
 /// 4. It proposes new values, many slots at a time (`+Proposer`). A slot is chosen when it is durable at a quorum.
@@ -39,6 +39,8 @@ package struct ConsensusReplica: Hashable, Sendable {
     package internal(set) var promised: Ballot
     /// The highest ballot in any record issued to the log.
     var recordedBallot: Ballot
+    /// The record for which the last response to a `prepare` waits; `none` once it is durable.
+    var promiseReplyToken = PersistToken.none
     /// The highest ballot seen. Invariant: at least `promised`.
     var seen: Ballot
     /// The slots above the chosen prefix. Invariant: `window.base == chosenThrough`.
@@ -104,7 +106,7 @@ package struct ConsensusReplica: Hashable, Sendable {
     /// Whether the leader is known to be gone, for example because its connection broke, and no other leader has
     /// appeared since.
     var isLeaderLost = false
-    /// Pre-candidate only: the peers that granted the pre-vote, as a bit mask of indices in `peers`.
+    /// The peers that granted the pre-vote or answered a candidate's poll, as a bit mask of indices in `peers`.
     var preVotes: UInt64 = 0
     /// Pre-candidate only: the ballot of the current pre-vote.
     var preVoteBallot = Ballot.none

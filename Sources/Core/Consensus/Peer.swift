@@ -33,6 +33,9 @@ struct Peer: Hashable, Sendable {
     var sentByteCount = 0
     /// When `sent` last shrank or became non-empty.
     var progressTick = Tick(rawValue: 0)
+    /// The delay of the next retransmission, and when it was last doubled; see `admitResend`.
+    var resendMilliseconds: UInt64 = 0
+    var resendTick = Tick(rawValue: 0)
     /// The last slot that the peer accepted in the current ballot.
     var acceptedThrough = Slot.none
     /// The slots that the peer skipped have been resent through this one; see `fillHoles`.
@@ -56,6 +59,18 @@ struct Peer: Hashable, Sendable {
     /// Resets the state for a new ballot or connection. `slot` is the first slot to send.
     mutating func begin(at slot: Slot, now: Tick) {
         self = Peer(replica: replica, incarnation: incarnation, nextSlot: slot, progressTick: now)
+    }
+
+    /// Backs off the retransmissions of much data, because a slow disk delays acknowledgements just as a loss does. The
+    /// delay doubles up to 16 timeouts, but never exceeds a millisecond per kilobyte.
+    mutating func admitResend(after timeout: UInt64, now: Tick) -> Bool {
+        let (longest, cost) = (16 * timeout, UInt64(sentByteCount / 1_000))
+        guard cost > timeout else { return true }
+        if now >= resendTick.adding(milliseconds: 4 * longest) { resendMilliseconds = 0 }
+        guard now >= progressTick.adding(milliseconds: min(resendMilliseconds, cost)) else { return false }
+        resendMilliseconds = min(2 * max(resendMilliseconds, timeout), longest)
+        resendTick = now
+        return true
     }
 
     /// Forgets the slots in flight, so that sending resumes at `slot`.

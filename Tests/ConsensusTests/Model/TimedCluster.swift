@@ -1,14 +1,17 @@
 import Consensus
 import CoreTypes
 
-/// A cluster with leases on a single clock. Messages and disk writes are instantaneous, so a write can wait only for a
-/// lease. A replica gets a tick only at the deadline that it requests.
+/// A cluster with leases on a single clock. Messages are instantaneous, so a write can wait only for a lease or a
+/// slow disk. A replica gets a tick only at the deadline that it requests.
 struct TimedCluster {
     var nodes: [Node]
     private(set) var now = Tick(rawValue: 1)
     /// The index of the replica that renews its lease whenever that is due.
     var reader: Int?
     var isLost: (Flight) -> Bool = { _ in false }
+    /// The duration of a sync, by the index of each replica with a slow disk.
+    var syncMilliseconds: [Int: UInt64] = [:]
+    private var syncs: [Int: (recordCount: Int, end: Tick)] = [:]
     private var tokenCount: UInt64 = 0
 
     /// Creates a cluster whose first replica has just been elected.
@@ -68,6 +71,15 @@ struct TimedCluster {
         return 3_000
     }
 
+    /// - Returns: whether a sync has ended.
+    private mutating func sync(_ index: Int) -> Bool {
+        guard !nodes[index].pending.isEmpty else { return false }
+        let sync = syncs[index] ?? (nodes[index].pending.count, now.adding(milliseconds: syncMilliseconds[index] ?? 0))
+        syncs[index] = now < sync.end ? sync : nil
+        if now >= sync.end { nodes[index].persist(sync.recordCount) }
+        return now >= sync.end
+    }
+
     private mutating func settle() {
         var isMoving = true
         while isMoving {
@@ -76,9 +88,8 @@ struct TimedCluster {
                 guard let core = nodes[index].core else { continue }
                 if now >= core.nextDeadline { nodes[index].step(.tick(now)) }
                 if core.isLeader { nodes[index].step(.flush) }
-                if nodes[index].pending.isEmpty, nodes[index].outbox.isEmpty { continue }
+                guard sync(index) || !nodes[index].outbox.isEmpty else { continue }
                 isMoving = true
-                nodes[index].persist(.max)
                 let (sender, envelopes) = (core.configuration.identity, nodes[index].outbox)
                 nodes[index].outbox = []
                 for envelope in envelopes
