@@ -77,7 +77,8 @@ def command(server, name: str) -> dict:
 
 
 def figures(server) -> dict[str, str]:
-    return dict(line.split("\t") for line in four_letter_word(server.port, b"mntr").decode().splitlines())
+    lines = four_letter_word(server.port, b"mntr").decode().splitlines()
+    return dict(line.split("\t") for line in lines if "not currently serving" not in line)
 
 
 def test_commands_have_the_shape_of_zookeepers(server):

@@ -48,13 +48,15 @@ class Replica(Aviary):
 
     @property
     def mode(self) -> str | None:
-        """What `srvr` says it is; None if it does not answer."""
+        """What `srvr` says it is, or "leaderelection" if it is not ready; None if it does not answer."""
         if self.is_stopped or not self.is_running:
             return None
         try:
             answer = self.word(b"srvr", seconds=1)
         except OSError:
             return None
+        if "\nReason: " in answer:
+            return "leaderelection"
         found = [line for line in answer.splitlines() if line.startswith("Mode: ")]
         return found[0].removeprefix("Mode: ") if found else None
 

@@ -90,7 +90,7 @@ class Host(Replica):
             return b"".join(iter(lambda: connection.recv(65536), b"")).decode()
 
     def figure(self, name):
-        return int(dict(line.split("\t") for line in self.word(b"mntr").splitlines())[f"zk_{name}"])
+        return int(dict(line.split("\t") for line in self.word(b"mntr").splitlines() if "\t" in line)[f"zk_{name}"])
 
 
 class ZooKeeperHost(Host):

@@ -8,9 +8,10 @@ import ZnodeTree
 
 /// `mntr`: one `zk_key<tab>value` per line.
 extension ZooKeeperServer {
-    func monitor() -> String {
+    func monitor(hasState: Bool = true) -> String {
         let quotas = quotaMetrics().map { (key: "\($0.namespace)_\($0.key)", value: "\($0.value)") }
-        return (metricValues() + quotas).map { "zk_\($0.key)\t\($0.value)\n" }.joined()
+        let metrics = metricValues().filter { hasState || $0.key != "server_state" }
+        return (metrics + quotas).map { "zk_\($0.key)\t\($0.value)\n" }.joined()
     }
 
     /// Metrics for the first thousand quotas, summed by top-level znode, as in ZooKeeper.

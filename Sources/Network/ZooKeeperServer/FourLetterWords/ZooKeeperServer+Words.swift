@@ -7,9 +7,10 @@ import ZooKeeperWire
 extension ZooKeeperServer {
     /// Returns nil if the response is a list, which `ListingQueue` produces.
     func answer(to word: FourLetterWord) -> String? {
-        guard stopReason == nil, configuration.fourLetterWords.contains(word) else {
+        guard stopReason == nil, configuration.allows(word) else {
             return configuration.answerWithoutReplica(to: word)
         }
+        if let answer = answerDuringOutage(to: word) { return answer }
         switch word {
         case .ruok, .envi: return configuration.answerWithoutReplica(to: word)
         case .conf: return configuration.answerWithoutReplica(to: word) + ensembleConfiguration()
@@ -33,6 +34,13 @@ extension ZooKeeperServer {
         }
     }
 
+    /// Scripts take any mode or state as a sign of health, so a server that is not ready reports neither, as in ZooKeeper.
+    /// The diagnosis follows ZooKeeper's sentence.
+    private func answerDuringOutage(to word: FourLetterWord) -> String? {
+        guard [.srvr, .stat, .mntr].contains(word), !isReadOnly, let outage else { return nil }
+        return FourLetterWord.notServing + (word == .mntr ? monitor(hasState: false) : statisticsText(outage: outage))
+    }
+
     /// The lines that `conf` adds for a member of a cluster. Solr's status page reads them.
     private func ensembleConfiguration() -> String {
         let replica = engine.options.replica
@@ -51,7 +59,7 @@ extension ZooKeeperServer {
             """
     }
 
-    func statisticsText() -> String {
+    func statisticsText(outage: HealthCondition? = nil) -> String {
         let replica = replicaSummary()
         let latency = statistics.latency
         return """
@@ -61,7 +69,7 @@ extension ZooKeeperServer {
             Connections: \(connections.count)
             Outstanding: \(outstandingCount)
             Zxid: \(hexadecimal(replica.zxid))
-            Mode: \(serverState)
+            \(outage.map { "Reason: \($0.kind.rawValue)" } ?? "Mode: \(serverState)")
             Node count: \(replica.znodeCount)
 
             """
@@ -76,9 +84,14 @@ extension ServerConfiguration {
     /// whose protocol is implemented, with Aviary's name as a suffix.
     static let versionLine = "3.9.4-aviary, built on 2025-08-19 19:53 UTC"
 
+    /// Clients leave a read-only server only after another one has answered `isro`.
+    func allows(_ word: FourLetterWord) -> Bool {
+        fourLetterWords.contains(word) || word == .isro && allowsReadOnlyMode
+    }
+
     /// The response while no replica is running, either before it opens or after it has stopped.
     func answerWithoutReplica(to word: FourLetterWord) -> String {
-        guard fourLetterWords.contains(word) else { return FourLetterWord.refusal(of: word.rawValue) }
+        guard allows(word) else { return FourLetterWord.refusal(of: word.rawValue) }
         switch word {
         case .ruok: return "imok"
         case .conf: return configurationText
