@@ -9,6 +9,8 @@ import Testing
         case margins
         /// Liveness, with a silent client and two transfers.
         case transfers
+        /// Liveness, with a silent client whose host has output for it.
+        case extensions
 
         var scope: ExpiryScope {
             switch self {
@@ -18,6 +20,7 @@ import Testing
             case .reattachment: ExpiryScope(reattachmentCount: 1)
             case .margins: ExpiryScope(slack: 1, grace: 1, quorumLifetime: 1)
             case .transfers: ExpiryScope(termCount: 3, totalDelay: 1)
+            case .extensions: ExpiryScope(totalDelay: 1, hasLateOutput: true)
             }
         }
     }
@@ -39,7 +42,9 @@ import Testing
         #expect(explorer.expiryCount > 0)
         #expect(scope.termCount == 1 || explorer.handoverCount > 0)
         #expect(scope.reattachmentCount == 0 || explorer.voidExpiryCount > 0)
-        if let delay = scope.totalDelay { #expect(explorer.latestExpiry == scope.timeout + scope.grace + delay) }
+        if let delay = scope.totalDelay {
+            #expect(explorer.latestExpiry == scope.timeout + scope.extensionMax + scope.grace + delay)
+        }
         return explorer
     }
 
@@ -55,10 +60,11 @@ import Testing
             case .handoverWithoutAttestation, .attestationByOneVoter: .threeLeaders
             case .expiryIgnoresAttachment, .handoverIgnoresAttachment: .reattachment
             case .noHandover, .handoverOmitsDoomedSession, .transferBeforeHandover: .transfers
+            case .unboundedExtension: .extensions
             default: .twoLeaders
             }
         let promise = explore(name.scope, with: flaw).violation?.split(separator: "\n").last
-        #expect(promise?.hasPrefix(name == .transfers ? "liveness" : "safety") == true)
+        #expect(promise?.hasPrefix(name.scope.totalDelay != nil ? "liveness" : "safety") == true)
     }
 
     /// A lease lapses before its leader can decide the expiry, so the refusal matters only if the lapse fails.
@@ -80,6 +86,7 @@ import Testing
         ExpiryScope(slack: 1, grace: 2, reattachmentCount: 2, quorumLifetime: 1),
         ExpiryScope(timeout: 6, slack: 1, grace: 1, reattachmentCount: 1),
         ExpiryScope(timeout: 9, slack: 1, grace: 2, termCount: 3, quorumLifetime: 1, totalDelay: 4),
+        ExpiryScope(timeout: 6, slack: 1, grace: 1, termCount: 3, totalDelay: 2, hasLateOutput: true),
     ]
 
     @Test("the promises hold in large scopes", .enabled(if: environment("EXPLORE") != nil), arguments: largeScopes)

@@ -50,20 +50,15 @@ struct DurableLogTests {
         #expect(log.status.groupCount == 2 && log.status.recordCount == 2)
     }
 
-    @Test("the appending thread writes for few clients, and leaves larger groups to the writer thread")
+    @Test("the appending thread writes a due group itself")
     func submitAndWrite() throws {
         let (log, _) = try LogFixture().open()
         while log.stepPreparer() {}
         let first = try log.accept(1)
-        let isWritten = log.submitAndWrite(writerCountMax: 1)
+        let isWritten = log.submitAndWrite()
         #expect(isWritten && log.durableSequence == first)
-        let isWrittenAgain = log.submitAndWrite(writerCountMax: 1)
+        let isWrittenAgain = log.submitAndWrite()
         #expect(!isWrittenAgain)
-        try log.accept(2)
-        let third = try log.accept(3)
-        let isWrittenForTwo = log.submitAndWrite(writerCountMax: 1)
-        #expect(!isWrittenForTwo && log.durableSequence == first)
-        #expect(log.stepWriter() && log.durableSequence == third)
     }
 
     @Test("a slot's highest ballot wins in any order, and a chosen record overrides it")

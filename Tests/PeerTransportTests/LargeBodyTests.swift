@@ -24,6 +24,15 @@ struct LargeBodyTests {
         return (header.piece, content)
     }
 
+    @Test("large urgent bodies overtake too, up to a limit")
+    func largeUrgentBodies() {
+        var output = PeerOutput()
+        output.sendsParts = true
+        let urgent = [UInt8](repeating: Self.heartbeat, count: 200_000)
+        for body in [largeBody(1), urgent, urgent, urgent] { output.append(body.span.bytes) }
+        #expect(output.takeBatch()?.readableBytes == 2 * (FrameHeader.byteCount + urgent.count))
+    }
+
     @Test("an urgent body overtakes the parts of a large body, which arrives intact")
     func overtaking() async throws {
         let endpoint = try await RunningEndpoint(1, peers: [2: 1, 3: 1])

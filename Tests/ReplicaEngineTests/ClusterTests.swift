@@ -34,20 +34,7 @@ struct ClusterTests {
         cluster.expectAgreement()
     }
 
-    @Test("a driver syncs single commands itself, and leaves larger groups to the log's thread")
-    func driversWrite() throws {
-        let cluster = try TestCluster.serving()
-        for replica in cluster.replicas { replica.writesLog = true }
-        for round in 0..<20 {
-            for replica in cluster.replicas { replica.create("/\(replica.identity.replica.rawValue)-\(round)") }
-            if round % 3 == 0 { cluster.settle() }
-        }
-        cluster.settle()
-        for replica in cluster.replicas { #expect(replica.replies == Array(repeating: "executed 0", count: 20)) }
-        cluster.expectAgreement()
-    }
-
-    @Test("a follower whose driver writes the log acknowledges a value when it is on disk, and not before")
+    @Test("a follower never syncs on its driver's thread, and acknowledges a value only when it is on disk")
     func followerWrites() throws {
         let cluster = try TestCluster.serving()
         cluster.settle()
@@ -59,15 +46,13 @@ struct ClusterTests {
         let accepts = leader.outbox.filter { $0.receiver == follower.identity.replica }
         for message in accepts { try engine.receive(message.body.span.bytes, from: leader.identity) }
         let durable = engine.log.durableSequence
-        let mustGoOn = engine.endOfInput(writesLog: true)
-        #expect(mustGoOn)
-        #expect(engine.log.durableSequence > durable)
+        let hasWritten = engine.endOfInput(writesLog: true)
+        engine.processCompletions()
+        #expect(!hasWritten && engine.log.durableSequence == durable)
         #expect(follower.outbox.isEmpty)
+        #expect(engine.stepLogWriter())
         engine.processCompletions()
         #expect(follower.outbox.map(\.receiver) == [leader.identity.replica])
-        // With nothing to write, no completions are due.
-        let isDueAgain = engine.endOfInput(writesLog: true)
-        #expect(!isDueAgain)
     }
 
     @Test("replicas with clients learn of a chosen slot before the leader responds to its own client")

@@ -36,6 +36,9 @@ struct ExpiryTests {
         var isOpen: Bool { host.engine?.read { $0.session(session) } != nil }
         var verdict: SessionLease.Verdict { lease.verdict(at: cluster.now) }
 
+        /// The verdict on pending output, which may extend the session.
+        func maySend() -> Bool { host.engine?.verdict(of: lease, at: cluster.now) == .send }
+
         func ping() { host.engine?.touch(lease, at: cluster.now) }
 
         func pingIdly(count: Int) {
@@ -100,6 +103,39 @@ struct ExpiryTests {
         scene.ping()
         #expect(scene.verdict == .hold)
         scene.cluster.wait("the confirmation", milliseconds: 300) { scene.verdict == .send }
+    }
+
+    @Test("late output waits for an extension, and never leaves without one", arguments: [false, true])
+    func lateOutput(isReportLost: Bool) throws {
+        let scene = try Scene()
+        scene.lose { if case .sessions = $0 { isReportLost } else { false } }
+        scene.cluster.pass(milliseconds: 6_000)
+        #expect(!scene.maySend())
+        scene.cluster.pass(milliseconds: 150)
+        #expect(scene.maySend() != isReportLost)
+    }
+
+    @Test("a silent client gets output for one timeout, and expires two thirds of a timeout after that")
+    func boundedExtension() throws {
+        let scene = try Scene()
+        let start = scene.cluster.now.rawValue
+        var lastSent = start
+        scene.cluster.wait("the expiry", milliseconds: 18_800) {
+            if scene.maySend() { lastSent = scene.cluster.now.rawValue }
+            return !scene.isOpen
+        }
+        #expect((10_000...10_600).contains(lastSent - start))
+        #expect(scene.cluster.now.rawValue > lastSent + 6_667)
+    }
+
+    @Test("a leader that is elected again keeps its deadlines")
+    func reelection() throws {
+        let scene = try Scene()
+        for second in 1...12 {
+            scene.cluster[1].engine?.campaign()
+            scene.cluster.pass(milliseconds: 1_000)
+            #expect(scene.isOpen == (second < 12))
+        }
     }
 
     @Test("an outage restarts a session's timeout, but its lapsed lease is not renewed")

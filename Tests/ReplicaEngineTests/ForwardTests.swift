@@ -21,7 +21,7 @@ struct ForwardTests {
     /// Loses the first batch that a follower forwards, and lets two seconds pass.
     ///
     /// - Returns: the follower's first reply.
-    private func lose(byteCount: Int, then sequel: Sequel, isLinkBusy: Bool) throws -> String? {
+    private func lose(then sequel: Sequel, isLinkBusy: Bool) throws -> String? {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
         let follower = try #require(cluster.replicas.first { $0 !== leader })
@@ -34,7 +34,7 @@ struct ForwardTests {
             lostCount += 1
             return true
         }
-        follower.create("/lost", data: Array(repeating: 7, count: byteCount))
+        follower.create("/lost", data: Array(repeating: 7, count: 17_000))
         for number in 0..<20 {
             cluster.pass(milliseconds: 100)
             if isLinkBusy { engine.transferProgressed(.outgoing, with: leader.identity.replica) }
@@ -50,12 +50,12 @@ struct ForwardTests {
         return follower.replies.first
     }
 
-    @Test("a lost small write is resent, whatever other traffic follows", arguments: Sequel.allCases, [false, true])
-    func small(sequel: Sequel, isLinkBusy: Bool) throws {
-        #expect(try lose(byteCount: 10, then: sequel, isLinkBusy: isLinkBusy) == "executed 0")
+    @Test("a lost write is resent, whatever other traffic follows", arguments: Sequel.allCases, [false, true])
+    func lost(sequel: Sequel, isLinkBusy: Bool) throws {
+        #expect(try lose(then: sequel, isLinkBusy: isLinkBusy) == "executed 0")
     }
 
-    @Test("a timeout resends an overtaken batch and its session's later ones, but no other batch in transit")
+    @Test("a marker resends a lost batch and its session's later ones, but no other batch in transit")
     func selective() {
         var outstanding = OutstandingBatches()
         let attachments: [[UInt64]] = [[1], [2], [2], [1, 3], [3], [4]]
@@ -66,19 +66,28 @@ struct ForwardTests {
             outstanding.append(batch)
         }
         while outstanding.nextUnsent() != nil {}
-        #expect(outstanding.takeOvertaken() == nil)
         let wasOutstanding = outstanding.complete(AttachmentID(rawValue: 2), 2)
         #expect(wasOutstanding)
-        #expect(outstanding.takeOvertaken()?.map(\.number) == [1, 4])
-        #expect(outstanding.takeOvertaken() == nil)
+        #expect(outstanding.lost(through: 2).map(\.number) == [1, 4])
     }
 
-    @Test(
-        "a lost large write is resent, unless it may still be in transit on a busy link", arguments: Sequel.allCases,
-        [false, true])
-    func large(sequel: Sequel, isLinkBusy: Bool) throws {
-        let reply = try lose(byteCount: 17_000, then: sequel, isLinkBusy: isLinkBusy)
-        #expect(reply == (isLinkBusy && sequel == .nothing ? nil : "executed 0"))
+    @Test("a write that is only delayed is sent once, however long that takes")
+    func delayed() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let follower = try #require(cluster.replicas.first { $0 !== leader })
+        var queue: [[UInt8]] = []
+        cluster.loses = { _, _, body in
+            guard case .forward? = try? PeerWire.decode(body.span.bytes).message else { return false }
+            queue.append(body)
+            return true
+        }
+        follower.create("/once", data: Array(repeating: 7, count: 1_000))
+        cluster.pass(milliseconds: 4_000)
+        for body in queue { try leader.engine?.receive(body.span.bytes, from: follower.identity) }
+        cluster.pass(milliseconds: 200)
+        #expect(queue.count > 1 && queue.count { $0.count > 1_000 } == 1)
+        #expect(follower.replies == ["executed 0"] && leader.engine?.counters.repeatedCommands == 0)
     }
 
     @Test("a write is not resent while the log is stalled")
@@ -126,28 +135,5 @@ struct ForwardTests {
             }
         }
         #expect(follower.replies == ["executed 0"])
-    }
-
-    @Test("commands sent before a resend do not count as overtaking the batch")
-    func sentAgain() {
-        var outstanding = OutstandingBatches()
-        for number in 1...3 {
-            let batch = ProposalBatch()
-            let bytes = [UInt8](repeating: 0, count: 10_000)
-            batch.append(commands: bytes.span.bytes, count: 1)
-            batch.number = UInt64(number)
-            batch.expect(AttachmentID(rawValue: 4), UInt64(number))
-            outstanding.append(batch)
-        }
-        while outstanding.nextUnsent() != nil {}
-        outstanding.noteGap()
-        #expect(!outstanding.mayBeInTransfer)
-        outstanding.rewind()
-        while outstanding.nextUnsent() != nil {}
-        outstanding.noteGap()
-        #expect(outstanding.mayBeInTransfer)
-        // More gaps than commands were in flight, so the resent copy was lost too.
-        for _ in 0..<3 { outstanding.noteGap() }
-        #expect(!outstanding.mayBeInTransfer)
     }
 }

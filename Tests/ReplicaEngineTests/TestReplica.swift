@@ -29,8 +29,6 @@ final class TestReplica: ClientGateway, PeerOutbox {
     var unhurried: [ReplicaID] = []
     /// The receivers of messages sent with `sendLater`.
     var later: [ReplicaID] = []
-    /// Whether its driver writes the log itself where that is possible.
-    var writesLog = false
     private(set) var replies: [String] = []
     private(set) var sessionEvents: [SessionEvent.Kind] = []
     private(set) var session = SessionID.none
@@ -211,7 +209,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
     func work() {
         guard let engine, !isStill else { return }
         while engine.stepLogPreparer() {}
-        if engine.endOfInput(writesLog: writesLog) { engine.processCompletions() }
+        engine.endOfInput()
         writeLog(engine)
         guard takesStep else { return }
         engine.processCompletions()
@@ -244,7 +242,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
     var writesLeft: Int?
 
     private func writeLog(_ engine: ReplicaEngine) {
-        while takesStep, writesLeft != 0, engine.log.stepWriter() {
+        while takesStep, writesLeft != 0, engine.stepLogWriter() {
             if let left = writesLeft { writesLeft = left - 1 }
         }
     }

@@ -40,7 +40,7 @@ package final class ClusterMember {
     package private(set) var addresses: [ReplicaID: PeerAddress] = [:]
     /// Called with each new server list that includes this replica. Outdated lists that the replica applies while
     /// catching up are skipped.
-    package var onServers: (ServerList) -> Void = { _ in }
+    package var onServers: (ServerList, ReplicaEngine) -> Void = { _, _ in }
     private let terms: Terms
     /// Whether this replica was a member at startup, or after the last completed reconfiguration.
     private var wasMember = false
@@ -416,7 +416,7 @@ package final class ClusterMember {
                 \(list.lines.joined(separator: " "))
                 """
             )
-            if engine.isLeftOut { logNotMember() } else { onServers(list) }
+            if engine.isLeftOut { logNotMember() } else { onServers(list, engine) }
             if terms.servers?.voters == [identity.replica], list.voters != [identity.replica], !engine.isLeftOut {
                 logger.warning(
                     """

@@ -131,10 +131,9 @@ package final class WireGateway {
     }
 
     /// Whether this thread may write and sync the transaction log itself. The disk must be fast, and any active client must
-    /// be waiting for that sync anyway. A leader never blocks, because it can commit as soon as a quorum of the other
-    /// replicas has synced, without waiting for its own disk (article *0007*).
+    /// be waiting for that sync anyway. A cluster member never blocks (article *0007*).
     private var mayWriteLog: Bool {
-        guard traffic.isQuiet(at: now, outstandingCount: outstandingCount), engine.mode != .leader else { return false }
+        guard !engine.isClustered, traffic.isQuiet(at: now, outstandingCount: outstandingCount) else { return false }
         let expected = engine.syncNanoseconds
         return expected > 0 && expected < settings.fastSyncNanoseconds
     }
@@ -207,7 +206,7 @@ package final class WireGateway {
     private func retry(withheld connection: Connection) {
         connection.outbox.isWithheld = false
         connection.checkUnreadEvents()
-        guard connection.lease?.verdict(at: nowTick) == .close else { return mark(connection) }
+        guard connection.leaseVerdict == .close else { return mark(connection) }
         connection.cutOff("the session may expire, because the client is silent or no leader confirms its activity")
     }
 

@@ -32,6 +32,16 @@ extension ReplicaEngine {
         endIteration()
     }
 
+    /// Syncs a small file off the driver's thread, after the earlier ones. A shutdown drops the writes that have not begun.
+    package func writeInBackground(_ write: @escaping @Sendable () -> Void) {
+        maintenance.files.perform {
+            write()
+            return .done
+        } cancel: {
+            .done
+        }
+    }
+
     /// Hands the results of the maintenance threads to the components that wait for them.
     func processMaintenance() {
         for outcome in maintenance.takeOutcomes() {
@@ -46,6 +56,7 @@ extension ReplicaEngine {
             case .prepared(let prepared): receiver.storeIsPrepared(prepared)
             case .offered(let answer, let request): snapshotSender.finished(answer, request, source: jobs)
             case .peersUnsaved(let error): peerMemory.writeFailed(error)
+            case .versionRecorded(let version, let error): versions.recorder.backgroundWriteEnded(version, error)
             case .done: break
             }
         }
@@ -157,7 +168,10 @@ extension ReplicaEngine {
             stop(refusal)
             return false
         }
-        if let batch { barriers.release(before: batch) }
+        if let batch {
+            barriers.release(before: batch)
+            forwarder.resendLost(before: batch)
+        }
         output.removeAll()
         delivery.reset()
         let isTimed = scheduler.load.isWorthTiming(bytes: bytes.count)
@@ -236,7 +250,7 @@ extension ReplicaEngine {
             return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
         }
         guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
-        versions.record(version)
+        versions.recorder.record(version)
         versions.follow(version, since: slot)
         slots.skip(through: slot)
         membership.readList()

@@ -147,19 +147,16 @@ extension ReplicaEngine {
     /// Ends an event-loop iteration. The commands submitted since the last call share one slot.
     ///
     /// - Parameter writesLog: syncs the commands on this thread if the log's writer thread is idle, and blocks for the
-    ///   duration of the sync. Intended for a driver whose only client is waiting for that sync anyway. In a cluster,
-    ///   only a single command is written this way.
+    ///   duration of the sync. Intended for a driver whose only client is waiting for that sync anyway. A cluster
+    ///   member ignores it, because a slow sync would silence its heartbeats.
     /// - Returns: whether the caller must call `processCompletions`.
     @discardableResult
     package func endOfInput(writesLog: Bool = false) -> Bool {
-        // If this thread is about to sync the log, postpone applying chosen slots until after the sync, because a peer
-        // is waiting for this replica's acknowledgement.
-        let appliesLater = writesLog && isClustered && !records.isDurable
-        if isClustered, !appliesLater { applyChosen() }
+        if isClustered { applyChosen() }
         intake.closeCurrent()
         forwarder.sendUnsent()
         proposeWaiting()
-        return endIteration(writesLog: writesLog) || appliesLater
+        return endIteration(writesLog: writesLog && !isClustered)
     }
 
     /// Flushes this iteration's peer messages, and then starts the local log write. Messages go first because a peer
@@ -174,7 +171,7 @@ extension ReplicaEngine {
             if !reads.isDrivenByServer { reads.loadPending() }
             return false
         }
-        return log.submitAndWrite(writerCountMax: isClustered ? 1 : .max)
+        return log.submitAndWrite()
     }
 
     /// Sends the consensus updates that no other message has carried, and flushes all peer messages.

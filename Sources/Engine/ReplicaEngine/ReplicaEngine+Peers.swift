@@ -134,11 +134,15 @@ extension ReplicaEngine {
     package func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         guard stopReason == nil else { return }
         consensus.state.transferProgressed(direction, with: replica)
-        if direction == .outgoing { forwarder.transferProgressed(to: replica, now: time.now) }
+        if direction == .incoming { receiver.dataArrived(from: replica) }
     }
 
     /// Starts an election; for tests.
     package func campaign() { step { $0.campaign(into: &$1) } }
+
+    /// How long to wait for a leadership transfer. The proposals in flight, the successor's promise and a quorum's promises
+    /// take up to two syncs each. The limit keeps a shutdown within the usual grace period of a service manager.
+    package var transferMilliseconds: UInt64 { min(1_000 + 6 * syncNanoseconds / 1_000_000, 15_000) }
 
     /// Transfers leadership, if this replica leads. `none` selects the most advanced voter.
     ///

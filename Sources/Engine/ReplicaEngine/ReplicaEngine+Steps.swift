@@ -3,10 +3,10 @@ internal import DurableLog
 /// Manual stepping, for a single-threaded driver that runs without log threads (`LogOptions.runsOwnThreads`) and
 /// without maintenance threads.
 extension ReplicaEngine {
-    /// Writes one group of the log.
+    /// Writes one group of the log, or the file for which the log waits.
     ///
     /// - Returns: whether a group was written. If so, the caller must call `processCompletions`.
-    package func stepLogWriter() -> Bool { log.stepWriter() }
+    package func stepLogWriter() -> Bool { log.stepWriter() || maintenance.files.step() }
 
     /// Prepares or recycles a segment.
     package func stepLogPreparer() -> Bool { log.stepPreparer() }

@@ -109,8 +109,8 @@ package final class ReplicaEngine {
         cluster = ClusterView(parts.identity, options, consensus, links, slots)
         gateways = Gateways(options.replica, runNumber: parts.runNumber)
 
-        versions = CommandVersions(
-            options, time, diagnostics, faults, directory, links, consensus, slots, cluster, tree: shared)
+        let recorder = VersionRecorder(time, faults, directory, cluster, on: maintenance.files)
+        versions = CommandVersions(options, time, diagnostics, recorder, links, consensus, slots, cluster, tree: shared)
         profiles = ServerProfiles(time, links, cluster, versions)
         acls = ACLChecks(shared, versions, setting: options.aclSetting)
         records = RecordLog(options, faults, log, journal, consensus, slots, cluster, versions)

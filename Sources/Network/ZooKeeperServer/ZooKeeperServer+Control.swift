@@ -75,7 +75,7 @@ extension ZooKeeperServer {
                 return .failure(
                     """
                     leadership transfer failed: no other server took over; check that the target is running, is a \
-                    voter and has caught up
+                    voter and has caught up; a target with a slow disk can still take over
                     """)
             }
             let leader = engine.leader

@@ -24,7 +24,7 @@ extension ZooKeeperServer {
     func transferLeadership(to replica: ReplicaID = .none, knowsNext: Bool = false) -> EventLoopFuture<Void> {
         guard canTransferLeadership else { return eventLoop.makeSucceededVoidFuture() }
         gateway.asOneTurn { engine.transferLeadership(to: replica) }
-        return wait(nanoseconds: Self.leadershipTransferNanoseconds) { [engine] in
+        return wait(nanoseconds: Int64(engine.transferMilliseconds) * 1_000_000) { [engine] in
             engine.mode != .leader && !engine.isHandingOverSessions && !(knowsNext && engine.mode == .electing)
         }
     }
@@ -56,6 +56,4 @@ extension ZooKeeperServer {
 
     /// How long a removed server waits until the remaining servers no longer need it.
     private static let releaseNanoseconds: Int64 = 10_000_000_000
-    /// The timeout of a leadership transfer.
-    private static let leadershipTransferNanoseconds: Int64 = 1_000_000_000
 }

@@ -197,16 +197,15 @@ package final class DurableLog: @unchecked Sendable {
     /// thread switches, which cost a single client as much as half a sync on a fast disk. Blocks for one durable write,
     /// and does not call `onProgress` for it.
     ///
-    /// - Parameter writerCountMax: if more clients than this are waiting, the writer thread does the write.
     /// - Returns: whether a group was written.
     @discardableResult
-    package func submitAndWrite(writerCountMax: Int = .max) -> Bool {
-        let (isDue, isForFew) = shared.locked {
+    package func submitAndWrite() -> Bool {
+        let isDue = shared.locked {
             shared.submittedSequence = shared.lastSequence
-            return (shared.isWorkDue, shared.pending.reduce(0) { $0 + $1.writerCount } <= writerCountMax)
+            return shared.isWorkDue
         }
         guard isDue else { return false }
-        guard isForFew, writer.writeLock.tryLock() else {
+        guard writer.writeLock.tryLock() else {
             shared.writerWake.signal()
             return false
         }

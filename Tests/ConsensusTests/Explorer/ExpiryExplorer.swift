@@ -1,6 +1,6 @@
 /// A deliberate violation of one rule of session expiry.
 enum ExpiryFlaw: Int, CaseIterable {
-    /// The host treats a contact as confirmed as soon as it has sent its report.
+    /// The host treats a contact or an extension as confirmed as soon as it has sent its report.
     case noConfirmation
     case confirmationWithoutQuorum
     case eventsNotHeld
@@ -18,6 +18,8 @@ enum ExpiryFlaw: Int, CaseIterable {
     case handoverOmitsDoomedSession
     /// A leader transfers leadership before it has received its predecessor's handover.
     case transferBeforeHandover
+    /// The host counts an extension as a sign of life, and so extends the session again and again.
+    case unboundedExtension
 }
 
 /// Bounds of an exploration of session expiry. Durations are in ticks.
@@ -39,22 +41,27 @@ struct ExpiryScope {
     /// If set, the exploration checks liveness: the client is silent, leaders change only by transfer, and all
     /// messages together are delayed by at most this long.
     var totalDelay: UInt8?
+    /// Whether the silent client has output pending, for which its host extends the session.
+    var hasLateOutput = false
     var flaws: Set<ExpiryFlaw> = []
     /// The exploration stops after this many states.
     var stateCountMax = 2_000_000
+
+    /// How long after the client's last message the host may place a contact.
+    var extensionMax: UInt8 { hasLateOutput ? timeout / 3 * 2 : 0 }
 }
 
 /// Visits every state of a discrete-time model of one session, its host, three voters and their leaders.
 ///
 /// - Safety: the session does not expire within two thirds of its timeout after the host has sent the client anything.
-/// - Liveness: a silent client's session expires within the timeout, the grace and the total delay of messages.
+/// - Liveness: a silent client's session expires within the timeout, the extension, the grace and the delay of messages.
 ///
 /// Every time is stored as an age, which stops growing once no rule depends on it. The state space is therefore finite
 /// although runs are not. The model allows more than a cluster can do:
 ///
 /// - No step has to happen, so any server can pause and any message can be lost.
 /// - The network has no state. A leader can receive a report of any past tick, after any delay. The host can receive a
-///   confirmation of any contact up to the latest one that a leader has confirmed.
+///   confirmation of any contact up to the latest one that a leader has confirmed. That includes every extension.
 /// - The host sends whenever it may, and never closes the connection.
 /// - A decided expiry can be committed at any later time, by any leader.
 ///
@@ -219,7 +226,9 @@ private struct ExpiryRules {
 
     func brokenPromise(in state: ExpiryState) -> String? {
         if state.isExpired, state.silence < patience { return "safety: the session of a connected client expired" }
-        if let delay = scope.totalDelay, state.idle > deadline + delay { return "liveness: the session is overdue" }
+        if let delay = scope.totalDelay, state.idle > deadline + scope.extensionMax + delay {
+            return "liveness: the session is overdue"
+        }
         return nil
     }
 
@@ -349,8 +358,11 @@ private struct ExpiryRules {
         }
         guard !state[term].hasDecided || has(.confirmsDoomedSession) else { return }
         if let totalDelay = scope.totalDelay {
-            for transit in 0...min(totalDelay - state.delay, state.idle) {
-                receive(contactAge: state.idle, statedAge: state.idle - transit, delay: state.delay + transit)
+            for added in 0...min(has(.unboundedExtension) ? .max : scope.extensionMax, state.idle) {
+                let age = state.idle - added
+                for transit in 0...min(totalDelay - state.delay, age) {
+                    receive(contactAge: age, statedAge: age - transit, delay: state.delay + transit)
+                }
             }
             return
         }

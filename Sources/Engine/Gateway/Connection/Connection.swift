@@ -85,6 +85,7 @@ package final class Connection {
         gateway.assertOwningThread()
         gateway.statistics.receivedByteCount += UInt64(bytes.byteCount)
         guard phase != .closed else { return }
+        if awaitsReader { heardFromClient() }
         if let wait, wait != .throttle {
             input.append(bytes)
             intake.lastTurn = gateway.turnNumber
@@ -121,7 +122,7 @@ package final class Connection {
     /// Called when the socket's buffered output crosses its limit in either direction.
     package func writabilityChanged(_ isWritable: Bool) {
         outbox.isClientBehind = !isWritable
-        guard isWritable else { return }
+        guard isWritable else { return resumeReading() }
         outbox.replyByteCount = outbox.count
         gateway.scheduler.wake(self, from: .reader)
         // A client that reads its replies is alive, even if its pings are waiting unread.
@@ -161,13 +162,24 @@ package final class Connection {
     /// Whether the connection must not take more input.
     package var mustWait: Bool {
         guard phase == .served else { return phase != .awaitingConnect }
+        guard !awaitsReader else { return intake.isEnded || input.byteCount > Self.readAheadByteCountMax }
         // Pausing and resuming thousands of sockets would cost more than buffering their short inputs.
         let holdsReading = wait == .herd ? input.byteCount > 4_096 : wait?.holdsReading == true
-        if holdsReading || outbox.isClientBehind || throttle?.isFull == true { return true }
+        if holdsReading || throttle?.isFull == true { return true }
         let count = outstandingCount
         guard count > 0 else { return false }
         return count >= gateway.settings.outstandingRequestsPerConnectionMax || gateway.isCongested
             || hasFilledWriteShare
+    }
+
+    /// Whether requests wait until the client has read its replies. The socket is still read, for the sake of its pings.
+    private var awaitsReader: Bool { wait == .reader || outbox.isClientBehind }
+    private static let readAheadByteCountMax = 256 << 10
+
+    /// Counts a slow download as a sign of life, because the client's pings may be behind more requests than are read ahead.
+    func noteDownload() {
+        let byteCount = outbox.isClientBehind ? socket?.unwrittenByteCount ?? 0 : 0
+        if exchange(&outbox.lastUnwrittenByteCount, with: byteCount) > byteCount { heardFromClient() }
     }
 
     var hasFilledWriteShare: Bool {
@@ -353,7 +365,13 @@ package final class Connection {
         case (_, .unimplemented) where operation.traits.kind == .unknown: zxid = -1
         default: zxid = engine.appliedWireZxid
         }
-        reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
+        guard operation == .sasl else {
+            return reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
+        }
+        // The Java client reads a token whatever the error is, and takes a reply without one for a broken connection.
+        let nullToken = ByteBuilder()
+        nullToken.append(juteBytes: nil)
+        reply(operation, xid: xid, zxid: zxid, error: error, body: nullToken.bytes, receivedAt: receivedAt)
     }
 
     /// Appends a watch event to the output, ahead of any later reply.
@@ -366,12 +384,15 @@ package final class Connection {
         gateway.outputs.markForEvent(self)
     }
 
+    /// Ask only while output is pending, because this can extend the session.
+    var leaseVerdict: SessionLease.Verdict { lease.map { engine.verdict(of: $0, at: gateway.nowTick) } ?? .send }
+
     /// Writes the pending output if the lease allows that, and ends the connection if it is finished.
     func flush() {
         guard let socket, !intake.isClosed, !outbox.isHeld else { return }
         let hadLargeReads = outbox.hasLargeReads
         if outbox.count > 0 || hadLargeReads {
-            guard lease?.verdict(at: gateway.nowTick) ?? .send == .send else { return gateway.withhold(self) }
+            guard leaseVerdict == .send else { return gateway.withhold(self) }
             let isBufferLarge = output.count > gateway.settings.keptOutputByteCountMax
             let byteCount = outbox.write(to: socket, gateway)
             if isBufferLarge, output.count == 0 { gateway.outputs.keepBuffer(of: outbox) }

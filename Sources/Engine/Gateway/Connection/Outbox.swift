@@ -27,6 +27,8 @@ final class Outbox {
     @safe @exclusivity(unchecked) var replyByteCount = 0
     /// Whether the socket buffers so much that the connection must take no more requests.
     @safe @exclusivity(unchecked) var isClientBehind = false
+    /// The bytes that the socket buffered at the last `Connection.noteDownload`.
+    var lastUnwrittenByteCount = 0
     /// Whether the gateway will flush the connection at the end of the turn. It is also set while the connection takes
     /// input, after which it flushes itself.
     @safe @exclusivity(unchecked) var isMarked = false

@@ -17,6 +17,9 @@ struct RequestDecoder {
     func take(_ bytes: RawSpan) -> Int {
         // The last tick may precede a pause of this process. A closed connection only gets its last writes in.
         if connection.engine.isClustered, !connection.intake.isClosed { gateway.sessions.closeIfStale(connection) }
+        if connection.lease?.hasLapsed(at: gateway.nowTick) == true, !connection.intake.isClosed {
+            connection.cutOff("the session may expire, because no leader has confirmed its activity within its timeout")
+        }
         let byteCount = takeFrames(bytes)
         connection.intake.cold.noteTaken(byteCount: byteCount)
         return byteCount

@@ -13,7 +13,7 @@ internal import ZooKeeperWire
 final class ConnectionThrottle {
     enum Verdict {
         case proceed, wait
-        /// The frame is a ping that was answered early.
+        /// The frame is a ping that was answered early, or the connection has closed.
         case skip
     }
 
@@ -62,6 +62,12 @@ final class ConnectionThrottle {
         let isExempt = operation == .ping || operation == .closeSession || operation == .auth || operation == .sasl
         if !isExempt {
             guard !isClosed else { return .wait }
+            if scannedByteCount > 0, connection.lease?.isExhausted(at: connection.gateway.nowTick) == true {
+                connection.cutOff(
+                    "its requests have waited for a whole session timeout without a ping; raise the rate limit, or send fewer at once"
+                )
+                return .skip
+            }
             let until = waiting?.until ?? reserve(byteCount, connection)
             let gateway = connection.gateway
             let awaitsAudit =

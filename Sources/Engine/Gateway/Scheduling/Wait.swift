@@ -60,7 +60,7 @@ package enum Wait: String, CaseIterable, Sendable {
         }
     }
 
-    /// Whether the socket is not read meanwhile, so that TCP flow control slows the client.
+    /// Whether the socket is read at most a little further meanwhile, so that TCP flow control slows the client.
     var holdsReading: Bool { self != .newInput && self != .throttle }
 
     /// Whether the connection waits for the server's own work. Its pings wait too, so the server keeps its session alive.

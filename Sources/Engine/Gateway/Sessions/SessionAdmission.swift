@@ -251,6 +251,7 @@ package final class SessionAdmission {
             if connection.wait?.isDelayByServer == true || connection.outbox.hasLargeReads {
                 connection.heardFromClient()
             }
+            connection.noteDownload()
             if let refusal, engine.isSidelined, connection.lease != nil {
                 redirect(connection, refusal)
             } else if connection.isAdmin {
@@ -260,11 +261,19 @@ package final class SessionAdmission {
                 closeIfStale(connection)
             } else if let refusal, connection.phase == .connecting {
                 redirect(connection, refusal)
-            } else if gateway.now - connection.acceptedAt >= Int64(settings.connectTimeoutMilliseconds) * 1_000_000 {
-                connection.cutOff("no session was established within \(settings.connectTimeoutMilliseconds) ms")
+            } else {
+                closeIfUnconnected(connection)
             }
         }
         reviewReadOnlySessions(gateway)
+    }
+
+    /// A client whose command waits for slow disks has done its part, and decides itself how long to wait.
+    private func closeIfUnconnected(_ connection: Connection) {
+        let commit = connection.phase == .connecting ? settings.sessionTimeoutMilliseconds.upperBound : 0
+        let limit = max(settings.connectTimeoutMilliseconds, commit)
+        guard connection.gateway.now - connection.acceptedAt >= Int64(limit) * 1_000_000 else { return }
+        connection.cutOff("no session was established within \(limit) ms")
     }
 }
 

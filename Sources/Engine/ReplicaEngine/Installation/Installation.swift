@@ -43,6 +43,8 @@ final class Installation {
 
     /// The timeout of a request for a piece.
     static let pieceMilliseconds: UInt64 = 1_000
+    /// How long other data from the sender can postpone that timeout.
+    static let queueMillisecondsMax: UInt64 = 30_000
     /// The delay before asking again after the peer has answered that it has no suitable snapshot.
     static let refusalMilliseconds: UInt64 = 250
     /// The number of times a request is repeated before another peer is asked.

@@ -165,6 +165,15 @@ final class SnapshotReceiver {
         request(installation)
     }
 
+    /// Called when part of a large message has arrived. The requested piece may be that message, or wait behind it.
+    func dataArrived(from peer: ReplicaID) {
+        guard let installation, installation.donor == peer, installation.name != .none,
+            time.now < installation.lastProgress.adding(milliseconds: Installation.queueMillisecondsMax)
+        else { return }
+        installation.deadline = max(
+            installation.deadline, time.now.adding(milliseconds: Installation.pieceMilliseconds))
+    }
+
     private func request(_ installation: Installation) {
         let after = lastUselessSlot(installation)
         links.send(.fetchSnapshot(after: after, installation.name, offset: installation.offset), to: installation.donor)

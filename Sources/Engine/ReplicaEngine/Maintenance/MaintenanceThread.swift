@@ -15,30 +15,35 @@ struct Maintenance: Sendable {
     /// The thread that sends and receives snapshots. A peer is waiting for its work, which must not queue
     /// behind a scheduled snapshot.
     let transfers: MaintenanceThread
+    /// Replaces small files. Writes can wait for it, so it runs no long job.
+    let files: MaintenanceThread
 
     /// - Parameter onOutcome: called on these threads after each job; wakes the driver.
     init(onOutcome: @escaping @Sendable () -> Void) {
         checkpoints = MaintenanceThread(name: "aviary-maint", niceness: 0, onOutcome: onOutcome)
         snapshots = MaintenanceThread(name: "aviary-snapshot", niceness: 5, onOutcome: onOutcome)
         scrubs = MaintenanceThread(name: "aviary-scrub", niceness: 5, onOutcome: onOutcome)
+        files = MaintenanceThread(name: "aviary-files", niceness: 0, onOutcome: onOutcome)
         transfers = MaintenanceThread(name: "aviary-transfer", niceness: 5, onOutcome: onOutcome)
     }
 
     func start() {
-        for thread in [checkpoints, snapshots, scrubs, transfers] { thread.start() }
+        for thread in [checkpoints, snapshots, scrubs, transfers, files] { thread.start() }
     }
 
     /// Waits for the running jobs, and cancels the queued ones.
     func stop() {
-        for thread in [scrubs, transfers, snapshots, checkpoints] { thread.stop() }
+        for thread in [scrubs, transfers, snapshots, checkpoints, files] { thread.stop() }
     }
 
     /// Runs one queued job on the caller's thread; false if there was none.
     func step() -> Bool { checkpoints.step() || snapshots.step() || scrubs.step() || transfers.step() }
 
     func takeOutcomes() -> [MaintenanceOutcome] {
-        guard checkpoints.isAnyDone || snapshots.isAnyDone || scrubs.isAnyDone || transfers.isAnyDone else { return [] }
+        guard checkpoints.isAnyDone || snapshots.isAnyDone || scrubs.isAnyDone || transfers.isAnyDone || files.isAnyDone
+        else { return [] }
         return checkpoints.takeOutcomes() + snapshots.takeOutcomes() + scrubs.takeOutcomes() + transfers.takeOutcomes()
+            + files.takeOutcomes()
     }
 }
 
@@ -162,6 +167,8 @@ enum MaintenanceOutcome: Sendable {
     case offered(SnapshotOffers.Answer, SnapshotOffers.PieceRequest)
     /// The file `peers` was not written, because of this error or because the job was cancelled.
     case peersUnsaved(FileError?)
+    /// The identity file has this command version, or the write failed.
+    case versionRecorded(UInt16, EngineError?)
     /// The job has no result.
     case done
 }

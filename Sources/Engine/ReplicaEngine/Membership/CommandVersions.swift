@@ -13,13 +13,11 @@ internal import ZnodeTree
 /// - As an exception, the first proposal of a tree that starts without ACL checks, or with a hold, does not wait for
 ///   absent members.
 /// - A replica never applies or accepts commands of a version that it does not support. It stops instead.
-/// - The directory's identity file records the required version before the log holds any command of that version.
 final class CommandVersions {
     private let options: EngineOptions
     private let time: DriverClock
     private let diagnostics: Diagnostics
-    private let faults: Faults
-    private let directory: DataDirectory
+    let recorder: VersionRecorder
     private let links: PeerLinks
     private let consensus: ConsensusDriver
     private let slots: Slots
@@ -28,8 +26,6 @@ final class CommandVersions {
     @safe @exclusivity(unchecked) private(set) var active: UInt16
     /// The highest version that a request has needed. A standalone server activates a version only on such demand.
     @safe @exclusivity(unchecked) private(set) var wanted: UInt16
-    /// Why the last write of the identity file failed; nil if it succeeded.
-    private(set) var identityFailure: EngineError?
     /// The zxid of a tree that no release has served.
     private let unservedZxid: Zxid
     /// Until then, this leader ignores holds. The request expires, so that a failed one cannot take effect much later.
@@ -39,11 +35,12 @@ final class CommandVersions {
     private static let heldMax = ProposalHeader.stateMachineVersion - 1
 
     init(
-        _ options: EngineOptions, _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults,
-        _ directory: DataDirectory,
+        _ options: EngineOptions, _ time: DriverClock, _ diagnostics: Diagnostics, _ recorder: VersionRecorder,
         _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, tree: SharedTree
     ) {
-        (self.options, self.diagnostics, self.faults, self.directory) = (options, diagnostics, faults, directory)
+        self.options = options
+        self.diagnostics = diagnostics
+        self.recorder = recorder
         (self.links, self.consensus, self.slots, self.cluster) = (links, consensus, slots, cluster)
         self.time = time
         // An import leaves a tree at slot 1. A standalone server also has a first start after a repair.
@@ -138,28 +135,9 @@ final class CommandVersions {
             "command version activated; older binaries are now refused", ["version": version, "slot": slot.rawValue])
     }
 
-    /// Records in the identity file the version needed to open the directory. Durable on success.
-    ///
-    /// If the disk is full, `mayLog` tries again before the next batch is logged. Any other failure stops the engine.
-    @discardableResult
-    func record(_ version: UInt16) -> Bool {
-        guard version > cluster.identity.commandVersion else { return true }
-        var raised = cluster.identity
-        raised.commandVersion = version
-        do throws(EngineError) {
-            try directory.write(raised)
-        } catch {
-            identityFailure = error
-            if error.kind != .diskFull { faults.stop("cannot activate a new command version: \(error)") }
-            return false
-        }
-        (cluster.identity, identityFailure) = (raised, nil)
-        return true
-    }
-
     /// Whether the log may take a batch. If not, the batch waits like any record that the log refuses.
     func mayLog(_ batch: ProposalBatch) -> Bool {
-        cluster.identity.commandVersion >= options.commandVersionMax || record(batch.commandVersion)
+        cluster.identity.commandVersion >= options.commandVersionMax || recorder.ensure(batch.commandVersion)
     }
 
     /// Whether the tree is new and this replica is configured to skip ACL checks, so that as the leader it would start
@@ -203,7 +181,8 @@ extension ReplicaEngine {
 
     /// Whether a binary without the newest command version can still replace this one; nil if that is not known yet.
     package var isRollbackPossible: Bool? {
-        guard max(commandVersion, identity.commandVersion) < options.commandVersionMax else { return false }
+        guard max(commandVersion, identity.commandVersion, versions.recorder.pending ?? 0) < options.commandVersionMax
+        else { return false }
         return knowsActiveVersion ? true : nil
     }
 

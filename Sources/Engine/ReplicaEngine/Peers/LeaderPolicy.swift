@@ -4,7 +4,7 @@ internal import DurableLog
 internal import PeerWire
 
 /// Decides whether this replica should lead. There is one rule: a leader that has had a reason to step down for long enough
-/// transfers leadership, and tries again for as long as the reason lasts.
+/// transfers leadership, and tries again with a `TransferBackoff` for as long as the reason lasts.
 final class LeaderPolicy {
     /// How the leader steps down.
     enum Action {
@@ -12,55 +12,6 @@ final class LeaderPolicy {
         case offerLeadership
         /// `none` selects the most advanced voter.
         case transferLeadership(to: ReplicaID)
-    }
-
-    private enum Reason: Equatable {
-        case storeFailed
-        case slowDisk
-        /// This replica is a new leader that still has to fetch values, and its log has no room for them.
-        case cannotCatchUp
-        /// A new leader lacks values that other replicas know to be chosen.
-        case catchingUp
-        case logFull
-        /// This leader refuses writes, and this voter has space.
-        case diskFull(ReplicaID)
-        case checkpointBehind
-        /// A chosen value is corrupt in this leader's log. Other replicas may hold the value without knowing that it is
-        /// chosen, so they cannot serve a fetch. One of them recovers the value when it becomes the leader.
-        case corruptValue
-        /// This leader's links carry enough heartbeats to prevent an election, but too little to serve the voters.
-        case badLinks
-        /// This leader's links are saturated, and those of this voter are much faster.
-        case slowLinks(ReplicaID)
-        case losesVote
-        /// The leader has lost its vote. If it was removed while still recovering earlier slots, it can never finish,
-        /// because the members withhold later values from removed servers. Its heartbeats would meanwhile prevent an
-        /// election.
-        case hasNoVote
-        case preferred(ServerID)
-
-        /// `patience` is how long the reason must last before the leader steps down, and `retry` is the delay between
-        /// two attempts, both in milliseconds. `text` is for the server log.
-        var terms: (patience: UInt64, retry: UInt64, text: String) {
-            switch self {
-            case .storeFailed: (0, 500, "the store has failed")
-            case .slowDisk: (0, 5_000, "the disk is slower than those of a quorum")
-            case .cannotCatchUp, .logFull: (500, 500, "the transaction log has no free space")
-            case .diskFull: (0, 5_000, "this server cannot write to its disk")
-            case .catchingUp: (500, 500, "this server lacks committed writes")
-            // A checkpoint that makes normal progress ends within these five seconds, so only a stalled one causes a
-            // leadership transfer.
-            case .checkpointBehind: (5_000, 5_000, "writes are waiting for a checkpoint")
-            case .corruptValue: (500, 500, "a committed write is corrupt in the transaction log")
-            // Retry at every tick, because a flapping link may work only for moments.
-            case .badLinks: (500, 10, "the network links of this server are failing")
-            case .slowLinks: (0, 0, "the network links of this server are slower than those of another voter")
-            case .losesVote: (0, 1_000, "this server is losing its vote")
-            case .hasNoVote: (500, 1_000, "this server no longer has a vote")
-            // Retry rarely, because writes pause during each leadership transfer.
-            case .preferred(let id): (0, 10_000, "server \(id) is preferred")
-            }
-        }
     }
 
     private let time: DriverClock
@@ -81,8 +32,11 @@ final class LeaderPolicy {
     private let comparison: LinkComparison
     /// Since when this leader has had a reason to step down.
     private var unfitSince: Tick?
-    private var lastAttempt: Tick?
-    private var loggedReason: Reason?
+    private var backoff = TransferBackoff()
+    /// How long a recent proposal took until it was applied, and the one that is being timed.
+    private var commitMilliseconds: UInt64 = 0
+    private var timed: (slot: Slot, since: Tick)?
+    private var loggedReason: TransferReason?
     /// The last time at which the cluster either had a leader, or had too few connected voters to elect one. Tracked
     /// only on a replica that is configured never to lead.
     private var lastLed: Tick?
@@ -90,8 +44,6 @@ final class LeaderPolicy {
     private var preferredAt: Tick?
     /// How often in a row it has returned soon. Servers with different configurations may each prefer another.
     private var returnCount = 0
-    /// When this replica last offered the leadership because of its links.
-    private var lastLinkOffer: Tick?
     private var lastCheck: Tick?
     /// Until then, stale voters may be the result of a pause of this replica, such as a slot that took long to apply.
     private var pauseEffectsEnd = Tick(rawValue: 0)
@@ -107,8 +59,6 @@ final class LeaderPolicy {
     private static let returnCountMax = 2
     private static let relockMillisecondsMax: UInt64 = 60_000
 
-    /// If the leadership returns within this time, the other voters' links are no better.
-    private static let linkOfferMilliseconds: UInt64 = 10_000
     private static let pauseMillisecondsMin: UInt64 = 200
     /// The voters send a new progress report within this time.
     private static let pauseEffectsMilliseconds: UInt64 = 1_000
@@ -160,6 +110,7 @@ final class LeaderPolicy {
     func review() -> Action? {
         noteReturn()
         notePause(now: time.now)
+        timeCommits()
         compareLinks()
         guard consensus.isLeading, cluster.hasOtherVoters, let reason = reason()
         else {
@@ -171,10 +122,16 @@ final class LeaderPolicy {
         // Reset the timer for a reason that needs no waiting time (`patience`), so that its duration does not shorten
         // the wait for a later reason.
         unfitSince = terms.patience == 0 ? nil : since
-        guard now >= since.adding(milliseconds: terms.patience),
-            lastAttempt.map({ now >= $0.adding(milliseconds: terms.retry) }) ?? true
+        // If a quorum's disks are slow, a successor's checkpoints take as long, and an election takes several commits.
+        let patience = terms.patience + (reason == .checkpointBehind ? 8 * commitMilliseconds : 0)
+        guard now >= since.adding(milliseconds: patience), !isDraining || slots.pending.isEmpty || reason.isOutage
         else { return nil }
-        lastAttempt = now
+        guard backoff.isDue(reason, now: now) else {
+            // An offer pauses nothing, and a flapping link may work only for moments. So it lasts for the whole term.
+            let isOffered = reason == .badLinks && backoff.lastAttempt(for: reason) ?? now > consensus.leadingSince
+            return isOffered ? .offerLeadership : nil
+        }
+        backoff.noteAttempt(for: reason, now: now)
         if loggedReason != reason { diagnostics.log("transferring leadership", ["reason": terms.text]) }
         loggedReason = reason
         switch reason {
@@ -182,11 +139,8 @@ final class LeaderPolicy {
         // leader lacks values itself.
         case .cannotCatchUp: return .resign
         // A transfer would wait for the proposals in flight, which these links delay.
-        case .badLinks:
-            lastLinkOffer = now
-            return .offerLeadership
+        case .badLinks: return .offerLeadership
         case .slowLinks(let successor):
-            guard slots.pending.isEmpty else { return nil }
             comparison.reset()
             return .transferLeadership(to: successor)
         case .diskFull(let successor): return .transferLeadership(to: successor)
@@ -225,6 +179,17 @@ final class LeaderPolicy {
             neededCount: cluster.newestMembership.quorumCount - 1,
             milliseconds: isPreferred ? Self.preferredProbeMilliseconds : LinkComparison.probeMilliseconds,
             now: time.now)
+        if let successor = comparison.successor, !backoff.isDue(.slowLinks(successor), now: time.now) {
+            comparison.reset()
+        }
+    }
+
+    private func timeCommits() {
+        if let (slot, since) = timed, slot <= slots.applied {
+            commitMilliseconds = time.now.rawValue - since.rawValue
+            timed = nil
+        }
+        if timed == nil, !slots.pending.isEmpty { timed = (slots.pending.lastSlot, time.now) }
     }
 
     private func notePause(now: Tick) {
@@ -248,7 +213,7 @@ final class LeaderPolicy {
             """)
     }
 
-    private func reason() -> Reason? {
+    private func reason() -> TransferReason? {
         if receiver.isRepairing { return .storeFailed }
         if !consensus.isProposing {
             if !records.hasRoomForValues { return .cannotCatchUp }
@@ -267,7 +232,7 @@ final class LeaderPolicy {
         }
         if let successor = comparison.successor { return .slowLinks(successor) }
         if hasBadLinks() { return .badLinks }
-        return preferredLeader().map(Reason.preferred)
+        return preferredLeader().map(TransferReason.preferred)
     }
 
     private func isFitToLead(_ replica: ReplicaID) -> Bool {
@@ -279,11 +244,6 @@ final class LeaderPolicy {
         guard consensus.isProposing, time.now >= pauseEffectsEnd,
             consensus.electionTimeout.hasLongGaps
         else {
-            return false
-        }
-        if let offer = lastLinkOffer, offer < consensus.leadingSince,
-            time.now < offer.adding(milliseconds: Self.linkOfferMilliseconds)
-        {
             return false
         }
         let staleCount = cluster.voters.count { $0 != cluster.own && reports.health(of: $0) == .behind }

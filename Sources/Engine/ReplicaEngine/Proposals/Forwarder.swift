@@ -3,7 +3,11 @@ internal import CoreTypes
 internal import PeerWire
 internal import ZnodeTree
 
-/// Gets the commands of this replica's clients to the leader, and resends them until they are applied.
+/// Gets the commands of this replica's clients to the leader, and resends those that are lost.
+///
+/// A delay alone never causes a resend, because copies would add to the load that has caused it. The forwarder instead sends
+/// a *marker*, a no-op that takes the same way as the batches. A batch that is still outstanding when a later marker is
+/// applied is lost.
 ///
 /// A standalone server bypasses it: its batches cannot be lost on the way to the leader.
 final class Forwarder {
@@ -16,15 +20,20 @@ final class Forwarder {
     private let intake: CommandIntake
     private let sender: ConsensusSender
 
-    private var resendTick = Tick(rawValue: 0)
-    private var resendMilliseconds = Forwarder.resendMillisecondsMin
+    /// The sequence number of the marker in flight, and the last batch that was sent before it.
+    private var marker: (sequence: UInt64, batchNumber: UInt64)?
+    private var markerCount: UInt64 = 0
+    private var markerTick = Tick(rawValue: 0)
+    private var markerMilliseconds = Forwarder.markerMillisecondsMin
     private var lastTick = Tick(rawValue: 0)
     /// The applied slot, and since when proposals have been waiting for the next one.
     private var advance = (slot: Slot.none, tick: Tick(rawValue: 0))
 
-    /// Without progress, batches are resent after this time, then after twice as long, and so on.
-    private static let resendMillisecondsMin: UInt64 = 1_000
-    private static let resendMillisecondsMax: UInt64 = 8_000
+    /// The time without progress after which a marker is sent. It doubles with each resend that does not help.
+    private static let markerMillisecondsMin: UInt64 = 1_000
+    private static let markerMillisecondsMax: UInt64 = 8_000
+    /// Two stalls fit into that time, because a batch can wait for two syncs.
+    private static let stallMilliseconds: UInt64 = 400
 
     init(
         _ time: DriverClock, _ diagnostics: Diagnostics, _ links: PeerLinks, _ consensus: ConsensusDriver,
@@ -37,18 +46,14 @@ final class Forwarder {
     private var leader: ReplicaID { consensus.followedLeader }
 
     /// Resends all outstanding batches, after the leader or its ballot has changed.
-    func leaderChanged() { intake.outstanding.rewind() }
+    func leaderChanged() {
+        intake.outstanding.rewind()
+        marker = nil
+    }
 
     /// Resends all outstanding batches if the peer that has connected is the leader, because messages in flight on the
     /// previous connection are lost.
-    func peerConnected(_ replica: ReplicaID) { if replica == leader { intake.outstanding.rewind() } }
-
-    /// Called when the connection to `replica` has transmitted more data. Postpones the resend timeout if the batches
-    /// for the leader may still be in transit.
-    func transferProgressed(to replica: ReplicaID, now: Tick) {
-        guard replica == leader, intake.outstanding.mayBeInTransfer else { return }
-        resendTick = max(resendTick, now.adding(milliseconds: resendMilliseconds))
-    }
+    func peerConnected(_ replica: ReplicaID) { if replica == leader { leaderChanged() } }
 
     /// Sends the batches that the current leader has not been sent. A leader queues them for its own proposals.
     func sendUnsent() {
@@ -92,40 +97,61 @@ final class Forwarder {
     /// outcome `repeated` means that it was executed earlier. The outcome `gap` means that an earlier command of the
     /// session is missing, so both commands will be resent in order.
     func completes(_ result: CommandResult) -> Bool {
-        if result.outcome == .gap { intake.outstanding.noteGap() }
         if result.outcome == .gap || result.outcome == .repeated { return false }
         return intake.outstanding.complete(result.attachment, result.sequence)
     }
 
-    /// Schedules a resend if the oldest batch has made no progress for long. A stall of the log pauses the timeout. It must
-    /// not restart it, because repeated stalls would then prevent the resend.
+    // MARK: Markers
+
+    /// Sends a marker if the oldest batch has made no progress for long. A stall of the log pauses the timeout. It must
+    /// not restart it, because repeated stalls would then hide a loss.
     func tick() {
         let now = time.now
         let elapsed = now.rawValue - min(exchange(&lastTick, with: now), now).rawValue
-        if isLogStalled() { resendTick = resendTick.adding(milliseconds: elapsed) }
+        if isLogStalled() { markerTick = markerTick.adding(milliseconds: elapsed) }
         if intake.outstanding.takeProgress() || intake.outstanding.isEmpty || leader == .none {
-            resendMilliseconds = Self.resendMillisecondsMin
+            markerMilliseconds = Self.markerMillisecondsMin
         } else {
-            guard now >= resendTick else { return }
-            resendMilliseconds = min(resendMilliseconds * 2, Self.resendMillisecondsMax)
-            if !consensus.isLeading { resend() }
+            guard now >= markerTick else { return }
+            if !consensus.isLeading { sendMarker() }
         }
-        // Allow for transmitting a large batch at 4 MB/s.
-        resendTick = now.adding(
-            milliseconds: max(resendMilliseconds, UInt64(intake.outstanding.firstByteCount / 4_000)))
+        markerTick = now.adding(milliseconds: markerMilliseconds)
     }
 
-    private func resend() {
-        guard let overtaken = intake.outstanding.takeOvertaken() else { return intake.outstanding.rewind() }
-        for batch in overtaken { send(batch) }
+    /// A marker can be lost too. It is repeated unchanged, so that its first copy to arrive counts.
+    private func sendMarker() {
+        guard let first = intake.outstanding.firstNumber, let last = intake.outstanding.lastSentNumber else { return }
+        if marker?.batchNumber ?? 0 < first {
+            markerCount += 1
+            marker = (UInt64(cluster.own.rawValue) << 56 | markerCount, last)
+        }
+        var header = CommandHeader(.noOp, session: .none, attachment: .none)
+        header.sequence = marker?.sequence ?? 0
+        let batch = ProposalBatch()
+        batch.append(header, identities: RawSpan(), body: RawSpan())
+        send(batch)
     }
 
-    /// Whether the leader's proposals have been waiting behind one slot. No batch is applied meanwhile, lost or not, and
-    /// copies from all followers would only lengthen the leader's queue.
+    /// Called before a slot is applied, after all earlier results were delivered. A marker of an earlier process run can
+    /// cause a needless resend, which is harmless.
+    func resendLost(before batch: ProposalBatch) {
+        guard let (sequence, batchNumber) = marker, batch.commandCount == 1 else { return }
+        let bytes = batch.bytes
+        guard var reader = try? CommandReader(bytes.bytes), let header = try? reader.next()?.header,
+            header.kind == InternalCommand.noOp.rawValue, header.sequence == sequence
+        else { return }
+        marker = nil
+        let lost = intake.outstanding.lost(through: batchNumber)
+        if !lost.isEmpty { markerMilliseconds = min(2 * markerMilliseconds, Self.markerMillisecondsMax) }
+        lost.forEach(send)
+    }
+
+    /// Whether the leader's proposals have been waiting behind one slot. No batch is applied meanwhile, lost or not, and a
+    /// marker could cost a slow disk another sync.
     private func isLogStalled() -> Bool {
         let isWaiting = slots.pending[slots.pending.lastSlot]?.ballot == consensus.followedBallot
         if !isWaiting || advance.slot != slots.applied { advance = (slots.applied, time.now) }
-        return time.now >= advance.tick.adding(milliseconds: Self.resendMillisecondsMin / 2)
+        return time.now >= advance.tick.adding(milliseconds: Self.stallMilliseconds)
     }
 }
 

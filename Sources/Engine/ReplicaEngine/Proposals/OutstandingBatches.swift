@@ -16,34 +16,17 @@ struct OutstandingBatches {
     private var sentByteCount = 0
     /// The number of the oldest batch at the last call of `takeProgress`.
     private var lookedAtNumber: UInt64?
-    /// The number of the oldest batch, if a later command has appeared in a slot since that batch was last sent.
-    private var overtakenNumber: UInt64?
-    /// An upper bound on the commands that were sent before the last resend and may still appear in a slot. Such a
-    /// command says nothing about whether the resent oldest batch was lost, so it does not set `overtakenNumber`.
-    private var earlierCommandCount = 0
-    /// The newest batch from which a command was executed.
-    private var executedNumber: UInt64 = 0
-
-    /// From this many bytes in flight, a resend is postponed while the connection is still transmitting. Less data is
-    /// transmitted quickly, and is cheap to send twice.
-    private static let transferByteCountMin = 16_384
 
     var isEmpty: Bool { batches.isEmpty }
 
-    /// Bytes of the oldest batch.
-    var firstByteCount: Int { batches.first?.bytes.count ?? 0 }
+    /// The number of the newest batch that was sent.
+    var lastSentNumber: UInt64? { sentCount > 0 ? batches[sentCount - 1].number : nil }
 
     /// The number of the oldest batch.
     var firstNumber: UInt64? { batches.first?.number }
 
     /// The number of the oldest batch that still has a command awaiting its result.
     var firstAwaitedNumber: UInt64? { batches.first { !$0.isDone }?.number }
-
-    /// Whether a busy link may still be transmitting the oldest batch, or others that would be resent with it.
-    ///
-    /// Later traffic can keep a link busy indefinitely, which must not prevent resending a lost batch. A link preserves
-    /// order, so once a later command has appeared in a slot, the oldest batch cannot still be in transit.
-    var mayBeInTransfer: Bool { sentByteCount >= Self.transferByteCountMin && overtakenNumber != firstNumber }
 
     mutating func append(_ batch: ProposalBatch) {
         batches.append(batch)
@@ -69,35 +52,21 @@ struct OutstandingBatches {
 
     /// Marks all batches as unsent.
     mutating func rewind() {
-        earlierCommandCount += batches.prefix(sentCount).reduce(0) { $0 + $1.commandCount }
         sentCount = 0
         sentByteCount = 0
-        overtakenNumber = nil
     }
 
-    /// Returns the batches to resend after a timeout, or nil if all must be resent.
+    /// Returns the batches to resend, given that those through `number` are no longer on their way.
     ///
-    /// A link preserves order. If a later batch has overtaken the oldest one, the batches after it are probably still in
-    /// transit, and copies would lengthen the queue of a slow link. They are resent only if they follow an overtaken
-    /// command of their attachment, because they will then be rejected as gaps.
-    mutating func takeOvertaken() -> [ProposalBatch]? {
-        guard let firstNumber, overtakenNumber == firstNumber, executedNumber > firstNumber else { return nil }
-        var (selected, attachments) = ([ProposalBatch](), Set<AttachmentID>())
-        for batch in batches.prefix(sentCount) {
-            earlierCommandCount += batch.commandCount
+    /// Later batches may still be in transit. They are resent only if they follow a lost command of their attachment,
+    /// because they will then be rejected as gaps.
+    func lost(through number: UInt64) -> [ProposalBatch] {
+        var attachments: Set<AttachmentID> = []
+        return batches.prefix(sentCount).filter { batch in
             let awaited = batch.awaitedAttachments
-            if batch.number <= executedNumber { attachments.formUnion(awaited) }
-            if !attachments.isDisjoint(with: awaited) { selected.append(batch) }
+            if batch.number <= number { attachments.formUnion(awaited) }
+            return !attachments.isDisjoint(with: awaited)
         }
-        overtakenNumber = nil
-        return selected
-    }
-
-    /// Records that a command was rejected because an earlier one is missing.
-    mutating func noteGap() { if let firstAwaitedNumber { noteCommand(behind: firstAwaitedNumber) } }
-
-    private mutating func noteCommand(behind number: UInt64) {
-        if earlierCommandCount > 0 { earlierCommandCount -= 1 } else { overtakenNumber = number }
     }
 
     /// Whether the oldest batch has changed since the last call.
@@ -115,16 +84,7 @@ struct OutstandingBatches {
     /// - Returns: false if the command was not outstanding, because it was applied earlier.
     /// - Complexity: O(1) when commands are applied in the order in which they were submitted.
     mutating func complete(_ attachment: AttachmentID, _ sequence: UInt64) -> Bool {
-        var awaitedNumber: UInt64?
-        for batch in batches {
-            if batch.complete(attachment, sequence) {
-                executedNumber = max(executedNumber, batch.number)
-                if let awaitedNumber { noteCommand(behind: awaitedNumber) }
-                return true
-            }
-            if awaitedNumber == nil, !batch.isDone { awaitedNumber = batch.number }
-        }
-        return false
+        batches.contains { $0.complete(attachment, sequence) }
     }
 
     /// Whether the given command is outstanding in a batch after `number`, and its attachment has no outstanding
@@ -152,7 +112,6 @@ struct OutstandingBatches {
     mutating func popDone() -> ProposalBatch? {
         guard let first = batches.first, first.isDone else { return nil }
         batches.removeFirst()
-        earlierCommandCount = 0
         byteCount -= first.bytes.count
         if sentCount > 0 {
             sentCount -= 1

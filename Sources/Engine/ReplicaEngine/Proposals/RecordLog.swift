@@ -62,6 +62,13 @@ final class RecordLog {
 
     // MARK: Space
 
+    /// False while records wait for free space. A bounded amount may wait for the identity file instead.
+    var takesRecords: Bool {
+        queue.isTaken
+            || versions.recorder.pending != nil && versions.recorder.failure == nil
+                && queue.isShort(byteCountMax: options.undurableByteCountMax)
+    }
+
     /// Whether accepted commands may use the log's reserved segment, because no other leader can take them over.
     var usesLogReserve: Bool { log.hasShortage && !cluster.hasOtherVoters }
 
@@ -72,12 +79,12 @@ final class RecordLog {
         let isApplyBehind =
             slots.pending.byteCount >= Limits.unappliedByteCountMax && slots.applied < slots.chosen
             && slot != slots.applied.next
-        return queue.isTaken && !queue.isDiskBehind && log.hasRoom(forByteCount: byteCount + 4_096)
+        return takesRecords && !queue.isDiskBehind && log.hasRoom(forByteCount: byteCount + 4_096)
             && slots.pending.slotCount < Limits.pendingSlotCountMax && !isApplyBehind
     }
 
     /// Whether the log has room for values of a common size.
-    var hasRoomForValues: Bool { queue.isTaken && !queue.isDiskBehind && log.hasRoom(forByteCount: 16_384) }
+    var hasRoomForValues: Bool { takesRecords && !queue.isDiskBehind && log.hasRoom(forByteCount: 16_384) }
 
     /// Updates whether this replica's unsynced log bytes are over the limit, which happens when a quorum of faster
     /// disks chooses slots without it.
@@ -86,7 +93,7 @@ final class RecordLog {
     /// The lack of space or of another resource that keeps records out of the log.
     var shortage: MaintenanceFailure? {
         if let error = log.status.shortage { return MaintenanceFailure("\(error)", isOutOfSpace: error.isOutOfSpace) }
-        return versions.identityFailure.map { MaintenanceFailure("\($0)", isOutOfSpace: true) }
+        return versions.recorder.failure.map { MaintenanceFailure("\($0)", isOutOfSpace: true) }
     }
 
     /// Releases obsolete segments, and tells consensus the first slot that peers can still fetch.

@@ -38,6 +38,12 @@ struct RecordQueue {
     /// The next record to append to the log.
     var next: Held? { refused.first }
 
+    /// Whether the records that are not in the log yet are few and small.
+    func isShort(byteCountMax: Int) -> Bool {
+        refused.count < 4 * Limits.windowSlotCountMax
+            && refused.reduce(0) { $0 + ($1.batch?.bytes.count ?? 0) } < byteCountMax
+    }
+
     mutating func append(_ held: Held) { refused.append(held) }
 
     /// Sets the token to report to consensus once all records queued so far are durable.

@@ -99,14 +99,14 @@ final class WriteCapacity {
         // Writes may have used up the space for sessions before the disk was known to be full.
         let usesReserve = leftByteCount == 0 && records.usesLogReserve
         let isFull =
-            !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
+            !records.takesRecords || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
         return isFull || !log.canHold(backlogByteCount: needed + slots.pending.byteCount) ? .diskFull : .accepted
     }
 
     /// Whether a batch can be proposed now. Once the deltas reach their limits, writers wait for the running
     /// checkpoint.
     func hasRoom(for batch: ProposalBatch) -> Bool {
-        guard faults.stopReason == nil, records.isTaken else { return false }
+        guard faults.stopReason == nil, records.takesRecords else { return false }
         // If checkpoints keep failing, a leader stops proposing. A sole voter keeps proposing so that sessions can
         // still open and close, and instead refuses writes when they are submitted or forwarded.
         if records.isDiskBehind || mustWait || isStuck && cluster.hasOtherVoters {

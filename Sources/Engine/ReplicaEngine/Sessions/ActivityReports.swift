@@ -15,9 +15,11 @@ final class ActivityReports {
     private var numbers: ClosedRange<UInt64>
     /// When the last report was due. A serving leader has recorded all earlier contacts with its own clients.
     private(set) var lastTick = Tick(rawValue: 0)
+    private var isHurried = false
     private let payload = ByteBuilder()
 
     private static let periodMilliseconds: UInt64 = 100
+    private static let hurriedCountMax = 1_024
 
     init(
         _ time: DriverClock, _ links: PeerLinks, _ consensus: ConsensusDriver, _ cluster: ClusterView, runNumber: UInt64
@@ -31,9 +33,13 @@ final class ActivityReports {
         leases.append(lease)
     }
 
+    /// Sends the next report at the next tick, unless it is large.
+    func hurry() { isHurried = leases.count <= Self.hurriedCountMax }
+
     /// - Parameter expiry: receives the report if this replica is the leader.
     func tick(expiry: SessionExpiry) {
-        guard time.now >= lastTick.adding(milliseconds: Self.periodMilliseconds) else { return }
+        guard exchange(&isHurried, with: false) || time.now >= lastTick.adding(milliseconds: Self.periodMilliseconds)
+        else { return }
         lastTick = time.now
         let leader = consensus.followedLeader
         guard !leases.isEmpty, leader != .none else { return }

@@ -4,7 +4,7 @@ internal import DequeModule
 internal import PeerWire
 internal import ZnodeTree
 
-/// Passes the sessions' deadlines from a leader that has stepped down to the next one.
+/// Passes the sessions' deadlines from a leader that has stepped down to the next one, which may be the same replica.
 ///
 /// The deadlines are valid only if no leader has served in between, because it may have confirmed later contacts. Such a
 /// leader needed promises from a quorum. So each replica tells a new leader which ballot it had promised before.
@@ -99,8 +99,10 @@ final class DeadlineHandover {
             payload.append(littleEndian: time.now.idleMilliseconds(since: heard))
             count += 1
         }
+        guard count > 0 else { return }
+        guard leader != cluster.own else { return receive(payload.bytes, of: former, for: promised) }
         let message = SessionMessage.deadlines(ballot: promised, former: former, count: count)
-        if count > 0 { links.send(.sessions(message), payload: payload.bytes, to: leader) }
+        links.send(.sessions(message), payload: payload.bytes, to: leader)
     }
 
     // MARK: The new leader
@@ -124,7 +126,7 @@ final class DeadlineHandover {
     }
 
     private func takeOver() {
-        outgoing = nil
+        sendPiece(to: cluster.own)
         if let previous = untoldPrevious.take() {
             previousBallots[consensus.state.configuration.identity] = previous
         }

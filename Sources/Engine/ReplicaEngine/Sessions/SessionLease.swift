@@ -3,7 +3,7 @@ package import CoreTypes
 /// What the server of a connection knows about the earliest expiry of its session (article *Expiry*).
 ///
 /// A client gives up after two thirds of its timeout without hearing anything. So a gateway may send to it only while the
-/// session is certain to outlive that time.
+/// session is certain to outlive that time. For later output it has the leader extend the session first.
 package final class SessionLease {
     /// What a gateway must do with the output for the client.
     package enum Verdict {
@@ -17,7 +17,9 @@ package final class SessionLease {
     let session: SessionID
     private let timeoutMilliseconds: UInt64
     // Every request updates these, and no accessor calls out, so they skip runtime exclusivity checks.
-    /// The last contact with the client.
+    /// The last sign of life from the client.
+    @safe @exclusivity(unchecked) fileprivate var heard: Tick
+    /// The time that is reported as the last contact: `heard`, or a later one after an extension.
     @safe @exclusivity(unchecked) var contact: Tick
     /// The last contact that a leader has confirmed.
     @safe @exclusivity(unchecked) private var confirmed: Tick
@@ -31,6 +33,7 @@ package final class SessionLease {
     package init(_ session: SessionID, timeoutMilliseconds: UInt32, requestedAt: Tick) {
         (self.session, self.timeoutMilliseconds) = (session, UInt64(timeoutMilliseconds))
         (contact, confirmed) = (requestedAt, requestedAt)
+        heard = requestedAt
     }
 
     /// The time from the last contact until a leader may expire a session. It exceeds the timeout by the slack, and by a
@@ -49,22 +52,39 @@ package final class SessionLease {
     /// Whether a program in this process must stop relying on the session. A third of the timeout remains.
     package func isInDoubt(at now: Tick) -> Bool { hasPassed(thirds: 2, at: now) }
 
-    /// Decides on pending output.
-    package func verdict(at now: Tick) -> Verdict {
+    /// Whether nothing can ever be sent again.
+    package func hasLapsed(at now: Tick) -> Bool { hasPassed(thirds: 3, at: now) }
+
+    /// Whether the client has been silent for so long that no extension would cover the reply to a request that runs now.
+    package func isExhausted(at now: Tick) -> Bool { now > heard.adding(milliseconds: timeoutMilliseconds) }
+
+    /// Advances the contact if even its confirmation would not allow sending now. It stays within two thirds of the timeout
+    /// after the last sign of life, which allows sending for one whole timeout.
+    ///
+    /// - Returns: whether the contact has changed.
+    fileprivate func extend(at now: Tick) -> Bool {
+        guard now >= contact.adding(milliseconds: timeoutMilliseconds / 3 + slackMilliseconds) else { return false }
+        let next = min(now, heard.adding(milliseconds: timeoutMilliseconds * 2 / 3))
+        return exchange(&contact, with: next) < next
+    }
+
+    fileprivate var isHolding: Bool { heldSince != nil }
+
+    func verdict(at now: Tick) -> Verdict {
         guard hasPassed(thirds: 1, at: now) else {
             heldSince = nil
             return .send
         }
         let since = heldSince ?? now
         heldSince = since
-        let isHopeless = now >= since.adding(milliseconds: timeoutMilliseconds / 3) || hasPassed(thirds: 3, at: now)
+        let isHopeless = now >= since.adding(milliseconds: timeoutMilliseconds / 3) || hasLapsed(at: now)
         return isHopeless ? .close : .hold
     }
 
     /// Renews the lease, unless it has lapsed. A leader may then have decided the expiry, and a later leader, which does
     /// not know of that decision, may yet commit it.
     func confirm(_ contact: Tick, at now: Tick) {
-        if !hasPassed(thirds: 3, at: now) { confirmed = max(confirmed, contact) }
+        if !hasLapsed(at: now) { confirmed = max(confirmed, contact) }
     }
 }
 
@@ -73,9 +93,25 @@ extension ReplicaEngine {
     ///
     /// - Parameter now: the monotonic clock, read after the client's message has arrived.
     package func touch(_ lease: SessionLease, at now: Tick) {
+        lease.heard = max(lease.heard, now)
         lease.contact = max(lease.contact, now)
+        report(lease, at: now)
+    }
+
+    /// Decides on the pending output of a lease's connection, and asks for an extension if the output needs one.
+    package func verdict(of lease: SessionLease, at now: Tick) -> SessionLease.Verdict {
+        let wasHolding = lease.isHolding
+        let verdict = lease.verdict(at: now)
+        guard verdict == .hold else { return verdict }
+        if lease.extend(at: now) { report(lease, at: now) }
+        if !wasHolding { activity.hurry() }
+        return lease.verdict(at: now)
+    }
+
+    @inline(__always)
+    private func report(_ lease: SessionLease, at now: Tick) {
         // No other leader exists, and this one records the contact before it looks for expired sessions.
-        if !isClustered { lease.confirm(now, at: now) }
+        if !isClustered { lease.confirm(lease.contact, at: now) }
         if !lease.isListed { activity.list(lease) }
     }
 }

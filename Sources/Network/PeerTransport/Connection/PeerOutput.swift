@@ -11,6 +11,8 @@ struct PeerOutput {
     /// The approximate number of bytes passed to the channel at once, and the maximum size of one part of a split
     /// message.
     static let batchByteCount = 65_536
+    /// The most bytes of large urgent messages that can precede a heartbeat. It fits the activity of 40,000 sessions.
+    private static let urgentByteCountMax = 8 * batchByteCount
     /// A buffer with a larger capacity is freed once it is empty.
     private static let keptByteCountMax = 1_048_576
 
@@ -36,10 +38,10 @@ struct PeerOutput {
 
     /// Appends a body, which must not be empty.
     mutating func append(_ body: RawSpan) {
-        let isNext =
-            body.byteCount <= PeerOutput.batchByteCount
-            && (!hasWaiting && frames.readableBytes < PeerOutput.batchByteCount || PeerWire.isUrgent(body))
-        if isNext { return appendFrame(body, .whole) }
+        let isNext = !hasWaiting && frames.readableBytes < PeerOutput.batchByteCount
+        let isSmall = body.byteCount <= PeerOutput.batchByteCount
+        let mayOvertake = isSmall || frames.readableBytes + body.byteCount <= PeerOutput.urgentByteCountMax
+        if isSmall && isNext || mayOvertake && PeerWire.isUrgent(body) { return appendFrame(body, .whole) }
         // Discard consumed bytes, which would otherwise accumulate in a buffer that never empties.
         if waiting.readerIndex > waiting.readableBytes { waiting.discardReadBytes() }
         waiting.writeInteger(UInt32(truncatingIfNeeded: body.byteCount), endianness: .little)

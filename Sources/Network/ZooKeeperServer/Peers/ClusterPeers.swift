@@ -51,7 +51,7 @@ final class ClusterPeers {
             configured: configured, terms: terms, state: state, isInitializing: settings.isInitializing, logger: logger,
             openEngine: openEngine)
         opened = eventLoop.makePromise()
-        member.onServers = { [unowned self] in writeBack($0) }
+        member.onServers = { [unowned self] in writeBack($0, through: $1) }
     }
 
     // MARK: Starting and stopping
@@ -122,19 +122,21 @@ final class ClusterPeers {
 
     /// Writes the cluster's server list to `dynamicConfigFile`. A failure is only a warning, because the file only
     /// determines where this server listens, and how it starts with an empty data directory.
-    private func writeBack(_ list: ServerList) {
+    private func writeBack(_ list: ServerList, through engine: ReplicaEngine) {
         guard let path = settings.listPath else { return }
         let head =
             "# The cluster's list of servers, version \(String(list.version, radix: 16)); each change replaces this file.\n"
         let lines = list.servers.map(line) + list.policy.lines
         let bytes = Array((head + lines.joined(separator: "\n") + "\n").utf8)
-        do throws(FileError) {
-            let file = path.contains("/") ? FilePath(path) : FilePath("./" + path)
-            try RealFileSystem().replaceFile(file, with: bytes.span.bytes)
-        } catch {
-            logger.warning(
-                "cannot write dynamicConfigFile; the new server list is in effect anyway",
-                metadata: ["reason": "\(error)"])
+        engine.writeInBackground { [logger] in
+            do throws(FileError) {
+                let file = path.contains("/") ? FilePath(path) : FilePath("./" + path)
+                try RealFileSystem().replaceFile(file, with: bytes.span.bytes)
+            } catch {
+                logger.warning(
+                    "cannot write dynamicConfigFile; the new server list is in effect anyway",
+                    metadata: ["reason": "\(error)"])
+            }
         }
     }
 

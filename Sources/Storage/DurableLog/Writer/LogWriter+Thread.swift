@@ -40,7 +40,9 @@ extension LogWriter {
         willMark = false
         guard needsMark else { return sleep(shared) }
         let idleness = MonotonicClock.nanoseconds - lastWriteNanoseconds
-        let delay = shared.options.markDelayMilliseconds * 1_000_000
+        // A write that arrives during a mark waits for two syncs, so a slow disk must have been idle for longer.
+        let delay = max(
+            shared.options.markDelayMilliseconds * 1_000_000, shared.locked { shared.controller.syncNanoseconds })
         if idleness >= delay {
             // If no segment has space for the mark, sleep until one is prepared. The last group is durable even without
             // the mark.
