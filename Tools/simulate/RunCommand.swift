@@ -23,6 +23,7 @@ struct RunCommand: ParsableCommand {
     @Option(help: "Number of voters. A single voter is standalone in most seeds.") var replicas = 3
     @Option(help: "Number of observers.") var observers = 0
     @Flag(help: "Start the first replica standalone or as the sole voter.") var growing = false
+    @Flag(help: "Keep disks and links slow until the end of the run.") var slow = false
     @Flag(help: "Also run and check read views and read-write transactions.") var transactions = false
     @Flag(help: "Keep changing the server list, roles and leases.") var changing = false
     @Option(help: "Number of clients per replica.") var clients = 2
@@ -60,6 +61,7 @@ struct RunCommand: ParsableCommand {
         options.voterCount = replicas
         options.observerCount = observers
         options.isGrowing = growing
+        options.isSlow = slow
         options.runsTransactions = transactions
         options.isChanging = changing
         options.clientCount = clients

@@ -20,7 +20,7 @@ first_seed() { echo $((16#0$(git rev-parse HEAD 2>/dev/null | cut -c1-7) + 1)); 
 
 simulate=.build/release/simulate
 
-# simulate_seeds FIRST SCALE [COMMAND]...: runs 85 seeds for each unit of SCALE, beside the other commands.
+# simulate_seeds FIRST SCALE [COMMAND]...: runs 95 seeds for each unit of SCALE, beside the other commands.
 simulate_seeds() {
     local run="$simulate --first-seed $1 --seeds"
     phase "simulation"
@@ -28,6 +28,9 @@ simulate_seeds() {
         "$run $(($2 * 50))" \
         "$run $(($2 * 10)) --changing" \
         "$run $(($2 * 10)) --replicas 5 --observers 1" \
+        "$run $(($2 * 7)) --slow" \
+        "$run $(($2 * 2)) --slow --replicas 5" \
+        "$run $2 --slow --replicas 1" \
         "$run $(($2 * 5)) --growing" \
         "$run $(($2 * 4)) --transactions" \
         "$run $2 --transactions --growing --changing" \

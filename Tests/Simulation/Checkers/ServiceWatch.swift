@@ -26,7 +26,10 @@ final class ServiceWatch {
     private var sampleTime = SimulatedTime.zero
     private var probeTime = SimulatedTime.zero
 
-    private static let outageMicrosecondsMax: UInt64 = 3_000_000
+    /// A failover needs the candidate's promise, a quorum's promises, the recovered slots and a write. A slower candidate
+    /// can make it repeat the steps in the middle.
+    private var outageMicrosecondsMax: UInt64 { 3_000_000 + world.delay(ofCommits: 6) }
+
     private static let sampleMicroseconds: UInt64 = 50_000
     private static let probeMicroseconds: UInt64 = 250_000
     private static let restMicroseconds: UInt64 = 10_000_000
@@ -103,11 +106,13 @@ final class ServiceWatch {
         sampleTime = world.now.adding(microseconds: Self.sampleMicroseconds)
         noteFaults()
         if world.replicas.contains(where: isFresh) { lastFresh = world.now }
-        guard world.now >= max(probeTime, lastService.adding(microseconds: Self.probeMicroseconds)) else { return }
-        probeTime = world.now.adding(microseconds: Self.probeMicroseconds)
+        // Overlapping probes would keep a slow cluster from ever coming to rest.
+        let period = Self.probeMicroseconds + world.delay(ofCommits: 1)
+        guard world.now >= max(probeTime, lastService.adding(microseconds: period)) else { return }
+        probeTime = world.now.adding(microseconds: period)
         if waitsForMissingVoter { restartClocks() }
-        if world.now >= lastService.adding(microseconds: Self.outageMicrosecondsMax),
-            let quorum = healthyQuorum(forMicroseconds: Self.outageMicrosecondsMax)
+        if world.now >= lastService.adding(microseconds: outageMicrosecondsMax),
+            let quorum = healthyQuorum(forMicroseconds: outageMicrosecondsMax)
         {
             let missing = lastWrite <= lastFresh ? "writes" : "reads"
             return world.fail(

@@ -37,6 +37,8 @@ struct SimulatedClient {
     /// The paths that the client still has to read in the final phase, each after a sync.
     var finalReads: [PathID] = []
 
+    var pingRule: PingRule { PingRule.allCases[index % PingRule.allCases.count] }
+
     init(index: Int, recipe: Recipe? = nil) { (self.index, self.recipe) = (index, recipe) }
 }
 

@@ -19,14 +19,13 @@ extension World {
     }
 
     private func hasWaited(_ index: Int, since start: SimulatedTime) -> Bool {
-        now > start.adding(microseconds: Self.connectMicroseconds)
+        now > start.adding(microseconds: Self.connectMicroseconds + delay(ofCommits: 3))
     }
 
     var timeoutMicroseconds: UInt64 { UInt64(plan.sessionTimeoutMilliseconds) * 1_000 }
 
-    /// As in ZooKeeper, a client gives up its connection after two thirds of its timeout without hearing anything.
-    func giveUpTime(of client: SimulatedClient) -> SimulatedTime {
-        client.lastHeardAt.adding(microseconds: timeoutMicroseconds * 2 / 3)
+    private func hasGivenUp(_ client: SimulatedClient) -> Bool {
+        now >= client.pingRule.giveUpTime(of: client, timeout: timeoutMicroseconds)
     }
 
     private func act(_ index: Int) {
@@ -34,12 +33,15 @@ extension World {
         // A client normally gives up on a slow request and moves to another replica. In the final phase of a run that
         // would hide a request that is stuck forever, so the client waits longer and then fails the run.
         let patience = phase == .final ? Hardship.waitMicrosecondsMax : timeoutMicroseconds * 2 / 3
-        if let first = client.outstanding.first, now > first.sentAt.adding(microseconds: patience) {
+        if let first = client.outstanding.first, now > first.sentAt.adding(microseconds: patience + delay(ofCommits: 3))
+        {
             if phase == .final { fail(.liveness, "a request is never answered: \(situation)") }
             return leave(index)
         }
-        guard now < giveUpTime(of: client) else { return leave(index) }
-        if now >= client.lastSentAt.adding(microseconds: timeoutMicroseconds / 3) { sendToReplica(.ping, index) }
+        guard !hasGivenUp(client) else { return leave(index) }
+        if client.pingRule.isPingDue(from: client, timeout: timeoutMicroseconds, now: now) {
+            sendToReplica(.ping, index)
+        }
         guard client.outstanding.count < plan.outstandingCountMax else { return }
         switch phase {
         case .safety where client.recipe != nil:
@@ -165,7 +167,7 @@ extension World {
     func receive(_ message: ReplicaMessage, on connection: ClientLink) {
         let index = connection.client
         guard clients[index].connection == connection.number else { return }
-        if clients[index].phase == .served, now >= giveUpTime(of: clients[index]) { return leave(index) }
+        if clients[index].phase == .served, hasGivenUp(clients[index]) { return leave(index) }
         logEvent(message, on: connection)
         clients[index].lastHeardAt = now
         defer { expiries.expectExclusion(of: clients[index]) }
@@ -188,7 +190,9 @@ extension World {
         case .closed:
             clients[index].session = .none
             lose(index)
-        case .end: lose(index)
+        case .end:
+            slownessWatch?.connectionLost(by: clients[index])
+            lose(index)
         }
     }
 

@@ -52,6 +52,8 @@ package struct SimulatedNetwork: Sendable {
     private var connectionCount: UInt64 = 1
     /// Whether frames are lost, duplicated and reordered according to the options.
     private var isFaulty = true
+    /// The bandwidth of every link in bytes per millisecond. It is no fault, so `heal` keeps it.
+    var lastingSpeed = UInt64.max
     package private(set) var counters = NetworkCounters()
     /// The hash of all delivered events.
     package private(set) var trace = TraceHash()
@@ -125,8 +127,9 @@ package struct SimulatedNetwork: Sendable {
 
     /// The time at which the frame's last byte is sent.
     private mutating func departure(of frame: [UInt8], _ link: Int, at now: SimulatedTime) -> SimulatedTime {
-        guard isFaulty, links[link].speed < .max else { return now }
-        let duration = UInt64(frame.count) * 1_000 / links[link].speed
+        let speed = min(lastingSpeed, isFaulty ? links[link].speed : .max)
+        guard speed < .max else { return now }
+        let duration = UInt64(frame.count) * 1_000 / speed
         links[link].lastDeparture = max(links[link].lastDeparture, now).adding(microseconds: duration)
         return links[link].lastDeparture
     }

@@ -165,6 +165,7 @@ final class SimulatedSocket: ClientSocket {
 
     func write(_ bytes: RawSpan) -> Bool {
         guard !isClosed else { return true }
+        if let connection { world.expiries.noteOutput(for: connection.session) }
         let wasEmpty = unwrittenByteCount == 0
         // Sometimes the client takes a few milliseconds to read.
         let stall = wasEmpty && world.options.hasSmallSteps && world.generator.oneIn(30) ? 1 + 8 * delay() : 0

@@ -14,6 +14,8 @@ final class ExpiryWatch {
     private unowned let world: World
     /// When a server last received a message of each session, or the leader opened or attached it.
     private var contacts: [SessionID: SimulatedTime] = [:]
+    /// The latest time to which a server may have extended each session for its output.
+    private var extensions: [SessionID: SimulatedTime] = [:]
     /// The last event after which a leader may restart all timeouts: an election, or a delay of the peers' messages.
     private var restart = SimulatedTime.zero
     /// The last time at which the leader was not part of a healthy quorum.
@@ -32,6 +34,13 @@ final class ExpiryWatch {
     init(_ world: World) { self.world = world }
 
     func noteContact(of session: SessionID) { contacts[session] = world.now }
+
+    /// Called when a server has output for a client. Only late output may extend the session, and only by a bounded time.
+    func noteOutput(for session: SessionID) {
+        let timeout = world.timeoutMicroseconds
+        guard let contact = contacts[session], world.now >= contact.adding(microseconds: timeout / 3) else { return }
+        extensions[session] = min(world.now, contact.adding(microseconds: timeout * 2 / 3 + drift(in: timeout)))
+    }
 
     func noteDrift(partsPerMillion: Int64) {
         driftPartsPerMillion = max(driftPartsPerMillion, partsPerMillion.magnitude)
@@ -74,7 +83,8 @@ final class ExpiryWatch {
 
     private func reliesOnSession(_ client: SimulatedClient) -> Bool {
         let allowance = drift(in: world.timeoutMicroseconds + 1_000_000)
-        return client.phase == .served && world.now.adding(microseconds: allowance) < world.giveUpTime(of: client)
+        let end = PingRule.java.giveUpTime(of: client, timeout: world.timeoutMicroseconds)
+        return client.phase == .served && world.now.adding(microseconds: allowance) < end
     }
 
     // MARK: Liveness and time
@@ -98,7 +108,10 @@ final class ExpiryWatch {
         }
         for session in engine.read({ $0.openSessions }) where !session.isHidden {
             let timeout = UInt64(session.timeoutMilliseconds) * 1_010
-            guard isOverdue(after: max(contacts[session.id] ?? world.now, restart), timeout) else { continue }
+            guard
+                isOverdue(
+                    after: max(contacts[session.id] ?? world.now, extensions[session.id] ?? .zero, restart), timeout)
+            else { continue }
             world.fail(
                 .liveness,
                 "session \(session.id.rawValue) with a timeout of \(session.timeoutMilliseconds) ms is still open, "
@@ -123,7 +136,7 @@ final class ExpiryWatch {
     private func isOverdue(after start: SimulatedTime, _ microseconds: UInt64) -> Bool {
         let due = max(start.adding(microseconds: microseconds), outage)
         let late = Self.lateMicrosecondsMax + drift(in: microseconds + Self.lateMicrosecondsMax)
-        return world.now > due.adding(microseconds: late)
+        return world.now > due.adding(microseconds: late + world.delay(ofCommits: 2))
     }
 
     private func expectUnexpiredZnodes(in engine: ReplicaEngine) {

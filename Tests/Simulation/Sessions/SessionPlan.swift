@@ -18,6 +18,8 @@ enum SessionPlan: String, Sendable {
         var generator = SplitMix64(seed: options.seed ^ 0x5E55)
         if let mutant = options.mutant {
             self = mutant.sessionPlan
+        } else if options.isSlow {
+            self = .recipes
         } else if hardship.ailing != nil || hardship.strain != nil {
             // These runs confine their faults to one replica, or have none.
             self = .ordinary

@@ -67,7 +67,8 @@ final class SituationWatch {
         switch message {
         case .consensus(.accept(let accept)) where hasSlowLink:
             proposed(accept, on: &links[[sender.id, receiver], default: Link()], isBusy: isBusy(sender, receiver))
-        case .forward where hasSlowLink:
+        // A shorter message is a marker.
+        case .forward where hasSlowLink && body.count > 5 + CommandHeader.encodedByteCount:
             forwarded(body, on: &links[[sender.id, receiver], default: Link()], isBusy: isBusy(sender, receiver))
         case .consensus(.fetchAccepted(let first, let last)) where world.knownVoters == [sender.id]:
             let tornCount = Set(sender.losses.map(\.slot)).count { $0 >= first && $0 <= last }

@@ -58,7 +58,7 @@ package struct Hardship: Sendable {
     init(_ options: WorldOptions) {
         generator = SplitMix64(seed: options.seed ^ 0x4A7D)
         clientCount = options.clientCount
-        guard options.mutant == nil, generator.oneIn(2) else { return }
+        guard options.mutant == nil, !options.isSlow, generator.oneIn(2) else { return }
         workMicrosecondsMax = [1, 200_000, 4_000_000][generator.index(3)]
         returnsDirectories = generator.oneIn(2) && !options.isChanging
         guard options.voterCount > 2 else { return }

@@ -183,6 +183,7 @@ extension World {
     func settle(_ replica: SimulatedReplica) {
         guard let host = replica.host else { return }
         noteRole(of: replica)
+        for connection in host.gateway.withheld { expiries.noteOutput(for: connection.session) }
         host.scheduleReads()
         scheduleLogWrite(replica)
     }
@@ -231,7 +232,8 @@ extension World {
         }
         replica.isWriteDue = false
         guard let engine = replica.engine else { return }
-        guard replica.onOtherThread(engine.stepLogWriter) else {
+        // A slow disk always has a write scheduled, so `maintain` never finds it idle.
+        guard replica.onOtherThread({ engine.stepLogWriter() || options.isSlow && engine.stepLogMark() }) else {
             if replica.isDiskFailing { scheduleCompletions(replica) }
             return
         }

@@ -26,6 +26,7 @@ extension World {
 
     /// The minimum duration of a write to a slow disk. It grows with the number of pending bytes.
     func slowWriteMicroseconds(_ replica: SimulatedReplica) -> UInt64 {
+        if let slowness { return slowness.writeMicroseconds(at: replica.place, now: now) }
         guard phase == .safety, hardship.ailing == replica.place, hardship.ailment == .slowDisk else { return 0 }
         let byteCount = UInt64(replica.engine?.status.log.pendingByteCount ?? 0)
         return max(hardship.slowWriteMicroseconds, byteCount * 1_000 / hardship.bytesPerMillisecond)
@@ -33,7 +34,8 @@ extension World {
 
     /// Reports the progress of long transfers on slow links to the engine, as the real transport does.
     func noteTransfers(_ replica: SimulatedReplica, _ engine: ReplicaEngine) {
-        guard phase == .safety, hardship.ailment == .slowLink || hardship.strain == .slowNetwork else { return }
+        let hasSlowLink = phase == .safety && (hardship.ailment == .slowLink || hardship.strain == .slowNetwork)
+        guard hasSlowLink || slowness?.bandwidth != nil else { return }
         for other in replicas where other !== replica {
             if network.isSending(from: replica.node, to: other.node, at: now) {
                 engine.transferProgressed(.outgoing, with: other.id)

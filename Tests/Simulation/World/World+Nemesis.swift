@@ -199,6 +199,7 @@ extension World {
             replica.clock.setDrift(partsPerMillion: 0, at: now)
             resume(replica)
             if !replica.isRunning { start(replica) }
+            guard !options.isSlow else { continue }
             // Reschedule any log write that is in flight, so that a write that began on a slow disk completes at normal
             // speed.
             replica.isWriteDue = false

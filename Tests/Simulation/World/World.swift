@@ -26,6 +26,7 @@ package final class World {
     package let options: WorldOptions
     package let plan: WorldPlan
     var hardship: Hardship
+    let slowness: Slowness?
     let origin: Origin
     let sessionPlan: SessionPlan
     /// The random number generator for every part of the simulation that has no generator of its own.
@@ -39,6 +40,7 @@ package final class World {
     /// Nil in most runs with an injected bug, so that the bug is caught by the checker that is meant for it.
     private(set) var service: ServiceWatch?
     private(set) lazy var expiries = ExpiryWatch(self)
+    private(set) lazy var slownessWatch = SlownessWatch(self)
     private(set) lazy var situations = SituationWatch(self)
     private(set) lazy var sessionFaults = SessionFaults(self)
     /// The time by which the current phase must end.
@@ -114,6 +116,8 @@ package final class World {
         hardship.adjust(&plan)
         sessionPlan = SessionPlan(options, hardship)
         sessionPlan.adjust(&plan)
+        slowness = Slowness(options)
+        slowness?.adjust(&plan)
         self.plan = plan
         let possibleVoters = 1...(options.isChanging ? options.replicaCount : options.voterCount)
         atlas = Atlas(
@@ -153,6 +157,7 @@ package final class World {
             if phase != .final {
                 service?.check()
                 expiries.check()
+                slownessWatch?.check()
             }
             advancePhase()
         }
@@ -169,7 +174,7 @@ package final class World {
         for process in processes { abandon(process) }
         return WorldReport(
             options: options, plan: plan, failure: failure, traceHash: trace.value, counters: counters,
-            network: network.counters, hardship: hardship, sessionPlan: sessionPlan, origin: origin,
+            network: network.counters, hardship: hardship, slowness: slowness, sessionPlan: sessionPlan, origin: origin,
             situations: situations.reached, stepCount: stepCount, time: now,
             operationCount: history.operations.count, undecidedCount: undecidedCount)
     }
@@ -192,9 +197,10 @@ package final class World {
         if transactors != nil { schedule(.transactorsAct, after: 100_000) }
         for index in clients.indices { schedule(.clientActs(index), after: generator.next() % 100_000) }
         schedule(.nemesis, after: generator.next() % 1_000_000)
-        if sessionPlan != .ordinary { schedule(.sessionFault, after: 1_500_000) }
+        if sessionPlan != .ordinary, !options.isSlow { schedule(.sessionFault, after: 1_500_000) }
         if options.isChanging { schedule(.change, after: generator.next() % 2_000_000) }
         beginHardship()
+        if let bandwidth = slowness?.bandwidth { network.lastingSpeed = bandwidth }
     }
 
     /// Performs the next event.
@@ -218,6 +224,9 @@ package final class World {
 
     func schedule(_ event: WorldEvent, at time: SimulatedTime) { events.push(event, at: time) }
 
+    /// How much longer this many commits, one after the other, may take because of the run's `Slowness`.
+    func delay(ofCommits count: UInt64) -> UInt64 { count * (slowness?.commitMicroseconds ?? 0) }
+
     /// Returns the next step number for the history.
     func nextHistoryStep() -> Step {
         historyStep += 1
@@ -229,7 +238,8 @@ package final class World {
     private func advancePhase() {
         switch phase {
         case .safety:
-            let factor = max(hardship.stepCountFactor, sessionPlan.stepCountFactor, options.isChanging ? 3 : 1)
+            let factor = max(
+                hardship.stepCountFactor, sessionPlan.stepCountFactor, options.isChanging || options.isSlow ? 3 : 1)
             if stepCount >= UInt64(options.stepCount * factor) {
                 phase = .quorum
                 service?.endRest()

@@ -117,6 +117,8 @@ package struct WorldOptions: Hashable, Sendable {
     package var isGrowing = false
     /// The server list changes repeatedly. Two more replicas run, which are initially not members.
     package var isChanging = false
+    /// Disks and links are slow until the end; see `Slowness`.
+    package var isSlow = false
     /// `Transactors` run in addition to the clients.
     package var runsTransactions = false
     /// Whether the store reports cold pages in the seeds with small steps.
@@ -160,7 +162,7 @@ package struct WorldOptions: Hashable, Sendable {
 
 extension WorldOptions: CustomStringConvertible {
     package var description: String {
-        let growing = (isGrowing ? " --growing" : "") + (isChanging ? " --changing" : "")
+        let growing = (isGrowing ? " --growing" : "") + (isChanging ? " --changing" : "") + (isSlow ? " --slow" : "")
         let bug = mutant.map { " --mutant \($0.rawValue)" } ?? ""
         let steering = situation.map { " --situation \($0.rawValue)" } ?? ""
         return "--first-seed \(seed) --replicas \(voterCount) --observers \(observerCount) --clients \(clientCount) "

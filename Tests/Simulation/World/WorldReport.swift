@@ -9,6 +9,7 @@ package struct WorldReport: Sendable {
     package var counters: WorldCounters
     package var network: NetworkCounters
     package var hardship: Hardship
+    var slowness: Slowness?
     var sessionPlan: SessionPlan
     var origin: Origin
     package var situations: Set<Situation>
@@ -26,7 +27,7 @@ extension WorldReport: CustomStringConvertible {
         return """
             seed \(options.seed): \(options)
             \(plan)
-            \(hardship); \(origin); sessions: \(sessionPlan)
+            \(slowness?.description ?? hardship.description); \(origin); sessions: \(sessionPlan)
             \(counts); \(network)
             situations: \(situations.map(\.rawValue).sorted())
             \(stepCount) steps, \(time.rawValue) us, \(operationCount) operations, trace \
