@@ -9,7 +9,7 @@ from support.control import aviaryctl
 from support.expiry import open_session
 from support.recorded_clients import RecordedClients
 from support.server import wait_until
-from support.slow_disk import SlowDisks
+from support.slow_disk import STALLED, SlowDisks
 from support.wire import Closed, Wire
 
 
@@ -96,3 +96,35 @@ def test_a_dead_session_expires_although_the_preferred_server_has_a_slow_disk(cl
         open_session(leader, timeout=13, ephemeral="/lock").close()
         aviaryctl("cluster", "set", leader.data, f"leaders={preferred.number}", "--yes", "--wait", 5)
         wait_until(lambda: leader.figure("ephemerals_count") == 0, 60, "the dead session expires", pause=0.2)
+
+
+def test_a_client_reconnects_although_it_abandons_every_attempt_before_a_commit(cluster):
+    with Wire(cluster.leader().port) as wire:
+        session = wire.connect(timeout=30_000)
+    cluster.disks.set_sync_time(2)
+    for server in list(cluster) * 10:
+        with Wire(server.port, seconds=0.7) as wire:
+            try:
+                resumed = wire.connect(timeout=30_000, session=session.session, password=session.password)
+            except TimeoutError:
+                continue
+            wire.socket.settimeout(30)
+            assert resumed.session == session.session
+            assert wire.set("/x", b"after").error == 0
+            return
+    pytest.fail("no attempt was answered")
+
+
+def test_clients_stay_connected_while_their_writes_take_a_whole_session_timeout(cluster):
+    with RecordedClients(timeout=10) as clients:
+        clients.add_java({"java-writer": cluster[1].hosts})
+        clients.add_c("c-writer", cluster[2].hosts)
+        clients.add_kazoo("kazoo-writer", cluster[3].hosts)
+        clients.wait_until_served()
+        stalled = time.monotonic()
+        cluster.disks.set_sync_time(STALLED)
+        time.sleep(9.5)
+        cluster.disks.set_sync_time(0)
+        clients.wait_until_served()
+        result = clients.history.availability(stalled)
+        assert result.pause > 9 and result.disconnections == 0, clients.history.timeline(stalled)

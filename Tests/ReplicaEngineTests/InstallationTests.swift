@@ -49,6 +49,25 @@ struct InstallationTests {
 
     private func isHere(_ away: TestReplica) -> Bool { away.has("/n499") && away.engine?.isInstalling == false }
 
+    @Test("a piece is not requested again while data arrives from its sender", arguments: [false, true])
+    func slowPiece(isArriving: Bool) throws {
+        let (cluster, away) = try Self.leftBehind()
+        var asked: [ReplicaID] = []
+        cluster.loses = { _, receiver, body in
+            guard case .fetchSnapshot(_, _, 1...)? = try? PeerWire.decode(body.span.bytes).message else { return false }
+            asked.append(receiver)
+            return true
+        }
+        cluster.isolated = []
+        cluster.wait("the request for the second piece") { !asked.isEmpty }
+        let donor = try #require(asked.first)
+        for _ in 0..<6 {
+            if isArriving { away.engine?.transferProgressed(.incoming, with: donor) }
+            cluster.pass(milliseconds: 500)
+        }
+        #expect((asked.count == 1) == isArriving)
+    }
+
     @Test(
         "installs a peer's snapshot, serves no clients meanwhile, and then continues from the log", arguments: [3, 5])
     func installs(count: Int) throws {

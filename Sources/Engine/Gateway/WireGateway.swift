@@ -354,6 +354,10 @@ extension WireGateway: ClientGateway {
         if let connection = connection(of: event.attachment) { sessions.handle(event, of: connection) }
     }
 
+    package func sessionRenewed(_ event: SessionEvent, awaitedBy attachment: AttachmentID, since: Tick) {
+        if let connection = connection(of: attachment) { sessions.answerEarly(connection, event, since: since) }
+    }
+
     package func sessionExpired(_ event: SessionEvent) {
         if event.attachment.replica == engine.options.replica { sessions.mover.sessionExpired(event.session) }
         log.expired(event, server: serverID(of: event.attachment.replica), at: now)

@@ -168,9 +168,10 @@ extension ReplicaEngine {
             stop(refusal)
             return false
         }
-        if let batch {
-            barriers.release(before: batch)
+        if let batch { barriers.release(before: batch) }
+        if isClustered, let batch {
             forwarder.resendLost(before: batch)
+            sessions.slotTickMin = reports.freshTick ?? Tick(rawValue: 0)
         }
         output.removeAll()
         delivery.reset()

@@ -19,7 +19,10 @@ extension World {
     }
 
     private func hasWaited(_ index: Int, since start: SimulatedTime) -> Bool {
-        now > start.adding(microseconds: Self.connectMicroseconds + delay(ofCommits: 3))
+        // Real clients divide their timeout among the servers. As in ZooKeeper, a new session needs time for a commit.
+        let isResuming = options.isSlow && clients[index].phase == .connecting && clients[index].session != .none
+        let patience = isResuming ? timeoutMicroseconds / 3 : Self.connectMicroseconds + delay(ofCommits: 3)
+        return now > start.adding(microseconds: patience)
     }
 
     var timeoutMicroseconds: UInt64 { UInt64(plan.sessionTimeoutMilliseconds) * 1_000 }

@@ -147,7 +147,7 @@ package final class Connection {
     package func socketClosed() {
         guard !exchange(&intake.isClosed, with: true) else { return }
         // Take the requests that arrived together with the close: one of them may be `closeSession`.
-        let hasRequests = phase == .served && wait != nil && wait != .login
+        let hasRequests = phase == .served && wait != nil && wait != .login && !intake.isAttaching
         (wait, intake.cold) = (nil, ColdRequests())
         outbox.removeAll()
         if hasRequests { takeBufferedInput() }
@@ -384,6 +384,17 @@ package final class Connection {
         gateway.outputs.markForEvent(self)
     }
 
+    /// Sends an unsolicited ping reply if `KeepAlive` asks for one.
+    func keepAlive() {
+        let isWaiting = phase == .served && lease != nil && (outstandingCount > 0 || wait == .session)
+        guard
+            outbox.keepAlive.isDue(
+                isWaiting: isWaiting, sentCount: statistics.sent, timeout: UInt64(timeoutMilliseconds),
+                now: gateway.nowTick)
+        else { return }
+        reply(.ping, xid: SpecialXid.ping, zxid: -1, body: RawSpan(), receivedAt: gateway.now)
+    }
+
     /// Ask only while output is pending, because this can extend the session.
     var leaseVerdict: SessionLease.Verdict { lease.map { engine.verdict(of: $0, at: gateway.nowTick) } ?? .send }
 
@@ -461,6 +472,8 @@ struct Intake {
     var lastContactAt: Int64 = 0
     /// Whether reads must see every previously acknowledged write.
     var readsAreLinearizable = false
+    /// The client has its connect response, but the connection does not hold the session yet.
+    var isAttaching = false
     var isReadHeld = false
     /// The client has shut down its output.
     var isEnded = false

@@ -36,6 +36,7 @@ final class Outbox {
     @safe @exclusivity(unchecked) var isHeld = false
     /// Whether the output waits until the leader confirms the client's activity.
     var isWithheld = false
+    var keepAlive = KeepAlive()
     /// Whether the connection is in the backlog of `OutputQueue`.
     var isPostponed = false
     /// The events of new changes during a long `setWatches`. They follow the events that the client has missed.

@@ -113,6 +113,7 @@ struct RequestDecoder {
         let bodyStart = frame.lowerBound + FrameLength.byteCount + RequestHeader.byteCount
         guard bodyStart <= frame.upperBound else { return nil }
         let operation = OpCode(rawValue: bytes.integer(bigEndianAt: bodyStart - 4, Int32.self))
+        if connection.intake.isAttaching, ![.ping, .auth, .sasl].contains(operation) { return .session }
         let mayBeLarge = operation.mayBeLargeRead
         let body = bytes.extracting(bodyStart..<frame.upperBound)
         // An earlier write may start a quota count. Once accepted, this request would make all writes wait for it.

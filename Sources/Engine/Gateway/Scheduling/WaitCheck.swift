@@ -32,7 +32,9 @@ extension WireGateway {
         case .newInput, .turnEnd: scheduler.isQueued(connection) && scheduler.isTurnEndScheduled
         case .poll, .herd: scheduler.isQueued(connection) && scheduler.isPollScheduled
         case .zxid: connection.phase == .ahead
-        case .session: connection.phase == .connecting || awaitingSlotEnd.contains { $0 === connection }
+        case .session:
+            connection.phase == .connecting || connection.intake.isAttaching
+                || awaitingSlotEnd.contains { $0 === connection }
         case .login: false
         case .replies: connection.outstandingCount > 0
         case .reader: connection.outbox.isClientBehind || connection.outbox.count > 0 || connection.outbox.hasLargeReads

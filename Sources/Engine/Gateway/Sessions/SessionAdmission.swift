@@ -171,22 +171,12 @@ package final class SessionAdmission {
     /// Called when the session was opened or attached, or no longer belongs to this connection.
     func handle(_ event: SessionEvent, of connection: Connection) {
         switch event.kind {
-        case .opened, .attached:
-            guard connection.phase == .connecting, let (_, requestedAt) = requests[ObjectIdentifier(connection)] else {
-                return
-            }
-            connection.lease = SessionLease(
-                event.session, timeoutMilliseconds: event.timeoutMilliseconds,
-                requestedAt: Tick(nanoseconds: requestedAt))
-            // The client cannot ping before it has this response, however long the command took.
-            connection.heardFromClient(isTraffic: false)
-            var response = connection.machine.connected(
-                session: event.session, timeoutMilliseconds: event.timeoutMilliseconds)
-            // The engine may have replaced the proposed password.
-            response.password = event.password
-            answer(connection, response)
-            if event.kind == .opened { connection.gateway.log.opened(connection) }
+        case .attached where connection.intake.isAttaching:
+            connection.intake.isAttaching = false
             connection.gateway.awaitSlotEnd(connection)
+        case .opened, .attached:
+            if let requestedAt = requestTick(of: connection) { accept(connection, event, since: requestedAt) }
+        case .refused where connection.intake.isAttaching: end(connection, because: "session ended")
         case .refused: if connection.phase == .connecting { answer(connection, connection.machine.refused()) }
         // After a `closeSession` request, the reply follows this event.
         case .closed where connection.phase == .closing: connection.lease = nil
@@ -194,6 +184,33 @@ package final class SessionAdmission {
         case .expired: end(connection, because: "session expired")
         case .moved: end(connection, because: "session moved to another connection")
         }
+    }
+
+    /// See `ClientGateway.sessionRenewed`.
+    func answerEarly(_ connection: Connection, _ event: SessionEvent, since: Tick) {
+        guard let requestedAt = requestTick(of: connection) else { return }
+        connection.intake.isAttaching = true
+        accept(connection, event, since: min(since, requestedAt))
+    }
+
+    /// Nil unless the connection waits for the response to its connect request.
+    private func requestTick(of connection: Connection) -> Tick? {
+        guard connection.phase == .connecting else { return nil }
+        return requests[ObjectIdentifier(connection)].map { Tick(nanoseconds: $0.at) }
+    }
+
+    private func accept(_ connection: Connection, _ event: SessionEvent, since: Tick) {
+        connection.lease = SessionLease(
+            event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: since)
+        // The client cannot ping before it has this response, however long the command took.
+        connection.heardFromClient(isTraffic: false)
+        var response = connection.machine.connected(
+            session: event.session, timeoutMilliseconds: event.timeoutMilliseconds)
+        // The engine may have replaced the proposed password.
+        response.password = event.password
+        answer(connection, response)
+        if event.kind == .opened { connection.gateway.log.opened(connection) }
+        connection.gateway.awaitSlotEnd(connection)
     }
 
     private func answer(_ connection: Connection, _ response: ConnectResponse) {
@@ -259,6 +276,7 @@ package final class SessionAdmission {
                 if silence > Self.adminTimeoutMilliseconds { connection.cutOff("the admin connection is silent") }
             } else if connection.session != .none {
                 closeIfStale(connection)
+                connection.keepAlive()
             } else if let refusal, connection.phase == .connecting {
                 redirect(connection, refusal)
             } else {

@@ -16,6 +16,11 @@ package protocol ClientGateway: AnyObject {
     /// A session of one of this gateway's attachments was opened, attached, refused, closed, expired or moved away.
     func sessionEvent(_ event: SessionEvent)
 
+    /// An attachment still waits for its command, but an earlier attempt of its client has been applied. The gateway may
+    /// answer the connect request under a lease that begins no later than `since`. It must run no request of the session
+    /// before the session event.
+    func sessionRenewed(_ event: SessionEvent, awaitedBy attachment: AttachmentID, since: Tick)
+
     /// A session expired, on any replica.
     func sessionExpired(_ event: SessionEvent)
 
@@ -65,6 +70,9 @@ extension ClientGateway {
 
     /// The default for gateways that execute no reads for clients.
     package var hasReadAwaitingQuota: Bool { false }
+
+    /// The default for gateways whose clients do not reconnect.
+    package func sessionRenewed(_ event: SessionEvent, awaitedBy attachment: AttachmentID, since: Tick) {}
 
     /// The default for gateways that do not log sessions.
     package func sessionExpired(_ event: SessionEvent) {}

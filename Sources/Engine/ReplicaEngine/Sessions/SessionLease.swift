@@ -29,7 +29,7 @@ package final class SessionLease {
     /// The contact that awaits its confirmation, and the first report that holds it.
     var reported: (number: UInt64, contact: Tick)?
 
-    /// - Parameter requestedAt: no later than the submission of the command that opened or attached the session.
+    /// - Parameter requestedAt: before any leader applied the command that opened or attached the session.
     package init(_ session: SessionID, timeoutMilliseconds: UInt32, requestedAt: Tick) {
         (self.session, self.timeoutMilliseconds) = (session, UInt64(timeoutMilliseconds))
         (contact, confirmed) = (requestedAt, requestedAt)

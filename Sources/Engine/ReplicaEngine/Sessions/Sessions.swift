@@ -31,6 +31,10 @@ final class Sessions {
 
     private var nextNumber: UInt64
     private var requests: [AttachmentID: Request] = [:]
+    /// The newest of the requests to attach each session.
+    private var attaching: [SessionID: AttachmentID] = [:]
+    /// Cluster only: no leader has applied the current slot before this time.
+    @safe @exclusivity(unchecked) var slotTickMin = Tick(rawValue: 0)
 
     init(
         _ diagnostics: Diagnostics, _ shared: SharedTree, _ cluster: ClusterView, _ gateways: Gateways,
@@ -46,6 +50,7 @@ final class Sessions {
     func reset(highest: SessionID) {
         nextNumber = max(nextNumber, highest.rawValue + 1)
         requests = [:]
+        attaching = [:]
         hosts.invalidate()
     }
 
@@ -85,10 +90,15 @@ final class Sessions {
         }
         requests[attachment] =
             result == .accepted ? .attach(session, password, timeoutMilliseconds: timeout, seen: seen) : nil
+        attaching[session] = result == .accepted ? attachment : nil
         return result
     }
 
-    func detach(_ attachment: AttachmentID) { requests[attachment] = nil }
+    /// Forgets an attachment's request.
+    func detach(_ attachment: AttachmentID) {
+        guard case .attach(let session, _, _, _)? = requests.removeValue(forKey: attachment) else { return }
+        if attaching[session] == attachment { attaching[session] = nil }
+    }
 
     /// Notifies the gateway after a session command was applied.
     func follow(_ event: SessionEvent) {
@@ -98,6 +108,7 @@ final class Sessions {
             diagnostics.counters.expiredSessions += 1
             for gateway in gateways.all { gateway.sessionExpired(event) }
         }
+        if event.kind == .attached { advanceLaterAttempt(after: event) }
         guard let gateway = gateways[event.attachment] else { return }
         var event = event
         if event.kind == .opened || event.kind == .attached || event.kind == .refused {
@@ -105,7 +116,7 @@ final class Sessions {
             // the current request.
             guard let request = requests[event.attachment], event.kind != .refused || request.isRefused(by: event)
             else { return }
-            requests[event.attachment] = nil
+            detach(event.attachment)
             _ = intake.outstanding.complete(event.attachment, 0)
             if event.kind == .refused, let result = retry(request, event.attachment) {
                 if result == .accepted { return }
@@ -115,6 +126,22 @@ final class Sessions {
             }
         }
         gateway.sessionEvent(event)
+    }
+
+    /// A client whose connect timeout is shorter than a commit abandons every attempt before its command is applied. So the
+    /// command of an earlier attempt answers the one that waits here (article *Expiry*).
+    private func advanceLaterAttempt(after event: SessionEvent) {
+        guard let later = attaching[event.session], later != event.attachment, let gateway = gateways[later],
+            case .attach(let id, let password, let timeout, let seen)? = requests[later],
+            seen != event.attachment.rawValue, let session = shared.withLock({ $0.session(id) }),
+            session.attachment == event.attachment, session.password == password,
+            session.timeoutMilliseconds == timeout,
+            intake.refusal(ofByteCount: 0) == .accepted
+        else { return }
+        // The command in flight will be refused, because it names an older attachment.
+        intake.forgetAttaching(later)
+        guard attach(later, to: id, password: password, timeoutMilliseconds: timeout) == .accepted else { return }
+        gateway.sessionRenewed(event, awaitedBy: later, since: cluster.isClustered ? slotTickMin : Tick(rawValue: .max))
     }
 
     /// Resubmits a request that was refused only because of a race. An attach is refused if another connection took the
