@@ -105,11 +105,11 @@ def test_a_client_reconnects_although_it_abandons_every_attempt_before_a_commit(
     for server in list(cluster) * 10:
         with Wire(server.port, seconds=0.7) as wire:
             try:
-                resumed = wire.connect(timeout=30_000, session=session.session, password=session.password)
+                resumed = wire.connect(timeout=30_000, session_id=session.session_id, password=session.password)
             except TimeoutError:
                 continue
             wire.socket.settimeout(30)
-            assert resumed.session == session.session
+            assert resumed.session_id == session.session_id
             assert wire.set("/x", b"after").error == 0
             return
     pytest.fail("no attempt was answered")

@@ -36,6 +36,19 @@ import Testing
         #expect(leaders(of: cluster).count == 1)
     }
 
+    @Test("a campaign needs no support from voters that cannot promise yet")
+    func joiningVoter() {
+        var replica = SingleReplica(voters: [1: [1, 2, 3], 5: [1, 2, 3, 4]])
+        replica.step(.campaign)
+        replica.persistAll()
+        let ballot = replica.core.promised
+        for step: UInt64 in 1...30 {
+            replica.step(.tick(Tick(rawValue: 100 * step)))
+            replica.receive(.preVoteReply(ballot: ballot, isGranted: false, promised: ballot), from: 2)
+        }
+        #expect(replica.core.roleState == .candidate(ballot))
+    }
+
     @Test("a candidate gives up when no quorum answers")
     func isolatedCandidate() {
         var cluster = leaderless(syncs: [0, 0])

@@ -24,7 +24,10 @@ struct TransferBackoffTests {
 
     @Test("a reason that has been absent starts over")
     func forgetting() {
-        #expect(attempts(for: .slowDisk, at: [0...20, 200...220].joined()) == [0, 5, 15, 200, 205, 215])
+        #expect(
+            attempts(for: .diskFull(ReplicaID(rawValue: 2)), at: [0...20, 200...220].joined()) == [
+                0, 5, 15, 200, 205, 215,
+            ])
     }
 
     @Test("a leader that can serve no write does not back off")

@@ -28,7 +28,8 @@ simulate_seeds() {
         "$run $(($2 * 50))" \
         "$run $(($2 * 10)) --changing" \
         "$run $(($2 * 10)) --replicas 5 --observers 1" \
-        "$run $(($2 * 7)) --slow" \
+        "$run $(($2 * 5)) --slow" \
+        "$run $(($2 * 2)) --slow --changing" \
         "$run $(($2 * 2)) --slow --replicas 5" \
         "$run $2 --slow --replicas 1" \
         "$run $(($2 * 5)) --growing" \

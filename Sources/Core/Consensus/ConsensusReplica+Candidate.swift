@@ -11,7 +11,6 @@ extension ConsensusReplica {
         leaveRole(following: .none, ballot: ballot, into: &effects)
         role = .candidate
         isLeaderLost = false
-        preVotes = 0
         recordedBallot = ballot
         restartElectionWait()
         leadership = Leadership()
@@ -105,10 +104,14 @@ extension ConsensusReplica {
         leadIfPromised(into: &effects)
     }
 
-    /// Restarts the election timer once a quorum has reported that it is syncing its promises, or has sent them.
-    mutating func noteSupport(of index: Int) {
-        guard addPreVote(of: index) else { return }
-        preVotes = 0
+    /// Restarts the election timer once a quorum has reported that it is syncing its promises, or has sent them. The
+    /// voters of a later membership do not count, because they may be unable to promise yet.
+    mutating func noteSupport(of voter: ReplicaIdentity) {
+        if !leadership.supporters.contains(voter) { leadership.supporters.append(voter) }
+        let membership = memberships[ruleIndex(at: firstSlotToLead)].membership
+        let count = (leadership.supporters + [configuration.identity]).count { membership.voterIndex(of: $0) != nil }
+        guard count >= membership.quorumCount else { return }
+        leadership.supporters = []
         lastContact = now
     }
 }

@@ -158,22 +158,16 @@ extension ConsensusReplica {
         _ ballot: Ballot, isGranted: Bool, promised: Ballot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
         seen = max(seen, promised)
-        guard let index = peerIndex(of: sender.replica) else { return }
-        if role == .candidate, promised == leadership.ballot { noteSupport(of: index) }
-        guard role == .preCandidate, ballot == preVoteBallot else { return }
+        if role == .candidate, promised == leadership.ballot { noteSupport(of: sender) }
+        guard role == .preCandidate, ballot == preVoteBallot, let index = peerIndex(of: sender.replica) else { return }
         guard isGranted else {
             // The peer has promised a higher ballot, so retry above it. This terminates because ballots increase.
             if promised >= ballot { askForPreVotes(into: &effects) }
             return
         }
-        if addPreVote(of: index) { campaign(into: &effects) }
-    }
-
-    /// - Returns: whether the peers in `preVotes` and this replica are a quorum.
-    mutating func addPreVote(of index: Int) -> Bool {
         preVotes |= 1 << UInt64(index)
         let votes = preVotes
-        return isQuorumEverywhere { votes & (1 << UInt64($0)) != 0 }
+        if isQuorumEverywhere({ votes & (1 << UInt64($0)) != 0 }) { campaign(into: &effects) }
     }
 
     // MARK: Roles

@@ -5,11 +5,16 @@ extension ConsensusReplica {
     /// Becomes the leader if this replica's own promise is durable and a quorum has promised.
     mutating func leadIfPromised(into effects: inout Effects) {
         guard role == .candidate, durable >= leadership.promiseToken else { return }
-        let first = max(chosenThrough, leadership.replies.map(\.promise.chosenThrough).max() ?? .none).next
+        let first = firstSlotToLead
         guard hasPromiseQuorum(memberships[ruleIndex(at: first)].membership) else { return }
         let own = makePromise(leadership.ballot, firstSlot: chosenThrough.next)
         leadership.replies.append(PromiseReply(identity: configuration.identity, promise: own))
         lead(from: first, into: &effects)
+    }
+
+    /// The first slot that neither this candidate nor a promise knows to be chosen.
+    var firstSlotToLead: Slot {
+        max(chosenThrough, leadership.replies.map(\.promise.chosenThrough).max() ?? .none).next
     }
 
     /// Whether the promises received, together with this replica's own vote if it has one, form a quorum of

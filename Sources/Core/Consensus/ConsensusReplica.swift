@@ -106,7 +106,7 @@ package struct ConsensusReplica: Hashable, Sendable {
     /// Whether the leader is known to be gone, for example because its connection broke, and no other leader has
     /// appeared since.
     var isLeaderLost = false
-    /// The peers that granted the pre-vote or answered a candidate's poll, as a bit mask of indices in `peers`.
+    /// Pre-candidate only: the peers that granted the pre-vote, as a bit mask of indices in `peers`.
     var preVotes: UInt64 = 0
     /// Pre-candidate only: the ballot of the current pre-vote.
     var preVoteBallot = Ballot.none

@@ -7,6 +7,8 @@ struct Leadership: Hashable, Sendable {
     var promiseToken = PersistToken.none
     /// The promises received, one per replica. This replica adds its own when it becomes the leader.
     var replies: [PromiseReply] = []
+    /// The peers that have answered a poll with this ballot since the election timer was last restarted.
+    var supporters: [ReplicaIdentity] = []
     /// When `prepare` is resent to the voters that have not answered.
     var prepareDeadline = Tick(rawValue: 0)
 

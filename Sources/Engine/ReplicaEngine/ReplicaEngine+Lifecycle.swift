@@ -176,7 +176,7 @@ extension ReplicaEngine {
     /// Whether shutdown still has work to wait for. Shutdown never waits for a peer: a replica syncs its own log,
     /// and also completes its proposals if it needs no other voter to choose them.
     private var isWorkInFlight: Bool {
-        if !records.isDurable || !records.isTaken && records.takesRecords, log.failure == nil { return true }
+        if !records.isDurable || !records.isTaken && !records.awaitsSpace, log.failure == nil { return true }
         return consensus.isProposing && !cluster.hasOtherVoters
             && !(slots.pending.isEmpty && intake.proposals.waiting.isEmpty)
     }

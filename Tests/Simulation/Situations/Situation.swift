@@ -41,16 +41,16 @@ package enum Situation: String, CaseIterable, Sendable {
     /// Where the search begins. Replace a seed with the one that `simulate situations` prints when it gets slow.
     package var firstSeed: UInt64 {
         switch self {
-        case .forwardResentOnBusyLink: 1_230_001_300
+        case .forwardResentOnBusyLink: 1_230_001_444
         case .overtakenForwardResent: 70_212
-        case .proposalResentOnBusyLink: 70_829_534
+        case .proposalResentOnBusyLink: 70_829_640
         case .proposalResentAmongFive: 179_854_554_242
         case .saturatedLinkBroken: 97_002_163
         case .flappingLeader: 71_080_133
         case .slowLeader: 71_000_388
         case .votersStaleAfterLongSlot: 208_973_572
-        case .soleVoterTorn: 1_510_000_425
-        case .soleVoterManyTorn: 98_002_097
+        case .soleVoterTorn: 1_510_000_444
+        case .soleVoterManyTorn: 98_002_168
         case .damageBeforeFailedSync: 55_710_071
         case .expiryBeforeOpening: 17_983_263_885
         case .viewWithinSlot: 226_054_149

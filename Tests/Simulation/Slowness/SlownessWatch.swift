@@ -18,7 +18,8 @@ final class SlownessWatch {
     private static let holdMicrosecondsMax: UInt64 = 700_000
 
     init?(_ world: World) {
-        guard world.slowness?.hasFaults == false else { return nil }
+        // A reconfiguration moves the leadership and the clients on purpose.
+        guard world.slowness?.hasFaults == false, !world.options.isChanging else { return nil }
         self.world = world
         lastUnheld = Array(repeating: .zero, count: world.clients.count)
     }

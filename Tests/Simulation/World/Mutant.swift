@@ -233,11 +233,14 @@ package enum Mutant: String, CaseIterable, Sendable {
     /// Where the search begins by default. Record the seed that `simulate --mutant` prints when it needs many runs.
     package var firstSeed: UInt64 {
         switch self {
-        case .learnerVotes: 5_076
-        case .faultyAsNone: 5_041
-        case .readIndexStale, .readIndexReused: 5_036
-        case .leaseUnnoted, .acceptedEarly, .promiseWithoutEntries, .promiseForgotten: 5_033
-        case .votesBeforeReadmission, .readBeforeEvents: 5_030
+        case .learnerVotes: 5_087
+        case .leaseUnnoted: 5_081
+        case .faultyAsNone: 5_056
+        case .promiseWithoutEntries: 5_041
+        case .readIndexStale, .readIndexReused, .readBeforeClock: 5_036
+        case .acceptedEarly: 5_033
+        case .promiseForgotten: 5_093
+        case .votesBeforeReadmission, .readBeforeEvents, .holdIgnored: 5_030
         default: 5_021
         }
     }

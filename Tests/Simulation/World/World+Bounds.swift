@@ -78,8 +78,8 @@ extension World {
         // The deadline for a due checkpoint has three parts. The fixed four seconds cover a failed checkpoint, which is
         // retried after two seconds. The maintenance term covers this checkpoint and earlier tasks that may take as
         // long. The two log writes cover a replica that has just caught up: it must finish the write in flight and then
-        // write a large backlog.
-        let most = 4_000_000 + 3 * hardship.workMicrosecondsMax + 2 * replica.writeMicrosecondsDue
+        // write a large backlog. A disk that is slow from the start must also write the identity file first.
+        let most = 4_000_000 + 3 * hardship.workMicrosecondsMax + 2 * replica.writeMicrosecondsDue + delay(ofCommits: 1)
         guard replica.checkpointMicrosecondsDue > most else { return }
         fail(
             .liveness,

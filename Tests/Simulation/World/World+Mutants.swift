@@ -67,7 +67,7 @@ extension World {
             let shifted = shifted(payload)
             guard shifted.count < payload.count else { return [body] }
             return [encode(.forward(commandCount: count - 1), payload: shifted)]
-        case (.deadlinesRestarted, .sessions(.deadlines)): return []
+        case (.deadlinesRestarted, .sessions(.deadlines)), (.promiseForgotten, .consensus(.reject)): return []
         default: return [body]
         }
     }

@@ -106,7 +106,6 @@ package final class World {
         var plan = WorldPlan(using: &generator)
         plan.serve(options.mutant)
         if options.mayHaveSoleVoter { plan.spareTheOnlyVoter() }
-        if options.replicaCount == 1 { plan.removePeerFaults() }
         hardship = Hardship(options)
         feed = FeedConsumer(options)
         origin = Origin(options, hardship)
@@ -118,6 +117,7 @@ package final class World {
         sessionPlan.adjust(&plan)
         slowness = Slowness(options)
         slowness?.adjust(&plan)
+        if options.replicaCount == 1 { plan.removePeerFaults() }
         self.plan = plan
         let possibleVoters = 1...(options.isChanging ? options.replicaCount : options.voterCount)
         atlas = Atlas(

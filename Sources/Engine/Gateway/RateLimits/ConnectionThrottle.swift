@@ -64,7 +64,7 @@ final class ConnectionThrottle {
             guard !isClosed else { return .wait }
             if scannedByteCount > 0, connection.lease?.isExhausted(at: connection.gateway.nowTick) == true {
                 connection.cutOff(
-                    "its requests have waited for a whole session timeout without a ping; raise the rate limit, or send fewer at once"
+                    "its backlog behind a rate limit or the audit log is older than the session timeout; send fewer requests at once"
                 )
                 return .skip
             }

@@ -33,9 +33,7 @@ final class LeaderPolicy {
     /// Since when this leader has had a reason to step down.
     private var unfitSince: Tick?
     private var backoff = TransferBackoff()
-    /// How long a recent proposal took until it was applied, and the one that is being timed.
-    private var commitMilliseconds: UInt64 = 0
-    private var timed: (slot: Slot, since: Tick)?
+    private var cost = ElectionCost()
     private var loggedReason: TransferReason?
     /// The last time at which the cluster either had a leader, or had too few connected voters to elect one. Tracked
     /// only on a replica that is configured never to lead.
@@ -110,7 +108,7 @@ final class LeaderPolicy {
     func review() -> Action? {
         noteReturn()
         notePause(now: time.now)
-        timeCommits()
+        cost.observe(consensus.roleState, slots, now: time.now)
         compareLinks()
         guard consensus.isLeading, cluster.hasOtherVoters, let reason = reason()
         else {
@@ -122,16 +120,16 @@ final class LeaderPolicy {
         // Reset the timer for a reason that needs no waiting time (`patience`), so that its duration does not shorten
         // the wait for a later reason.
         unfitSince = terms.patience == 0 ? nil : since
-        // If a quorum's disks are slow, a successor's checkpoints take as long, and an election takes several commits.
-        let patience = terms.patience + (reason == .checkpointBehind ? 8 * commitMilliseconds : 0)
-        guard now >= since.adding(milliseconds: patience), !isDraining || slots.pending.isEmpty || reason.isOutage
+        if let successor = comparison.successor, reason != .slowLinks(successor) { comparison.reset() }
+        guard now >= since.adding(milliseconds: terms.patience + cost.patience(with: reason)),
+            !isDraining || slots.pending.isEmpty
         else { return nil }
         guard backoff.isDue(reason, now: now) else {
             // An offer pauses nothing, and a flapping link may work only for moments. So it lasts for the whole term.
             let isOffered = reason == .badLinks && backoff.lastAttempt(for: reason) ?? now > consensus.leadingSince
             return isOffered ? .offerLeadership : nil
         }
-        backoff.noteAttempt(for: reason, now: now)
+        backoff.noteAttempt(for: reason, lasting: 2 * cost.commitMilliseconds, now: now)
         if loggedReason != reason { diagnostics.log("transferring leadership", ["reason": terms.text]) }
         loggedReason = reason
         switch reason {
@@ -182,14 +180,6 @@ final class LeaderPolicy {
         if let successor = comparison.successor, !backoff.isDue(.slowLinks(successor), now: time.now) {
             comparison.reset()
         }
-    }
-
-    private func timeCommits() {
-        if let (slot, since) = timed, slot <= slots.applied {
-            commitMilliseconds = time.now.rawValue - since.rawValue
-            timed = nil
-        }
-        if timed == nil, !slots.pending.isEmpty { timed = (slots.pending.lastSlot, time.now) }
     }
 
     private func notePause(now: Tick) {

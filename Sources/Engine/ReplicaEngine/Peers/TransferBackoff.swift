@@ -6,8 +6,6 @@ internal import CoreTypes
 struct TransferBackoff {
     private var attempts: [TransferReason: (tick: Tick, delay: UInt64)] = [:]
 
-    private static let factorMax: UInt64 = 32
-
     func lastAttempt(for reason: TransferReason) -> Tick? { attempts[reason]?.tick }
 
     func isDue(_ reason: TransferReason, now: Tick) -> Bool {
@@ -15,11 +13,13 @@ struct TransferBackoff {
     }
 
     /// A reason starts over if it has needed no attempt for four times its delay.
-    mutating func noteAttempt(for reason: TransferReason, now: Tick) {
+    ///
+    /// - Parameter milliseconds: how long the successor may need. An earlier attempt would set up a rival.
+    mutating func noteAttempt(for reason: TransferReason, lasting milliseconds: UInt64 = 0, now: Tick) {
         var delay = reason.terms.retry
-        if !reason.isOutage, let last = attempts[reason], now < last.tick.adding(milliseconds: 4 * last.delay) {
-            delay = min(2 * last.delay, Self.factorMax * delay)
+        if let last = attempts[reason], now < last.tick.adding(milliseconds: 4 * last.delay) {
+            delay = min(2 * last.delay, reason.backoffFactorMax * delay)
         }
-        attempts[reason] = (now, delay)
+        attempts[reason] = (now, max(delay, milliseconds))
     }
 }

@@ -48,11 +48,12 @@ enum TransferReason: Hashable {
         }
     }
 
-    /// Whether this leader can serve no write, however long it waits. An attempt then costs nothing.
-    var isOutage: Bool {
+    /// How far the delay between attempts may grow. The more the reason hinders writes, the less an attempt can cost.
+    var backoffFactorMax: UInt64 {
         switch self {
-        case .storeFailed, .cannotCatchUp, .catchingUp, .logFull, .corruptValue, .hasNoVote: true
-        case .slowDisk, .diskFull, .checkpointBehind, .badLinks, .slowLinks, .losesVote, .preferred: false
+        case .storeFailed, .cannotCatchUp, .catchingUp, .logFull, .corruptValue, .hasNoVote: 1
+        case .slowDisk, .checkpointBehind: 2
+        case .diskFull, .badLinks, .slowLinks, .losesVote, .preferred: 32
         }
     }
 }

@@ -62,11 +62,12 @@ final class RecordLog {
 
     // MARK: Space
 
-    /// False while records wait for free space. A bounded amount may wait for the identity file instead.
+    /// Whether records wait for free space, and not merely for the identity file.
+    var awaitsSpace: Bool { !queue.isTaken && (versions.recorder.pending == nil || versions.recorder.failure != nil) }
+
+    /// Whether more records may be queued. Only a bounded amount may wait for the identity file.
     var takesRecords: Bool {
-        queue.isTaken
-            || versions.recorder.pending != nil && versions.recorder.failure == nil
-                && queue.isShort(byteCountMax: options.undurableByteCountMax)
+        queue.isTaken || !awaitsSpace && queue.isShort(byteCountMax: options.undurableByteCountMax)
     }
 
     /// Whether accepted commands may use the log's reserved segment, because no other leader can take them over.

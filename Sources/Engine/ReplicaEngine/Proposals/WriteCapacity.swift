@@ -99,7 +99,7 @@ final class WriteCapacity {
         // Writes may have used up the space for sessions before the disk was known to be full.
         let usesReserve = leftByteCount == 0 && records.usesLogReserve
         let isFull =
-            !records.takesRecords || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
+            records.awaitsSpace || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
         return isFull || !log.canHold(backlogByteCount: needed + slots.pending.byteCount) ? .diskFull : .accepted
     }
 

@@ -109,6 +109,7 @@ final class Sessions {
             for gateway in gateways.all { gateway.sessionExpired(event) }
         }
         if event.kind == .attached { advanceLaterAttempt(after: event) }
+        if event.kind == .closed || event.kind == .expired { refuseLaterAttempt(after: event) }
         guard let gateway = gateways[event.attachment] else { return }
         var event = event
         if event.kind == .opened || event.kind == .attached || event.kind == .refused {
@@ -142,6 +143,17 @@ final class Sessions {
         intake.forgetAttaching(later)
         guard attach(later, to: id, password: password, timeoutMilliseconds: timeout) == .accepted else { return }
         gateway.sessionRenewed(event, awaitedBy: later, since: cluster.isClustered ? slotTickMin : Tick(rawValue: .max))
+    }
+
+    /// The client of that attempt may have its response already, and must not wait for another commit to learn of the end.
+    private func refuseLaterAttempt(after end: SessionEvent) {
+        guard let later = attaching[end.session] else { return }
+        detach(later)
+        intake.forgetAttaching(later)
+        var refusal = end
+        refusal.kind = .refused
+        refusal.attachment = later
+        gateways[later]?.sessionEvent(refusal)
     }
 
     /// Resubmits a request that was refused only because of a race. An attach is refused if another connection took the
