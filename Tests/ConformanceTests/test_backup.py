@@ -12,6 +12,7 @@ from support.clients import kazoo
 from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json
 from support.server import Aviary, wait_until
+from support.slow_disk import SlowDisks
 
 UNAVAILABLE = 69
 DAMAGED = 65
@@ -159,8 +160,10 @@ def test_a_restore_that_is_killed_is_made_good_by_another(server, tmp_path, plac
         with kazoo(old) as client:
             fill(client)
         backup = aviaryctl("snapshot", old.data).strip()
-    run = subprocess.Popen([Aviary.find().with_name("aviaryctl"), "restore", backup, server.data])
-    wait_until((server.data / place).exists, 30, f"{place} is there", pause=0)
+    # On a fast disk, the temporary file can come and go between two looks.
+    SlowDisks(tmp_path, [old]).set_sync_time(0.3)
+    run = subprocess.Popen([*old.confinement, Aviary.find().with_name("aviaryctl"), "restore", backup, server.data])
+    wait_until((server.data / place).exists, 30, f"{place} is there", pause=0.002)
     run.kill()
     run.wait(30)
     identity = server.data / "identity"
