@@ -96,7 +96,8 @@ struct LeaderCommand: AsyncParsableCommand {
             commandName: "move",
             abstract: "Transfer leadership from a server, for example before maintenance.",
             discussion: """
-                No write is lost, and clients stay connected. Run this on the leader; other servers refuse it.
+                No write is lost, and clients stay connected unless the election takes a third of their session \
+                timeout. Run this on the leader; other servers refuse it.
 
                 Example:
                   aviaryctl leader move /var/lib/aviary --to 3

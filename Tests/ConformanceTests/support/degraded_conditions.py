@@ -25,8 +25,11 @@ class Condition:
     impose: Callable[[Trial], None]
 
 
-#: By condition and measure, why Aviary may be worse. Example: `{"no_quorum": {"expiries": "lock safety"}}`.
-DEMANDED: dict[str, dict[Literal["pause", "disconnections", "expiries"], Literal["lock safety", "read freshness"]]] = {}
+#: By condition and measure, why Aviary may be worse.
+DEMANDED: dict[str, dict[Literal["pause", "disconnections", "expiries"], Literal["lock safety", "read freshness"]]] = {
+    # Each reconnection is a commit, which voids any expiry that the former leader has decided.
+    "kill_3s": {"pause": "lock safety"},
+}
 
 
 def slow_disks(count: int, sync_time: float, seconds: float, trial: Trial):

@@ -136,7 +136,9 @@ final class ExpiryWatch {
     private func isOverdue(after start: SimulatedTime, _ microseconds: UInt64) -> Bool {
         let due = max(start.adding(microseconds: microseconds), outage)
         let late = Self.lateMicrosecondsMax + drift(in: microseconds + Self.lateMicrosecondsMax)
-        return world.now > due.adding(microseconds: late + world.delay(ofCommits: 2))
+        // A change of voters first needs the slots before it, and then the promises of the new quorum.
+        let commitCount: UInt64 = world.options.isChanging ? 4 : 2
+        return world.now > due.adding(microseconds: late + world.delay(ofCommits: commitCount))
     }
 
     private func expectUnexpiredZnodes(in engine: ReplicaEngine) {

@@ -9,11 +9,12 @@ struct KeepAlive {
     private var replyCount: UInt8 = 0
 
     /// A request that takes more than a session timeout may be stuck on this server.
-    private static let replyCountMax: UInt8 = 2
+    private static let replyCountMax: UInt8 = 4
 
     /// Called several times a second. If it returns true, the caller must send one ping reply.
     ///
     /// Clients give up after two thirds of their timeout without hearing anything, so a reply is due after half of it.
+    /// Further replies follow sooner, because kazoo needs one between any two of its pings.
     mutating func isDue(isWaiting: Bool, sentCount count: UInt64, timeout: UInt64, now: Tick) -> Bool {
         if count != sentCount {
             sentCount = count
@@ -21,7 +22,8 @@ struct KeepAlive {
             replyCount = 0
         }
         if !isWaiting { waitingSince = now }
-        guard isWaiting, replyCount < Self.replyCountMax, now >= silentSince.adding(milliseconds: timeout / 2),
+        let interval = replyCount == 0 ? timeout / 2 : timeout / 5
+        guard isWaiting, replyCount < Self.replyCountMax, now >= silentSince.adding(milliseconds: interval),
             now >= waitingSince.adding(milliseconds: timeout / 6)
         else { return false }
         sentCount += 1

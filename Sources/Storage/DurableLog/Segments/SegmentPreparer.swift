@@ -274,7 +274,7 @@ final class SegmentPreparer: @unchecked Sendable {
                 try file.write(zeros.bytes(0..<count), at: UInt64(offset))
                 offset += count
                 // Even direct writes collect in the disk's cache, and the writer's next sync would have to flush them all.
-                let isWriterActive = written > 0 && !shared.locked { shared.isWriterStalled }
+                let isWriterActive = written > 0 && !shared.locked { shared.isWriterStalled || shared.isClosing }
                 if isSyncing, !isDirect || isWriterActive && offset < byteCount { try file.sync() }
             }
         }
