@@ -38,10 +38,10 @@ import Testing
     static let findings: [(mutant: Mutant, seed: UInt64)] = [
         (.answerBeforePersist, 2), (.ownVoteBeforePersist, 2), (.forgetPromise, 26), (.forgetAccepted, 6),
         (.resurrectOldValue, 15), (.faultyAsNo, 123), (.unknownAsNo, 860), (.promiseWithoutReport, 2),
-        (.promiseWithWrongBallots, 1602), (.countVoteTwice, 2), (.wipedKeepsIdentity, 8), (.learnAnyBallot, 22),
+        (.promiseWithWrongBallots, 275), (.countVoteTwice, 2), (.wipedKeepsIdentity, 8), (.learnAnyBallot, 22),
         (.localReadIndex, 89), (.reuseReadIndex, 1), (.acknowledgeGaps, 1),
         (.changeTooEarly, 2), (.forgetOlderMembers, 1073), (.learnerVotes, 1), (.removedGoesOn, 17),
-        (.quorumsApart, 42),
+        (.quorumsApart, 44),
         (.fastClock, 9), (.leaseByLastTick, 2), (.leaseWithoutFloor, 1), (.forgetHolders, 2), (.leaseFromOldTick, 5),
         (.forgetOlderLeases, 31),
     ]

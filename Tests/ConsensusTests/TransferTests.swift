@@ -45,6 +45,17 @@ import Testing
         }
     }
 
+    @Test("a new leader fetches from a replica that has promised, without waiting for the former leader's response")
+    func fetchAfterElection() {
+        var replica = makeFollower()
+        let fetch = Message.fetch(first: 1, last: 5)
+        #expect(replica.receive(heartbeat(chosenThrough: 5), from: 2).messages.contains(fetch))
+        replica.step(.campaign)
+        replica.persistAll()
+        let promise = Promise(ballot: replica.core.promised, chosenThrough: 5, entries: [], unknown: [])
+        #expect(replica.receive(.promise(promise), from: 3).send.contains(Envelope(to: ReplicaID(rawValue: 3), fetch)))
+    }
+
     @Test("a follower starts an election after its leader disconnects, even if more bytes arrive")
     func brokenConnection() {
         var follower = makeFollower()

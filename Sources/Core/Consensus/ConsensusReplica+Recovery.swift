@@ -48,6 +48,8 @@ extension ConsensusReplica {
         effects.role = roleState
         if peers.count > 1 { sendHeartbeats(into: &effects) }
         recover(into: &effects)
+        // A fetch from before the election may wait behind the backlog of a former leader with slow links.
+        catchUp.asked = nil
         let donor = leadership.replies.max { $0.promise.chosenThrough < $1.promise.chosenThrough }
         requestMissing(preferring: donor?.identity.replica ?? .none, into: &effects)
     }

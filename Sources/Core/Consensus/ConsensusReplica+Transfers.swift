@@ -61,11 +61,14 @@ extension ConsensusReplica {
 
     /// Whether this leader's `accept` for a slot may still wait on a busy link. A copy would arrive even later.
     func isInTransit(_ slot: Slot, to replica: ReplicaID) -> Bool {
-        guard role == .leader, let index = peerIndex(of: replica), let tick = peers[index].sendingTick else {
-            return false
-        }
+        guard role == .leader, isLinkBusy(to: replica), let index = peerIndex(of: replica) else { return false }
+        return peers[index].sent.contains { $0.slot == slot }
+    }
+
+    /// Whether the link to a peer is working off a backlog.
+    package func isLinkBusy(to replica: ReplicaID) -> Bool {
+        guard let index = peerIndex(of: replica), let tick = peers[index].sendingTick else { return false }
         return now < tick.adding(milliseconds: configuration.retransmitMilliseconds)
-            && peers[index].sent.contains { $0.slot == slot }
     }
 
     /// Whether a value is arriving from a peer. A slot that seems to be missing may be that value, because the

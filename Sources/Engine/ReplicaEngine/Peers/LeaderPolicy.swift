@@ -57,6 +57,8 @@ final class LeaderPolicy {
     private static let returnCountMax = 2
     private static let relockMillisecondsMax: UInt64 = 60_000
 
+    /// A link that is busy for longer may be serving a successor that has declined.
+    private static let queuedRequestMillisecondsMax: UInt64 = 5_000
     private static let pauseMillisecondsMin: UInt64 = 200
     /// The voters send a new progress report within this time.
     private static let pauseEffectsMilliseconds: UInt64 = 1_000
@@ -139,7 +141,7 @@ final class LeaderPolicy {
         // A transfer would wait for the proposals in flight, which these links delay.
         case .badLinks: return .offerLeadership
         case .slowLinks(let successor):
-            comparison.reset()
+            comparison.drainEnd = comparison.drainEnd ?? now.adding(milliseconds: Self.queuedRequestMillisecondsMax)
             return .transferLeadership(to: successor)
         case .diskFull(let successor): return .transferLeadership(to: successor)
         case .preferred(let id):
@@ -177,9 +179,12 @@ final class LeaderPolicy {
             neededCount: cluster.newestMembership.quorumCount - 1,
             milliseconds: isPreferred ? Self.preferredProbeMilliseconds : LinkComparison.probeMilliseconds,
             now: time.now)
-        if let successor = comparison.successor, !backoff.isDue(.slowLinks(successor), now: time.now) {
-            comparison.reset()
-        }
+        guard let successor = comparison.successor else { return }
+        // The request to take over can wait on the slow link. The successor would have to fetch all later proposals.
+        let keepsDraining =
+            comparison.drainEnd.map { time.now < $0 && consensus.state.isLinkBusy(to: successor) }
+            ?? backoff.isDue(.slowLinks(successor), now: time.now)
+        if !keepsDraining { comparison.reset() }
     }
 
     private func notePause(now: Tick) {

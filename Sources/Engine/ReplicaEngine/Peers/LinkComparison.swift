@@ -42,6 +42,8 @@ final class LinkComparison {
     /// After a failed probe, a voter ignores requests until then.
     private var restEnd = Tick(rawValue: 0)
     private(set) var successor: ReplicaID?
+    /// When the leader resumes at the latest; nil until it has asked the successor to take over.
+    var drainEnd: Tick?
 
     private static let waitMilliseconds: UInt64 = 100
     static let probeMilliseconds: UInt64 = 200
@@ -90,6 +92,7 @@ final class LinkComparison {
     /// Forgets the leader's measurements.
     func reset() {
         (watched, request, successor) = (nil, nil, nil)
+        drainEnd = nil
         if probe?.request == nil { probe = nil }
     }
 
