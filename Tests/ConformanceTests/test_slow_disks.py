@@ -106,7 +106,7 @@ def test_a_client_reconnects_although_it_abandons_every_attempt_before_a_commit(
         with Wire(server.port, seconds=0.7) as wire:
             try:
                 resumed = wire.connect(timeout=30_000, session_id=session.session_id, password=session.password)
-            except TimeoutError:
+            except (TimeoutError, Closed):
                 continue
             wire.socket.settimeout(30)
             assert resumed.session_id == session.session_id

@@ -46,6 +46,13 @@ extension ConsensusReplica {
         requestMissing(preferring: catchUp.askedPeer, into: &effects)
     }
 
+    /// Requests the missing values from `peer`, instead of waiting for those that the leader is sending.
+    package mutating func redirectFetch(to peer: ReplicaID, into effects: inout Effects) {
+        guard role == .follower else { return }
+        if catchUp.askedPeer == leader { catchUp.asked = nil }
+        requestMissing(preferring: peer, into: &effects)
+    }
+
     /// Whether the response to the fetch in flight may be arriving.
     var isFetchArriving: Bool {
         catchUp.asked != nil && catchUp.patience > 0 && isValueArriving(from: catchUp.askedPeer)

@@ -134,7 +134,11 @@ extension ReplicaEngine {
     package func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         guard stopReason == nil else { return }
         consensus.state.transferProgressed(direction, with: replica)
-        if direction == .incoming { receiver.dataArrived(from: replica) }
+        if direction == .incoming {
+            receiver.dataArrived(from: replica)
+        } else {
+            consensus.bulk.noteProgress(to: replica, now: time.now)
+        }
     }
 
     /// Starts an election; for tests.
@@ -158,6 +162,7 @@ extension ReplicaEngine {
 
     private func receive(_ message: Message, _ payload: RawSpan, from peer: ReplicaIdentity) {
         if let (slot, value) = message.carriedValue, value.kind != .noOp {
+            consensus.bulk.note(byteCount: payload.byteCount, now: time.now)
             // Drop the message if there is no capacity for its value, or if the payload does not match the value's
             // checksum or command count. That is safe, because the value will be sent again.
             guard records.hasRoom(forValueOf: payload.byteCount, in: slot), UInt64(crc32c(payload)) == value.checksum,

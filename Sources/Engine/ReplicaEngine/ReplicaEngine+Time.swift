@@ -54,12 +54,22 @@ extension ReplicaEngine {
 
     private func prepareElections(elapsed: UInt64) {
         leaderPolicy.restrictElections()
-        consensus.state.electionTimeoutMilliseconds = consensus.electionTimeout.milliseconds(now: time.now)
+        consensus.state.electionTimeoutMilliseconds = consensus.electionTimeout.milliseconds(
+            now: time.now, expectsStalls: consensus.bulk.isActive(at: time.now))
         // This process could not receive messages while it was paused, so do not count that time as silence of its
         // peers.
         if elapsed > Self.pauseMillisecondsMax {
             consensus.state.discountSilence(milliseconds: elapsed - Self.pauseMillisecondsMax)
         }
+    }
+
+    /// A follower that gets too small a share of the leader's link fetches from another one, before it is too stale to serve.
+    private func fetchAroundLeader() {
+        guard consensus.bulk.takeDetour(ageMilliseconds: unconfirmedMilliseconds ?? 0, now: time.now),
+            reports.lag(of: slots.chosen) > 1,
+            let donor = links.connected.first(where: { $0 != leader && reports.health(of: $0) == .current })
+        else { return }
+        step { $0.redirectFetch(to: donor, into: &$1) }
     }
 
     private func clusterTick() {
@@ -83,6 +93,7 @@ extension ReplicaEngine {
         case nil: break
         }
         intake.releaseCompleted()
+        fetchAroundLeader()
         forwarder.tick()
         receiver.tick()
         snapshotSender.tick()

@@ -97,6 +97,13 @@ final class ConsensusSender {
         var bytes = noBytes
         if let (slot, value) = message.carriedValue, value.kind != .noOp {
             if cluster.withholds(slot, from: receiver) { return }
+            let byteCount = Int(value.byteCount)
+            consensus.bulk.note(byteCount: byteCount, now: time.now)
+            if case .held = message, receiver == consensus.followedLeader,
+                !consensus.bulk.admitHeld(slot, byteCount: byteCount, for: consensus.followedBallot, now: time.now)
+            {
+                return
+            }
             guard let batch = slots.bytes(of: value, in: slot) else { return stopIfAwaited(message, slot) }
             bytes = batch.bytes
         }

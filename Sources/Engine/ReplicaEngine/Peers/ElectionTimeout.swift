@@ -36,8 +36,10 @@ struct ElectionTimeout {
     /// Whether heartbeats have repeatedly paused for longer than the configured timeout.
     var hasLongGaps: Bool { gaps.count { $0.milliseconds >= configured } >= 3 }
 
-    mutating func milliseconds(now: Tick) -> UInt64 {
+    /// - Parameter expectsStalls: selects the longest timeout, because even the first stall must not cause an election.
+    mutating func milliseconds(now: Tick, expectsStalls: Bool = false) -> UInt64 {
         gaps.removeAll { now >= $0.end.adding(milliseconds: Self.memoryMilliseconds) }
+        if expectsStalls { return Self.factorMax * configured }
         guard gaps.count >= 3 else { return configured }
         return min(2 * gaps.map(\.milliseconds).sorted(by: >)[2], Self.factorMax * configured)
     }

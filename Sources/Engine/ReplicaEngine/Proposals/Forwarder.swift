@@ -22,6 +22,8 @@ final class Forwarder {
 
     /// The sequence number of the marker in flight, and the last batch that was sent before it.
     private var marker: (sequence: UInt64, batchNumber: UInt64)?
+    /// The ballot of the last known leader.
+    private var ballot = Ballot.none
     private var markerCount: UInt64 = 0
     private var markerTick = Tick(rawValue: 0)
     private var markerMilliseconds = Forwarder.markerMillisecondsMin
@@ -45,15 +47,21 @@ final class Forwarder {
 
     private var leader: ReplicaID { consensus.followedLeader }
 
-    /// Resends all outstanding batches, after the leader or its ballot has changed.
+    /// Resends all outstanding batches to a new leader. A leader that was only silent for a while probably has them, so
+    /// large amounts wait for a marker.
     func leaderChanged() {
-        intake.outstanding.rewind()
         marker = nil
+        let isNew = leader != .none && exchange(&ballot, with: consensus.followedBallot) != consensus.followedBallot
+        if isNew || intake.outstanding.byteCount < BulkTraffic.byteCountMin { intake.outstanding.rewind() }
     }
 
     /// Resends all outstanding batches if the peer that has connected is the leader, because messages in flight on the
     /// previous connection are lost.
-    func peerConnected(_ replica: ReplicaID) { if replica == leader { leaderChanged() } }
+    func peerConnected(_ replica: ReplicaID) {
+        guard replica == ballot.replica else { return }
+        marker = nil
+        intake.outstanding.rewind()
+    }
 
     /// Sends the batches that the current leader has not been sent. A leader queues them for its own proposals.
     func sendUnsent() {
@@ -72,6 +80,7 @@ final class Forwarder {
     func send(_ batch: ProposalBatch) {
         invariant(leader != .none && leader != cluster.own, "a batch is forwarded to no other replica")
         let bytes = batch.bytes
+        consensus.bulk.note(byteCount: bytes.count, now: time.now)
         links.send(
             .forward(commandCount: UInt32(batch.commandCount)),
             payload: bytes.bytes.extracting(batch.commandRange), to: leader)

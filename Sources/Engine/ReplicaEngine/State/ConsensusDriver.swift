@@ -7,6 +7,7 @@ internal import CoreTypes
 final class ConsensusDriver {
     @safe @exclusivity(unchecked) var state: ConsensusReplica
     @safe @exclusivity(unchecked) private(set) var effects = Effects()
+    var bulk = BulkTraffic()
     var electionTimeout: ElectionTimeout
     /// When this replica last began to serve as the leader.
     private(set) var leadingSince = Tick(rawValue: 0)
