@@ -168,7 +168,9 @@ final class LeaderPolicy {
     }
 
     private func compareLinks() {
-        guard consensus.isProposing, isDraining || time.now >= pauseEffectsEnd else { return comparison.reset() }
+        // A probe can wait behind a copy of a large value, which the estimate of this leader's speed misses.
+        let canMeasure = time.now >= pauseEffectsEnd && !consensus.bulk.isActive(at: time.now)
+        guard consensus.isProposing, isDraining || canMeasure else { return comparison.reset() }
         let pipeline = LinkComparison.Pipeline(
             applied: slots.applied, lastProposed: slots.pending.lastSlot,
             appliedByteCount: slots.pending.appliedByteCount,
