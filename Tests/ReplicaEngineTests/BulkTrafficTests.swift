@@ -23,7 +23,7 @@ struct BulkTrafficTests {
 
     @Test("a follower whose values only trickle from the leader fetches them from another follower")
     func detour() throws {
-        let cluster = try TestCluster.serving()
+        let cluster = try TestCluster.changeable()
         let leader = try #require(cluster.leader)
         let follower = try #require(cluster.replicas.first { $0 !== leader })
         leader.create("/a", data: large)
