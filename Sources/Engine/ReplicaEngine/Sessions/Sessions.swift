@@ -33,6 +33,9 @@ final class Sessions {
     private var requests: [AttachmentID: Request] = [:]
     /// The newest of the requests to attach each session.
     private var attaching: [SessionID: AttachmentID] = [:]
+    /// The attachments whose clients were answered early. Their commands are never submitted again, because the client may
+    /// have moved on, and the requests that wait here would then run after its later ones.
+    private var answered: Set<AttachmentID> = []
     /// Cluster only: no leader has applied the current slot before this time.
     @safe @exclusivity(unchecked) var slotTickMin = Tick(rawValue: 0)
 
@@ -51,6 +54,7 @@ final class Sessions {
         nextNumber = max(nextNumber, highest.rawValue + 1)
         requests = [:]
         attaching = [:]
+        answered = []
         hosts.invalidate()
     }
 
@@ -97,6 +101,7 @@ final class Sessions {
     /// Forgets an attachment's request.
     func detach(_ attachment: AttachmentID) {
         guard case .attach(let session, _, _, _)? = requests.removeValue(forKey: attachment) else { return }
+        answered.remove(attachment)
         if attaching[session] == attachment { attaching[session] = nil }
     }
 
@@ -117,9 +122,10 @@ final class Sessions {
             // the current request.
             guard let request = requests[event.attachment], event.kind != .refused || request.isRefused(by: event)
             else { return }
+            let mayRetry = !answered.contains(event.attachment)
             detach(event.attachment)
             _ = intake.outstanding.complete(event.attachment, 0)
-            if event.kind == .refused, let result = retry(request, event.attachment) {
+            if event.kind == .refused, mayRetry, let result = retry(request, event.attachment) {
                 if result == .accepted { return }
                 // The retry could not be submitted. Report the session as moved, because `refused` would tell the
                 // client that its session has expired.
@@ -137,11 +143,12 @@ final class Sessions {
             seen != event.attachment.rawValue, let session = shared.withLock({ $0.session(id) }),
             session.attachment == event.attachment, session.password == password,
             session.timeoutMilliseconds == timeout,
-            intake.refusal(ofByteCount: 0) == .accepted
+            !answered.contains(later), intake.refusal(ofByteCount: 0) == .accepted
         else { return }
         // The command in flight will be refused, because it names an older attachment.
         intake.forgetAttaching(later)
         guard attach(later, to: id, password: password, timeoutMilliseconds: timeout) == .accepted else { return }
+        answered.insert(later)
         gateway.sessionRenewed(event, awaitedBy: later, since: cluster.isClustered ? slotTickMin : Tick(rawValue: .max))
     }
 
