@@ -64,7 +64,8 @@ struct Peer: Hashable, Sendable {
     /// Backs off the retransmissions of much data, because a slow disk delays acknowledgements just as a loss does. The
     /// delay doubles up to 16 timeouts, but never exceeds a millisecond per kilobyte.
     mutating func admitResend(after timeout: UInt64, now: Tick) -> Bool {
-        let (longest, cost) = (16 * timeout, UInt64(sentByteCount / 1_000))
+        let longest = 16 * timeout
+        let cost = UInt64(sentByteCount / 1_000)
         guard cost > timeout else { return true }
         if now >= resendTick.adding(milliseconds: 4 * longest) { resendMilliseconds = 0 }
         guard now >= progressTick.adding(milliseconds: min(resendMilliseconds, cost)) else { return false }
