@@ -14,6 +14,8 @@ struct RebuildCommand: ParsableCommand {
             snapshot and the log are verified first, and without a gap they hold everything that the store held. \
             The old file is kept next to the new one. If both do not fit, nothing changes.
 
+            If a replayed write gets another result than the journal recorded, it is listed, and the exit status is 1.
+
             In a cluster, if the snapshot and the log are not sufficient, the store is left empty. The next start \
             fills it from the other replicas.
 
@@ -25,11 +27,13 @@ struct RebuildCommand: ParsableCommand {
 
     func run() throws {
         printError("reading the snapshots and the transaction log")
+        let report: RepairReport
         do throws(EngineError) {
             let rebuild = try OfflineRebuild(place.directory, logDirectory: place.logDirectory)
             printError("applying the transaction log, and compacting the store")
             let result = try rebuild.finish()
-            print(rebuild.notice)
+            report = rebuild.report
+            for line in report.lines { print(line) }
             switch result {
             case .success(let byteCount): print("the new store takes \(size(byteCount))")
             case .failure(let error): printError("the store was not compacted: \(error)")
@@ -38,5 +42,6 @@ struct RebuildCommand: ParsableCommand {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
+        if report.hasChangedResults { throw ExitCode.failure }
     }
 }

@@ -16,6 +16,8 @@ struct RepairCommand: ParsableCommand {
             truncates a torn log tail as a start would. If the store already holds the writes of all corrupt \
             records, only their history is given up. These steps lose no acknowledged write and end no session.
 
+            If a replayed write gets another result than the journal recorded, it is listed, and the exit status is 1.
+
             If a standalone server has lost log records that it needs, only --lossy continues. It lists the lost \
             records first, and then recreates the directory as a restore does. In a cluster, the peers have the \
             missing records: the next start fetches them, or --from copies them from the peers' directories while \
@@ -59,12 +61,13 @@ struct RepairCommand: ParsableCommand {
                 place.directory, logDirectory: place.logDirectory, others: others, isLossy: lossy
             ) { printError($0) }
             let plan = try repair.plan()
-            var done: [String] = []
+            var done: [RepairReport] = []
             let isWanted = !isDryRun && !plan.steps.isEmpty && agrees(plan)
             if isWanted { for step in plan.steps { done.append(try repair.run(step)) } }
-            report(plan, done, isWanted: isWanted)
+            report(plan, done.flatMap(\.lines), isWanted: isWanted)
             if !plan.obstacles.isEmpty { throw ExitCode.lossy }
             if !plan.steps.isEmpty, !isWanted { throw ExitCode.damaged }
+            if done.contains(where: \.hasChangedResults) { throw ExitCode.failure }
         }
     }
 

@@ -57,7 +57,8 @@ package final class StoppedTree {
     private var lossAtPointInTime: (slots: [Slot], isEndDoubtful: Bool)?
     /// The last zxid and its time, for messages.
     var position: String { "zxid 0x\(String(tree.lastZxid.rawValue, radix: 16)), \(tree.lastTime.utcText)" }
-    private let proposal = ByteBuilder(capacity: 64 * 1_024)
+    /// The value of the last slot that was read.
+    let proposal = ByteBuilder(capacity: 64 * 1_024)
 
     /// Opens the directory's own store read-only.
     convenience init(_ directory: StoppedDirectory) throws(EngineError) {

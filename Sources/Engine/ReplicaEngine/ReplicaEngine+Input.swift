@@ -60,6 +60,9 @@ extension ReplicaEngine {
         sessions.attach(attachment, to: session, password: password, timeoutMilliseconds: timeoutMilliseconds)
     }
 
+    /// Whether a session must not be served, because a replica may have answered it from a wrong tree.
+    package func isRevoked(_ session: SessionID) -> Bool { revocations.bars(session) }
+
     /// Submits a session's command. The gateway receives the result after the command is applied.
     ///
     /// - Parameters:

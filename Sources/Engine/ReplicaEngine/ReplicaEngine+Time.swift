@@ -84,6 +84,7 @@ extension ReplicaEngine {
         reports.tick()
         profiles.tick()
         digests.tick()
+        revocations.tick(trustsTree: !isInstalling && !digests.isDisputed)
         peerMemory.tick()
         admission.tick()
         switch leaderPolicy.review() {

@@ -73,6 +73,7 @@ package final class ReplicaEngine {
     let snapshotSender: SnapshotSender
     let deferred: DeferredWork
     let jobs: BackgroundJobs
+    let suspects: SuspectSessions
     let digests: DigestExchange
     let reports: ProgressReports
     let capacity: WriteCapacity
@@ -83,6 +84,7 @@ package final class ReplicaEngine {
     let forwarder: Forwarder
     let activity: ActivityReports
     let expiry: SessionExpiry
+    let revocations: Revocations
     let sessions: Sessions
     let handover: DeadlineHandover
     let clock: ClusterClock
@@ -108,7 +110,6 @@ package final class ReplicaEngine {
         slots = Slots(log, applied: parts.appliedSlot, chosen: parts.chosenSlot, appliedZxid: parts.appliedZxid)
         cluster = ClusterView(parts.identity, options, consensus, links, slots)
         gateways = Gateways(options.replica, runNumber: parts.runNumber)
-
         let recorder = VersionRecorder(time, faults, directory, cluster, on: maintenance.files)
         versions = CommandVersions(options, time, diagnostics, recorder, links, consensus, slots, cluster, tree: shared)
         profiles = ServerProfiles(time, links, cluster, versions)
@@ -124,9 +125,11 @@ package final class ReplicaEngine {
         jobs = BackgroundJobs(
             time, diagnostics, faults, slots, cluster, versions, records, scheduler, scrubber, receiver, snapshotSender,
             deferred, parts: parts)
-        let history = HistoryExchange(diagnostics, faults, directory, links, slots, cluster)
+        suspects = SuspectSessions(diagnostics, directory, shared, links, slots, cluster, deferred)
+        let history = HistoryExchange(diagnostics, faults, directory, links, slots, cluster, suspects)
         digests = DigestExchange(
-            time, diagnostics, faults, directory, shared, links, consensus, slots, cluster, receiver, deferred, history)
+            time, diagnostics, faults, directory, shared, links, consensus, slots, cluster, receiver, deferred, history,
+            suspects)
         reports = ProgressReports(time, log, links, consensus, slots, cluster, records, receiver)
         capacity = WriteCapacity(
             diagnostics, faults, log, slots, cluster, records, scheduler, jobs, PeerSpace(time, links, cluster, reports)
@@ -138,8 +141,10 @@ package final class ReplicaEngine {
         forwarder = Forwarder(time, diagnostics, links, consensus, slots, cluster, intake, sender)
         activity = ActivityReports(time, links, consensus, cluster, runNumber: parts.runNumber)
         expiry = SessionExpiry(options, time, shared, links, consensus, cluster, intake, activity)
+        revocations = Revocations(time, shared, consensus, cluster, suspects, intake, forwarder)
         sessions = Sessions(
-            diagnostics, shared, cluster, gateways, intake, hosts, expiry, nextNumber: parts.nextSessionNumber,
+            diagnostics, shared, cluster, gateways, intake, hosts, expiry, revocations,
+            nextNumber: parts.nextSessionNumber,
             derivesPasswords: options.derivesSessionPasswords)
         handover = DeadlineHandover(time, shared, links, consensus, cluster, expiry)
         clock = ClusterClock(

@@ -334,9 +334,19 @@ package struct DirectoryRepair {
     // MARK: Executing
 
     /// Executes one step. Each step is idempotent, and durable when the call returns.
-    ///
+    package func run(_ step: Step) throws(EngineError) -> RepairReport {
+        var notice = try perform(step)
+        guard case .rebuildStore = step else { return RepairReport(lines: [notice]) }
+        let directory = try open()
+        let replay = RebuildReplay()
+        do throws(EngineError) { _ = try replay.run(in: directory, stopsWithJournal: true) } catch {
+            notice += "; the next start applies the rest of the log: \(error)"
+        }
+        return replay.report(amending: notice)
+    }
+
     /// - Returns: a description of what was done.
-    package func run(_ step: Step) throws(EngineError) -> String {
+    private func perform(_ step: Step) throws(EngineError) -> String {
         switch step {
         case .restoreIdentity:
             _ = try open().directory.repairIdentity()

@@ -1,5 +1,4 @@
 internal import CoreTypes
-internal import DurableLog
 internal import PosixIO
 package import ReplicaEngine
 internal import SystemPackage
@@ -12,8 +11,11 @@ package struct OfflineRebuild {
     private let logDirectory: String?
     /// The files in the store's directory before the rebuild. The small ones record that the store is corrupt or disputed.
     private let files: [(name: String, bytes: [UInt8]?)]
-    /// A report for the operator.
-    package let notice: String
+    private let notice: String
+    private let replay = RebuildReplay()
+
+    /// Complete after `finish`.
+    package var report: RepairReport { replay.report(amending: notice) }
 
     /// Replaces the store with one that is as old as its snapshot.
     package init(_ path: String, logDirectory: String?) throws(EngineError) {
@@ -37,7 +39,7 @@ package struct OfflineRebuild {
     package func finish() throws(EngineError) -> Result<Int, EngineError> {
         let directory = try StoppedDirectory(path, logDirectory: logDirectory)
         let store: ZnodeStore
-        do throws(EngineError) { store = try Self.applyLog(in: directory) } catch {
+        do throws(EngineError) { store = try replay.run(in: directory) } catch {
             guard error.kind == .diskFull, try undo(in: directory.directory.storePath) else {
                 return .failure(error)
             }
@@ -50,20 +52,6 @@ package struct OfflineRebuild {
             if error.provesCorruption { throw EngineError(store: error) }
             return .failure(EngineError(store: error))
         }
-    }
-
-    private static func applyLog(in directory: StoppedDirectory) throws(EngineError) -> ZnodeStore {
-        let store = try directory.openStoreForCheckpoints()
-        let tree = try StoppedTree(directory, store, isScratch: true)
-        guard let log = tree.log?.recovered, !log.mayMissRecords else { return store }
-        // A cluster member's store may hold only slots that consensus knows to be chosen.
-        let last = directory.state.policy == .alone ? log.highestSlot : log.chosenThrough
-        tree.output.keepsEvents = false
-        while tree.tree.appliedSlot < last, try tree.applyNext() != nil {
-            try tree.writeCheckpointIfLarge(after: tree.output.results.count)
-        }
-        try tree.writeCheckpoint()
-        return store
     }
 
     /// The old file returns only after the records about it. A crash before that leaves no store, which a start rebuilds.

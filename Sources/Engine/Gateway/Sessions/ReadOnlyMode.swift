@@ -61,6 +61,7 @@ final class ReadOnlyMode {
 
     /// Why a session cannot be served in this mode; nil if it can.
     func refusal(of session: SessionID) -> String? {
+        if engine.isRevoked(session) { return "the session was revoked" }
         guard engine.read({ $0.ephemeralCount(of: session) }) > 0 else { return nil }
         return "a session with ephemeral znodes cannot continue in read-only mode"
     }

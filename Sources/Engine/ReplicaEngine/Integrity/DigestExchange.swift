@@ -21,6 +21,7 @@ final class DigestExchange {
     private let cluster: ClusterView
     private let receiver: SnapshotReceiver
     private let deferred: DeferredWork
+    private let suspects: SuspectSessions
     let history: HistoryExchange
 
     private var comparison = DigestComparison()
@@ -34,11 +35,12 @@ final class DigestExchange {
     init(
         _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
         _ shared: SharedTree, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView,
-        _ receiver: SnapshotReceiver, _ deferred: DeferredWork, _ history: HistoryExchange
+        _ receiver: SnapshotReceiver, _ deferred: DeferredWork, _ history: HistoryExchange, _ suspects: SuspectSessions
     ) {
         (self.time, self.diagnostics, self.faults, self.directory) = (time, diagnostics, faults, directory)
         (self.shared, self.links, self.consensus, self.slots, self.cluster) = (shared, links, consensus, slots, cluster)
         (self.receiver, self.deferred, self.history) = (receiver, deferred, history)
+        self.suspects = suspects
         isDisputeRecorded = cluster.isClustered && DigestMismatch.undecided.isRecorded(in: directory)
         comparison.isDisputed = isDisputeRecorded
     }
@@ -50,6 +52,7 @@ final class DigestExchange {
     func reset() {
         (comparison, isDisputeRecorded) = (DigestComparison(), false)
         history.reset()
+        suspects.reset()
     }
 
     /// Called after `slot` was applied. Broadcasts this replica's digest if the slot is a multiple of
@@ -93,11 +96,13 @@ final class DigestExchange {
                 "the tree at slot \(slot.rawValue) differs from another voter's", in: directory, diagnostics)
         case .agreed:
             diagnostics.counters.agreedDigests += 1
+            suspects.treeConfirmed(at: slot)
             guard exchange(&isDisputeRecorded, with: false) else { return }
             // If the marker survives, the next start only waits for one more comparison.
             try? DigestMismatch.undecided.forget(in: directory)
         case .differs:
             let reason = "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas"
+            suspects.outvoted(byHistory: false)
             DigestMismatch.outvoted.record(reason, in: directory, diagnostics)
             faults.storeFailed(reason)
         case .noQuorumAgrees:

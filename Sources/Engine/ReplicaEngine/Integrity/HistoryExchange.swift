@@ -14,6 +14,7 @@ final class HistoryExchange {
     private let links: PeerLinks
     private let slots: Slots
     private let cluster: ClusterView
+    private let suspects: SuspectSessions
 
     /// Nil if this process has not applied every slot of the current period.
     @safe @exclusivity(unchecked) private var hash: UInt64?
@@ -23,10 +24,11 @@ final class HistoryExchange {
 
     init(
         _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory, _ links: PeerLinks, _ slots: Slots,
-        _ cluster: ClusterView
+        _ cluster: ClusterView, _ suspects: SuspectSessions
     ) {
         (self.diagnostics, self.faults, self.directory, self.links) = (diagnostics, faults, directory, links)
         (self.slots, self.cluster) = (slots, cluster)
+        self.suspects = suspects
     }
 
     /// Called after a snapshot has replaced the tree.
@@ -64,6 +66,7 @@ final class HistoryExchange {
         if verdict == .differs {
             let range = "slots \(first.rawValue) to \(slot.rawValue)"
             let reason = "history mismatch: a value in \(range) differs from that of the other replicas"
+            suspects.outvoted(byHistory: true)
             DigestMismatch.outvoted.record(reason, in: directory, diagnostics)
             return faults.storeFailed(reason)
         }

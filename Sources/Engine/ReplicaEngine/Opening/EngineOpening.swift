@@ -104,16 +104,16 @@ struct EngineOpening {
             if known != nil, closedStore?.exists(in: directory) == false {
                 throw EngineError(.damagedStore, "the store's file was missing from \(directory.storePath)")
             }
-            return try open(directory, known, notices: notices, endsInstallation: closedStore != nil)
+            return try open(directory, known, notices: notices, rebuildNotice: nil)
         } catch {
             guard error.kind == .damagedStore, let known, let closedStore else { throw error }
             let notice = try StoreRebuild(directory, known, store: closedStore).run(error)
-            return try open(directory, known, notices: notices + [notice], endsInstallation: false)
+            return try open(directory, known, notices: notices, rebuildNotice: notice)
         }
     }
 
     private func open(
-        _ directory: DataDirectory, _ known: DirectoryIdentity?, notices: [String], endsInstallation: Bool
+        _ directory: DataDirectory, _ known: DirectoryIdentity?, notices: [String], rebuildNotice: String?
     ) throws(EngineError) -> ReplicaEngine {
         let store = try openStore(directory)
         let tree: ZnodeTree
@@ -124,7 +124,7 @@ struct EngineOpening {
             throw EngineError(.damagedStore, "the store cannot be read: \(error)")
         }
         do throws(EngineError) {
-            return try open(directory, known, store, tree, notices, endsInstallation)
+            return try open(directory, known, store, tree, notices, rebuildNotice)
         } catch {
             store.close()
             throw error
@@ -133,8 +133,9 @@ struct EngineOpening {
 
     private func open(
         _ directory: DataDirectory, _ known: DirectoryIdentity?, _ store: any EngineStore, _ tree: consuming ZnodeTree,
-        _ notices: [String], _ endsInstallation: Bool
+        _ notices: [String], _ rebuildNotice: String?
     ) throws(EngineError) -> ReplicaEngine {
+        let endsInstallation = closedStore != nil && rebuildNotice == nil
         var report = ReplayReport()
         (report.notices, report.storeWarning) = (notices, store.warning)
         if let notice = store.conversionNotice { report.notices.append(notice) }
@@ -171,11 +172,12 @@ struct EngineOpening {
             // A member's log may hold unchosen values, even if the member is now the sole voter.
             let isShared = options.cluster != nil && !(known ?? identity).isStandalone
             let checkpoint = JournalPosition(slot: tree.appliedSlot, zxid: tree.lastZxid)
-            let journal = options.journal.map {
-                Journal(JournalFolder(directory, identity.incarnation), at: checkpoint, $0, wallClock: wallClock)
-            }
-            try LogReplay(path: path, options: options, store: store, observer: observer).run(
+            let folder = JournalFolder(directory, identity.incarnation)
+            let comparison = rebuildNotice == nil ? nil : JournalComparison(folder, after: checkpoint.slot)
+            let journal = options.journal.map { Journal(folder, at: checkpoint, $0, wallClock: wallClock) }
+            try LogReplay(path: path, options: options, store: store, observer: observer, comparison: comparison).run(
                 recovered, log, journal, into: &tree, isShared: isShared, &report)
+            if let rebuildNotice, let comparison { report.notices += comparison.report(amending: rebuildNotice) }
             let life = try directory.takeRunNumber(
                 atLeast: max(recovered.promised.round + 1, identity.firstRunNumber))
             return try makeEngine(directory, identity, store, tree, log, recovered, report, life, journal)
@@ -365,6 +367,7 @@ extension ReplicaEngine {
     fileprivate func follow() {
         membership.readList()
         peerMemory.load()
+        suspects.load()
         step { $0.start(at: time.now, into: &$1) }
         if DigestMismatch.outvoted.isRecorded(in: directory) {
             storeFailed(

@@ -10,6 +10,8 @@ struct LogReplay {
     let options: EngineOptions
     let store: any EngineStore
     let observer: (any ApplyObserver)?
+    /// Nil unless the store was just rebuilt.
+    let comparison: JournalComparison?
 
     /// Applies the slots after the checkpoint, in order. A standalone server applies every accepted slot. A cluster
     /// member applies only the slots that its log records as chosen.
@@ -120,6 +122,7 @@ struct LogReplay {
         } catch {
             throw EngineError(.damagedStore, "reading the store failed during log replay: \(error)")
         }
+        comparison?.compare(slot, proposal: bytes.bytes, output)
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: tree.lastZxid, output: output)
     }
 }

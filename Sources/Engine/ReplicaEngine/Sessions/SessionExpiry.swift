@@ -173,7 +173,11 @@ extension ReplicaEngine {
         case .confirmation(let number, let count):
             var refused: Set<SessionID> = []
             for index in 0..<Int(count) { refused.insert(SessionID(rawValue: entries.integer(at: 8 * index))) }
-            activity.confirm(number, refused: refused)
+            if number != SuspectSessions.reportNumber {
+                activity.confirm(number, refused: refused)
+            } else if !cluster.isCutOff(sender.replica) {
+                revocations.add(refused)
+            }
         case .succession(let ballot, let previous): handover.note(sender, promised: ballot, after: previous)
         case .deadlines(let ballot, let former, count: _): handover.receive(entries, of: former, for: ballot)
         }

@@ -27,6 +27,7 @@ final class Sessions {
     private let intake: CommandIntake
     private let hosts: SessionHosts
     private let expiry: SessionExpiry
+    private let revocations: Revocations
     private let derivesPasswords: Bool
 
     private var nextNumber: UInt64
@@ -41,11 +42,13 @@ final class Sessions {
 
     init(
         _ diagnostics: Diagnostics, _ shared: SharedTree, _ cluster: ClusterView, _ gateways: Gateways,
-        _ intake: CommandIntake, _ hosts: SessionHosts, _ expiry: SessionExpiry, nextNumber: UInt64,
+        _ intake: CommandIntake, _ hosts: SessionHosts, _ expiry: SessionExpiry, _ revocations: Revocations,
+        nextNumber: UInt64,
         derivesPasswords: Bool
     ) {
         (self.diagnostics, self.shared, self.cluster, self.gateways) = (diagnostics, shared, cluster, gateways)
         (self.intake, self.hosts, self.expiry) = (intake, hosts, expiry)
+        self.revocations = revocations
         (self.nextNumber, self.derivesPasswords) = (nextNumber, derivesPasswords)
     }
 
@@ -83,11 +86,12 @@ final class Sessions {
     /// A resend can cause the command to be applied more than once. It therefore carries the session's current
     /// attachment, and has no effect if that has changed. If this replica does not know the session yet, the command
     /// carries an impossible attachment ID. It is then refused, and retried if the session exists by then.
+    /// The command for a revoked session carries that ID too, and its refusal is final.
     func attach(
         _ attachment: AttachmentID, to session: SessionID, password: SessionPassword,
         timeoutMilliseconds timeout: UInt32
     ) -> SubmitResult {
-        let seen = shared.withLock { $0.session(session) }?.attachment.rawValue ?? 1
+        let seen = revocations.bars(session) ? 1 : shared.withLock { $0.session(session) }?.attachment.rawValue ?? 1
         let body = AttachSessionBody(replica: cluster.own, timeoutMilliseconds: timeout, password: password)
         let result = intake.submitInternal(.attachSession, session: session, attachment: attachment, sequence: seen) {
             body.append(to: $0)
@@ -109,6 +113,7 @@ final class Sessions {
     func follow(_ event: SessionEvent) {
         hosts.invalidate()
         expiry.follow(event)
+        revocations.follow(event)
         if event.kind == .expired {
             diagnostics.counters.expiredSessions += 1
             for gateway in gateways.all { gateway.sessionExpired(event) }
@@ -143,7 +148,7 @@ final class Sessions {
             seen != event.attachment.rawValue, let session = shared.withLock({ $0.session(id) }),
             session.attachment == event.attachment, session.password == password,
             session.timeoutMilliseconds == timeout,
-            !answered.contains(later), intake.refusal(ofByteCount: 0) == .accepted
+            !answered.contains(later), !revocations.bars(id), intake.refusal(ofByteCount: 0) == .accepted
         else { return }
         // The command in flight will be refused, because it names an older attachment.
         intake.forgetAttaching(later)
@@ -171,7 +176,9 @@ final class Sessions {
     private func retry(_ request: Request, _ attachment: AttachmentID) -> SubmitResult? {
         switch request {
         case .attach(let session, let password, let timeout, seen: _):
-            guard shared.withLock({ $0.session(session) })?.password == password else { return nil }
+            guard shared.withLock({ $0.session(session) })?.password == password, !revocations.bars(session) else {
+                return nil
+            }
             return attach(attachment, to: session, password: password, timeoutMilliseconds: timeout)
         case .open(let session, let timeout, let password, let isHidden):
             let highest = shared.withLock { $0.highestSessions[cluster.own.rawValue] }

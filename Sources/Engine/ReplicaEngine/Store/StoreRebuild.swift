@@ -156,11 +156,16 @@ package struct StoreRebuild {
         }
     }
 
+    private static let assurance = ", and nothing is missing"
+
+    /// A report of `run`, for a rebuild whose replay has not confirmed the journal's results.
+    package static func withoutAssurance(_ notice: String) -> String { notice.replacing(assurance, with: "") }
+
     private func notice(_ source: String, _ log: RecoveredLog, _ aside: FilePath?) -> String {
         if hasOtherVoters { return "the store was rebuilt from \(source)\(kept(aside))" }
         let isDoubtful = log.mayHaveLostLastGroup || log.report.wasUnsafeNoSync
-        let verdict = isDoubtful ? "the log's last writes cannot be verified" : "nothing is missing"
-        return "the store was rebuilt from \(source), and \(verdict)\(kept(aside))"
+        let verdict = isDoubtful ? ", and the log's last writes cannot be verified" : Self.assurance
+        return "the store was rebuilt from \(source)\(verdict)\(kept(aside))"
     }
 
     /// Returns the log if it belongs to this directory and holds every slot after `slot` intact, at least through
