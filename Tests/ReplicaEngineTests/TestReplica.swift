@@ -351,3 +351,8 @@ final class TestReplica: ClientGateway, PeerOutbox {
     func batchEnded() {}
     func engineStopped(_ reason: String) { stopReason = reason }
 }
+
+extension TestReplica: CustomReflectable {
+    /// A failed expectation would otherwise describe the whole engine and disk, which takes minutes.
+    var customMirror: Mirror { Mirror(self, children: ["identity": identity]) }
+}
