@@ -71,8 +71,9 @@ let storage: [Target] = [
         path: "Sources/Storage/DurableLog", swiftSettings: strict),
     .systemLibrary(
         name: "CLMDB", path: "Sources/Storage/CLMDB", providers: [.apt(["liblmdb-dev"])]),
+    .target(name: "CLMDBPages", dependencies: ["CIntrinsics"], path: "Sources/Storage/CLMDBPages"),
     .target(
-        name: "LMDB", dependencies: ["CLMDB", "CoreTypes", system], path: "Sources/Storage/LMDB",
+        name: "LMDB", dependencies: ["CLMDB", "CLMDBPages", "CoreTypes", system], path: "Sources/Storage/LMDB",
         swiftSettings: strict),
     .systemLibrary(
         name: "CLZ4", path: "Sources/Storage/CLZ4", providers: [.apt(["liblz4-dev"])]),
@@ -246,7 +247,7 @@ func tests(_ module: String, _ more: Target.Dependency..., data: String? = nil) 
 
 let verification: [Target] = [
     .target(
-        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "LMDB", "TestDoubles", system],
+        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "TestDoubles", system],
         path: "Tests/TestSupport",
         swiftSettings: standard),
     tests("CoreTypes"),
@@ -262,10 +263,6 @@ let verification: [Target] = [
     .executableTarget(
         name: "store-workload", dependencies: ["CoreTypes", "ZnodeTree", "ZnodeStore", "ZooKeeperWire", system],
         path: "Tests/StoreWorkload", swiftSettings: standard),
-    // Runs a seeded LMDB workload, and checks every resulting state with the store's audit.
-    .executableTarget(
-        name: "lmdb-workload", dependencies: ["CoreTypes", "LMDB", "PosixIO", "ZnodeStore", "TestSupport", system],
-        path: "Tests/LMDBWorkload", swiftSettings: standard),
     // Feeds a large number of inputs to the decoders of requests and configuration files.
     .executableTarget(
         name: "decoder-inputs", dependencies: ["CoreTypes", "ConfigurationParser", "ZooKeeperServer", "ZooKeeperWire"],
@@ -278,7 +275,7 @@ let verification: [Target] = [
         name: "sample-programs", dependencies: ["Aviary", "AviaryClient"], path: "Tests/SamplePrograms",
         swiftSettings: [.swiftLanguageMode(.v6)] + warnings),
     tests(
-        "ZnodeStore", "store-workload", "lmdb-workload", "LMDB", "SnapshotFile", "PosixIO", "ZnodeTree",
+        "ZnodeStore", "store-workload", "LMDB", "SnapshotFile", "PosixIO", "ZnodeTree",
         "ZooKeeperWire", "CoreTypes", "ReplicaEngine", "Simulation", system, data: "Golden"),
     tests("SnapshotFile", "PosixIO", "CoreTypes", system, data: "Golden"),
     tests(

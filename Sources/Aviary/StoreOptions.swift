@@ -11,8 +11,7 @@ public struct StoreOptions: Sendable {
     public var logDirectory: String?
     /// The maximum size of a znode's data, in bytes. Larger writes are rejected. The upper limit is 16 MiB minus 4 KiB.
     public var dataByteCountMax = 1_048_576
-    /// The maximum size of the store file, in bytes. This reserves address space but uses no memory. The value is
-    /// reduced until the reservation succeeds.
+    /// The maximum size of the store after a compaction, in bytes.
     public var storeByteCountMax = 1 << 40
     /// The size of the in-memory changes, in bytes, that triggers a background checkpoint. The members of a cluster
     /// lower it by up to 24%, so that their checkpoints rarely coincide.

@@ -32,15 +32,15 @@ public struct StoreStatus: Sendable {
     public var deltaByteCount: Int
     /// The number of checkpoints since the store was opened.
     public var checkpointCount: UInt64
-    /// The size of the store file, in bytes.
+    /// The size of the store's files, in bytes.
     public var storeByteCount: Int
-    /// Whether the store has runs that are not merged yet. Releases 0.1 and 0.2 cannot open such a store.
+    /// Whether the store has runs that are not merged yet. They do not prevent a rollback.
     public var hasRuns: Bool
     /// The number of slots replayed when the store was opened.
     public var replayedSlotCount: Int
     /// How long opening took, in nanoseconds.
     public var openNanoseconds: UInt64
-    /// Notices from recovery at start-up, for example that the store file was rebuilt or that recent writes could not
+    /// Notices from recovery at start-up, for example that the store was rebuilt or that recent writes could not
     /// be verified.
     public var notices: [String]
     /// The store's current problems, most important first. Empty if the store is healthy.

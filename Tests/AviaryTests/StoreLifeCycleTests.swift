@@ -128,7 +128,7 @@ struct StoreLifeCycleTests {
             #expect(try await store.status().notices == [])
             for number in 0..<100 { try await store.create("/\(number)") }
             try await store.close()
-            try RealFileSystem().remove(FilePath("\(directory)/store/znodes.mdb"))
+            try RealFileSystem().removeAll(FilePath("\(directory)/store/znodes"))
             let again = try await MetadataStore.open(directory)
             #expect(try again.get("/").stat.childCount == 101)
             let notices = try await again.status().notices

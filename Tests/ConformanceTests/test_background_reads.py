@@ -15,6 +15,7 @@ from support.cluster import Cluster
 from support.control import aviaryctl
 from support.jute import Writer
 from support.server import wait_until
+from support.store import store_size, tables
 from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
 
 # The store must exceed 64 MiB, or the server reads all of it at startup.
@@ -52,14 +53,46 @@ def fill(server):
 
 def evict(server):
     """Needs a temporary directory on a disk: tmpfs evicts nothing."""
-    with open(server.data / "store/znodes.mdb") as store:
-        os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    for path in tables(server.data):
+        with open(path) as table:
+            os.posix_fadvise(table.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def start_cold(server):
+    """The server is told that its store does not fit in memory, so that it does not warm it."""
+    evict(server)
+    (server.folder / "meminfo").write_text("MemTotal: 131072 kB\n")
+    unshare = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
+    server.start(wrapper=[*unshare, "sh", "-c", 'mount --bind meminfo /proc/meminfo && exec "$@"', "sh"])
+
+
+def stop_merged(server):
+    """A merge after the next start would bring the store into the page cache."""
+    aviaryctl("compact", server.data)
+    assert server.stop() == 0
 
 
 def restart_cold(server):
-    assert server.stop() == 0
+    stop_merged(server)
+    start_cold(server)
+
+
+def read_bytes(server):
+    with open(f"/proc/{server.process.pid}/io") as counters:
+        return next(int(line.split()[1]) for line in counters if line.startswith("read_bytes"))
+
+
+@pytest.mark.disk
+def test_a_store_that_fits_in_memory_warms_itself(server):
+    fill(server.start())
+    stop_merged(server)
     evict(server)
     server.start()
+    wait_until(lambda: read_bytes(server) >= store_size(server.data), 60, "the store is read")
+    with connect(server) as wire:
+        for number in range(0, COLD_COUNT, 299):
+            assert wire.get(path(number)).body[0] == value(number)
+    assert server.figure("store_cold_lookups") < 10
 
 
 def major_faults(server, thread_name):
@@ -134,12 +167,13 @@ def test_a_cluster_member_answers_a_close_that_arrives_with_the_end_of_input(tmp
 
 
 def test_runs_are_not_merged_ahead_of_schedule_under_a_moderate_write_load(server):
-    """Merging each run by itself would write a page for every row."""
+    """Merging each run by itself would rewrite the whole store each time."""
     fill(server.start())
+    aviaryctl("compact", server.data)
     with connect(server) as wire, concurrent.futures.ThreadPoolExecutor() as pool:
         wire.create("/hot")
         for start in range(0, 10_000, 500):
-            wire.multi(*(multi_set(path(number * 9), b"new") for number in range(start, start + 500)))
+            wire.multi(*(multi_set(path(number * 9), value(number * 9)) for number in range(start, start + 500)))
         # The load begins at once, because waiting for a slow snapshot would be a lull.
         snapshot = pool.submit(aviaryctl, "snapshot", server.data)
         end = time.monotonic() + 8
@@ -160,15 +194,12 @@ def test_replay_loads_the_pages_of_a_slot_together(server):
     with connect(server) as wire:
         wire.multi(*(multi_set(path(number), b"new") for number in numbers))
     server.kill()
-    evict(server)
-    server.start()
+    start_cold(server)
     with connect(server) as wire:
         assert wire.get(path(numbers[-1])).body[0] == b"new"
-    # Without the lookahead, page faults and their read-ahead would read most of the store.
-    with open(f"/proc/{server.process.pid}/io") as counters:
-        read_bytes = next(int(line.split()[1]) for line in counters if line.startswith("read_bytes"))
+    # Read-ahead would read most of the store.
     assert server.figure("startup_slots_replayed") > 0
-    assert 1_000_000 < read_bytes < (server.data / "store/znodes.mdb").stat().st_size // 4
+    assert 1_000_000 < read_bytes(server) < store_size(server.data) // 4
 
 
 @pytest.mark.disk

@@ -152,7 +152,7 @@ def test_a_quorum_that_was_restored_fills_the_empty_rest(tmp_path):
             assert client.get("/kept")[0] == b"old"
 
 
-@pytest.mark.parametrize("place", ["LOCK", "identity", "store/znodes.mdb.new", "store/znodes.mdb"])
+@pytest.mark.parametrize("place", ["LOCK", "identity", "store/znodes.new", "store/znodes"])
 def test_a_restore_that_is_killed_is_made_good_by_another(server, tmp_path, place):
     """Killed as soon as a file is there: nobody serves what is not whole, and the next run needs no help."""
     with Aviary(tmp_path / "old") as old:

@@ -40,7 +40,7 @@ def test_an_unsupported_lmdb_is_refused_and_not_called_corruption(server, tmp_pa
     source, library = tmp_path / "version.c", tmp_path / "version.so"
     source.write_text('char *mdb_version(int *a, int *b, int *c) { *a = 2; *b = 0; *c = 1; return ""; }')
     output_of("gcc", "-shared", "-fPIC", "-o", library, source)
-    before = (server.data / "store/znodes.mdb").read_bytes()
+    before = (server.data / "store/znodes/manifest").read_bytes()
     with monkeypatch.context() as patch:
         patch.setenv("LD_PRELOAD", str(library))
         for said in (
@@ -49,7 +49,7 @@ def test_an_unsupported_lmdb_is_refused_and_not_called_corruption(server, tmp_pa
             aviaryctl("repair", "--lossy", server.data, status=DIRECTORY_NOT_USABLE),
         ):
             assert "LMDB 2.0.1 is not supported" in said and "install LMDB 0.9 or 1.0" in said
-    assert (server.data / "store/znodes.mdb").read_bytes() == before
+    assert (server.data / "store/znodes/manifest").read_bytes() == before
     with kazoo(server.start()) as client:
         assert client.get("/kept")[0] == b"value"
 

@@ -1,11 +1,11 @@
 """A standalone server and a cluster of one behave alike."""
 
-import re
 
 import pytest
 
 from support.cluster import Cluster
 from support.server import Aviary, four_letter_word, wait_until
+from support.store import corrupt_values
 from support.wire import Wire
 
 SYSTEM_ERROR = -1
@@ -28,10 +28,7 @@ def test_a_corrupt_row_fails_only_its_reads_until_a_restart_rebuilds_the_store(o
         assert wire.create("/corrupt", VALUE).error == wire.create("/intact", b"intact").error == 0
     assert only.stop() == 0
     only.start()
-    with open(only.data / "store" / "znodes.mdb", "r+b") as file:
-        for found in re.finditer(VALUE, file.read()):
-            file.seek(found.start())
-            file.write(b"!")
+    corrupt_values(only, VALUE)
     with Wire(only.port) as wire:
         wire.connect()
         assert wire.get("/corrupt").error == SYSTEM_ERROR

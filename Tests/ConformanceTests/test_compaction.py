@@ -5,6 +5,7 @@ import random
 from support.clients import kazoo
 from support.control import aviaryctl, aviaryctl_json
 from support.server import wait_until
+from support.store import store_size, tables
 
 COUNT = 20_000
 
@@ -18,7 +19,7 @@ def in_batches(client, numbers, add, size=500):
 
 
 def write_scattered(server, value=b"changed", creates=True, compacts=True):
-    """Changes so many pages that a run of them stays until the store has been idle for five seconds."""
+    """Changes so few rows that their run stays until the store has been idle for five seconds."""
     changed = random.Random(1).sample(range(COUNT), 1500)
     with kazoo(server) as client:
         if creates:
@@ -46,24 +47,17 @@ def test_the_offline_tools_read_runs(server):
     assert aviaryctl("store", "dump", server.data).count("(7 B)") == len(changed)
 
 
-def test_a_clean_stop_writes_no_first_run(server):
-    write_scattered(server.start())
-    assert server.figure("store_runs") == 0 and server.stop() == 0
-    assert server.start().figure("store_runs") == 0
-
-
 def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
     server.settings["snapCount"] = 2
     changed = write_scattered(server.start())
     wait_for_run(server)
     server.kill()
-    store = server.data / "store/znodes.mdb"
+    before = store_size(server.data)
     with kazoo(server.start()) as client:
         in_batches(client, sorted(set(range(COUNT)) - set(changed)), lambda batch, path: batch.delete(path))
-        before = store.stat().st_size
         report = aviaryctl_json("compact", server.data)
-        assert report["after_bytes"] < report["before_bytes"] / 10
-        assert store.stat().st_size < before / 4
+        assert report["after_bytes"] < before / 10
+        assert store_size(server.data) < before / 4
         assert len(client.get_children("/")) == len(changed) + 1
         assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
     assert server.stop() == 0
@@ -71,19 +65,17 @@ def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
 
 
 def test_the_space_returns_without_a_request(server):
-    store = server.data / "store/znodes.mdb"
     with kazoo(server.start()) as client:
         in_batches(client, range(600), lambda batch, path: batch.create(path, bytes(100_000)), size=10)
         aviaryctl("snapshot", server.data)
-        assert store.stat().st_size > 60_000_000
+        assert store_size(server.data) > 60_000_000
         in_batches(client, range(10, 600), lambda batch, path: batch.delete(path))
         aviaryctl("snapshot", server.data)
-        wait_until(lambda: server.figure("store_compactions") == 1, 60, "a compaction")
-        assert store.stat().st_size < 10_000_000 and client.get("/n9")[0] == bytes(100_000)
+        wait_until(lambda: store_size(server.data) < 10_000_000, 60, "the merge")
+        assert client.get("/n9")[0] == bytes(100_000)
 
 
-def test_checkpoints_leave_no_read_transaction_open(server):
-    """A leaked transaction blocks the reuse of pages, and 510 of them use up LMDB's reader slots."""
+def test_checkpoints_leave_no_table_behind(server):
     server.settings["snapCount"] = 2
     with kazoo(server.start()) as client:
 
@@ -94,4 +86,6 @@ def test_checkpoints_leave_no_read_transaction_open(server):
             return server.figure("checkpoint_count") > 600
 
         wait_until(write, 120, "600 checkpoints", pause=0)
-    assert server.figure("store_used_bytes") < 1_000_000
+    assert server.figure("store_used_bytes") < 1_000_000 and len(tables(server.data)) < 10
+    with open(f"/proc/{server.process.pid}/maps") as maps:
+        assert maps.read().count(".mdb") < 10

@@ -77,8 +77,8 @@ def test_frame_limit(server):
         wire.close_session()
 
 
-def test_address_space_for_the_store(server):
-    """As much as is asked for, or reduced until it fits."""
+def test_the_limit_of_the_store(server):
+    """It takes no address space."""
 
     def map_byte_count() -> int:
         lines = four_letter_word(server.port, b"mntr").decode().splitlines()
@@ -89,7 +89,7 @@ def test_address_space_for_the_store(server):
     assert map_byte_count() == 3 << 30
     server.stop()
     server.start(["--store-gigabytes", "512"], wrapper=["prlimit", f"--as={6 << 30}", "--"])
-    assert 1 << 30 <= map_byte_count() <= 2 << 30
+    assert map_byte_count() == 512 << 30
     with kazoo(server) as client:
         client.create("/a", b"x")
 

@@ -2,8 +2,7 @@
 
 It may serve, if everything acknowledged is there all the same. It may refuse, naming the file and what to do. It may
 say that something acknowledged may be lost, where a torn tail cannot be told from a lost one. It may serve what is whole
-and answer the rest with an error, saying which file is damaged and what to do: LMDB's own pages carry no checksum, so
-that damage to them shows only where they are read, and a row that is missing only where its parent is listed. A wrong
+and answer the rest with an error, saying which file is damaged and what to do. A wrong
 answer or a missing znode that nobody mentions, or a file that has vanished, is a failure.
 """
 
@@ -18,8 +17,10 @@ import time
 import pytest
 
 from support.contents import Contents
+from support.control import aviaryctl
 from support.jute import JuteError
 from support.server import Aviary, ServerFailure, wait_until
+from support.store import tables
 from support.wire import Closed
 
 DAMAGED = 65
@@ -88,7 +89,7 @@ class Damage:
     @property
     def files(self) -> list[pathlib.Path]:
         files = (path for path in sorted(self.master.rglob("*")) if path.is_file())
-        return [path.relative_to(self.master) for path in files if path.name not in ("LOCK", "znodes.mdb-lock")]
+        return [path.relative_to(self.master) for path in files if path.name != "LOCK"]
 
     def flip(self, folder: pathlib.Path, file: pathlib.Path, offset: int, bit: int) -> str:
         """What came of one flipped bit: served, refused or said; raises on a lie."""
@@ -125,7 +126,7 @@ class Damage:
         if file.parts[0] == "log":
             honest = re.search(r"possibly acknowledged|may have been acknowledged", said, re.IGNORECASE)
         else:
-            honest = re.search(r"(znodes\.mdb|the store).*(aviaryctl|rebuild|restore)", said)
+            honest = re.search(r"(znodes|the store).*(aviaryctl|rebuild|restore)", said)
         check(honest, f"a lie: {problems[:3]} of {len(problems)}; it said:\n{said}")
         return "said"
 
@@ -199,7 +200,8 @@ def test_pages_that_are_gone_end_one_life_and_not_the_next(tmp_path):
         contents.write(server.port, "stored", 100)
         assert server.stop() == 0
         server.start()
-        os.truncate(server.data / "store" / "znodes.mdb", 2 * BLOCK)
+        aviaryctl("compact", server.data)
+        os.truncate(tables(server.data)[-1], 2 * BLOCK)
         try:
             contents.missing(server.port)
         except (Closed, OSError, JuteError):

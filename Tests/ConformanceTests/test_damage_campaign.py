@@ -101,7 +101,7 @@ def harm(folder: pathlib.Path, generator: random.Random) -> str:
         other = path.with_name(path.name[:-1] + generator.choice("123456789"))
         if other != path:
             shutil.copy(path, other)
-    elif kind == "stale" and path.name == "znodes.mdb":
+    elif kind == "stale" and path.suffix == ".mdb":
         with open(path, "r+b") as file:
             file.write(bytes(BLOCK))
     return f"{kind} {path.relative_to(folder)}"
@@ -142,7 +142,7 @@ def try_one(origin: Origin, place: pathlib.Path, seed: int) -> str:
 def repair_without_permission(folder: pathlib.Path, generator: random.Random, context: str):
     """Whatever else is wrong, a repair never continues without a file that it merely may not read."""
     names = sorted(folder.rglob("*"))
-    files = [path for path in names if path.name.startswith(("log-", "snapshot-")) or path.name == "znodes.mdb"]
+    files = [path for path in names if path.name.startswith(("log-", "snapshot-")) or path.suffix == ".mdb"]
     for file in generator.sample(files, min(len(files), 1)):
         file.chmod(0)
         aviaryctl("repair", folder, "--lossy", status=UNUSABLE, wrapper=UNPRIVILEGED)

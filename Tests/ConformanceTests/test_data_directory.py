@@ -31,7 +31,7 @@ def server(tmp_path):
 
 def tree(folder: pathlib.Path) -> dict[str, bytes]:
     """Every file below a folder but the locks, by its name, with its bytes."""
-    files = (path for path in sorted(folder.rglob("*")) if path.is_file() and path.name not in ("LOCK", "znodes.mdb-lock"))
+    files = (path for path in sorted(folder.rglob("*")) if path.is_file() and path.name != "LOCK")
     return {str(path.relative_to(folder)): path.read_bytes() for path in files}
 
 

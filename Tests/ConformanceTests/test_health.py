@@ -11,6 +11,7 @@ from support.contents import Contents
 from support.control import aviaryctl, aviaryctl_json
 from support.disk import SmallDisk
 from support.server import Aviary, four_letter_word, free_port, wait_until
+from support.store import corrupt_values
 from support.wire import Wire
 from test_alerts import alert, evaluate, scenario, scrape
 from test_full_disk import DISK_BYTES, LARGER, LEAVING_BYTES, write_until_refused
@@ -53,7 +54,7 @@ def corrupt(path):
 def corrupt_the_store(server):
     client(server, "create", "/corrupt", VALUE)
     aviaryctl("snapshot", server.data)
-    corrupt(server.data / "store" / "znodes.mdb")
+    corrupt_values(server, VALUE.encode())
     assert "aviaryctl status" in client(server, "get", "/corrupt", status=69)
     wait_for_condition(server, "store_corrupt")
 

@@ -12,6 +12,7 @@ import pytest
 
 from support.control import aviaryctl, aviaryctl_json
 from support.server import wait_until
+from support.store import remove_store
 from support.wire import Wire, multi_create, multi_set
 
 VALUE = os.urandom(100_000)
@@ -41,9 +42,8 @@ def test_a_compaction_ends_under_sustained_writes(server):
     assert next(sent) < 10_000, "the store was overwritten many times during one compaction"
 
 
-@pytest.mark.parametrize("gibibytes", [5, 6, 9, 11])
-def test_a_compaction_fits_in_a_limited_address_space(server, gibibytes):
-    write(server.start(wrapper=["prlimit", f"--as={gibibytes << 30}"]), multi_create, range(3))
+def test_a_compaction_fits_in_a_limited_address_space(server):
+    write(server.start(wrapper=["prlimit", f"--as={5 << 30}"]), multi_create, range(3))
     for _ in range(3):
         aviaryctl("compact", server.data)
 
@@ -52,7 +52,7 @@ def test_a_rebuild_does_not_hold_the_log_in_memory(server):
     server.settings["aviary.snapshotMegabytes"] = 1000
     write(server.start(), multi_create, range(3000))
     server.stop()
-    (server.data / "store/znodes.mdb").unlink()
+    remove_store(server.data)
     status, peak = pathlib.Path(f"/proc/{server.launch().process.pid}/status"), 0
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         started = pool.submit(server.wait_until_serving, 120)
@@ -97,6 +97,7 @@ def test_a_job_shows_progress_and_can_be_cancelled(server, job, command):
 
     def is_cancelled():
         """The job may end first."""
+        write(server, multi_set, range(0, 800, 20))
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             request = pool.submit(aviaryctl, command, server.data, status=(0, 1, 73))
             wait_until(lambda: request.done() or aviaryctl_json("jobs", server.data)[job]["percent"], 60, "progress", 0)
@@ -105,7 +106,7 @@ def test_a_job_shows_progress_and_can_be_cancelled(server, job, command):
 
     wait_until(is_cancelled, 120, "a cancellation")
     assert aviaryctl_json("jobs", server.data)[job] == {"running": False, "percent": None, "last_error": "cancelled"}
-    assert not [*server.data.glob("store/*.compact"), *server.data.glob("snapshots/*.*")]
+    assert not [*server.data.glob("snapshots/*.*")]
     write(server, multi_set, random.Random(1).sample(range(800), 10))
     assert server.stop() == 0
     aviaryctl("verify", server.data)

@@ -5,12 +5,9 @@ import random
 from support.clients import kazoo
 from support.control import aviaryctl
 
-DIRECTORY_NOT_USABLE = 73
 
-
-def test_the_store_is_converted_in_both_directions(server, request, monkeypatch):
+def test_the_store_holds_tables_of_both_formats(server, request, monkeypatch):
     generator = random.Random(1)
-    # More than one transaction of the conversion.
     values = {f"/n{number}": generator.randbytes(generator.choice([0, 100, 2_020, 400_000])) for number in range(300)}
     with kazoo(server.start()) as client:
         for path, value in values.items():
@@ -18,13 +15,11 @@ def test_the_store_is_converted_in_both_directions(server, request, monkeypatch)
     assert server.stop() == 0
     for library, written_by in [(request.config.getoption("--lmdb-1"), "LMDB 0.9"), ("", "LMDB 1.0")]:
         monkeypatch.setenv("LD_LIBRARY_PATH", library)
-        for command in (["verify"], ["repair", "--lossy"]):
-            assert f"written by {written_by}" in aviaryctl(*command, server.data, status=DIRECTORY_NOT_USABLE)
+        aviaryctl("verify", server.data)
         with kazoo(server.start()) as client:
             assert {path: client.get(path)[0] for path in values} == values
             values[f"/after {written_by}"] = b"new"
             client.create(f"/after {written_by}", b"new")
-        server.wait_for_output(f"converted the store from the file format of {written_by}")
         assert server.stop() == 0
         aviaryctl("verify", server.data)
     assert "rebuilt" not in server.output

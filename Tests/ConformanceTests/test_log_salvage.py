@@ -8,6 +8,7 @@ from support.clients import kazoo
 from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json, znodes
 from support.server import Aviary
+from support.store import remove_store, tables
 from support.wire import Wire
 
 DAMAGED, LOSSY = 65, 74
@@ -52,7 +53,7 @@ def repair_without_loss(server, before: dict) -> str:
     assert server.stop() == 0
     assert set(znodes(server.settings["aviary.archiveDir"])) == {*before, "/later"}
     # The snapshot and the log still hold everything.
-    (server.data / "store/znodes.mdb").unlink()
+    remove_store(server.data)
     aviaryctl("rebuild", server.data)
     assert set(znodes(server.data)) == {*before, "/later"}
     return said
@@ -135,7 +136,8 @@ def test_a_destroyed_next_segment_leaves_the_end_in_doubt(server):
 def test_the_advice_mentions_writes_that_only_a_corrupt_store_has(server):
     server.stop()
     corrupt(server, PATHS[12])
-    store = server.data / "store/znodes.mdb"
-    store.write_bytes(store.read_bytes().replace(b"record-00", b"record-0/"))
+    # The znodes are in other pages.
+    with open(tables(server.data)[-1], "r+b") as file:
+        file.write(b"?")
     assert "store get" in aviaryctl("repair", server.data, status=LOSSY)
     aviaryctl("store", "get", server.data, PATHS[12])

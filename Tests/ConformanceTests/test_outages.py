@@ -5,7 +5,6 @@ import html
 import os
 import shutil
 import socket
-import struct
 import subprocess
 import urllib.error
 import urllib.request
@@ -16,6 +15,7 @@ from support.clients import kazoo
 from support.cluster import Cluster, Replica
 from support.control import aviaryctl
 from support.server import Aviary, free_ports, wait_until
+from support.store import corrupt_values, remove_store
 from support.wire import Closed, Wire, multi_set
 from test_reconfig import arrive, begin, change, entry, wait_for_health, write
 
@@ -228,10 +228,10 @@ def test_a_member_rebuilds_a_missing_store_from_its_own_snapshot(cluster):
     first = grow(cluster)
     aviaryctl("snapshot", first.data)
     first.stop()
-    (first.data / "store/znodes.mdb").unlink()
+    remove_store(first.data)
     first.named = None
     cluster.start(first)
-    first.wait_for_output("file was missing .* rebuilt from .*snapshot-")
+    first.wait_for_output("store was missing .* rebuilt from .*snapshot-")
     assert write(first, "/after") == {"before", "after"}
 
 
@@ -251,7 +251,7 @@ def test_the_first_server_without_store_snapshots_and_early_log_does_not_take_th
 
         wait_until(is_trimmed, 60, "the log's first segment is released", pause=0)
     first.stop()
-    (first.data / "store/znodes.mdb").unlink()
+    remove_store(first.data)
     for snapshot in (first.data / "snapshots").iterdir():
         snapshot.unlink()
     if lists_all:
@@ -309,18 +309,13 @@ def test_a_removed_server_receives_no_later_writes_until_it_is_added_again(clust
     assert write(three, "/back") == {"secret", "back"}
 
 
-def test_a_checkpoint_that_finds_corruption_replaces_the_store(cluster):
+def test_a_merge_that_finds_corruption_replaces_the_store(cluster):
     leader = cluster.start().leader()
     victim = cluster.followers()[0]
     for number in range(4):
         write(victim, f"/early-{number}")
         aviaryctl("snapshot", victim.data)
-    with (victim.data / "store/znodes.mdb").open("r+b") as file:
-        # In each of LMDB 0.9's two meta pages: the transaction at 144, and the root of the free list at 80.
-        metas = [file.read(BLOCK), file.read(BLOCK)]
-        _, root = max((struct.unpack_from("<Q", meta, 144)[0], struct.unpack_from("<q", meta, 80)[0]) for meta in metas)
-        file.seek(root * BLOCK)
-        file.write(bytes(BLOCK))
+    corrupt_values(victim, b"early-2")
     with kazoo(leader) as client, Wire(victim.port) as interrupted:
         interrupted.connect(timeout=40_000)
 
@@ -330,7 +325,7 @@ def test_a_checkpoint_that_finds_corruption_replaces_the_store(cluster):
             client.create("/filler-", os.urandom(500_000), sequence=True)
             return metrics(victim)["store_repairs"] == "1"
 
-        wait_until(is_repaired, 60, "a checkpoint finds the corruption")
+        wait_until(is_repaired, 60, "a merge finds the corruption")
     assert "early-3" in write(victim, "/after")
     wait_until(lambda: metrics(victim)["outstanding_requests"] == "0", 30, "dropped requests no longer count")
 
@@ -353,8 +348,9 @@ def test_servers_whose_trees_differ_exit_with_74_and_do_not_start_again(tmp_path
             for server in pair:
                 server.stop()
             if name == "a":
-                shutil.copy(two.data / "store/znodes.mdb", tmp_path / "other.mdb")
-        shutil.copy(tmp_path / "other.mdb", two.data / "store/znodes.mdb")
+                shutil.copytree(two.data / "store/znodes", tmp_path / "other")
+        remove_store(two.data)
+        shutil.copytree(tmp_path / "other", two.data / "store/znodes")
         for server in pair:
             server.launch()
         wait_until(lambda: 74 in (one.process.poll(), two.process.poll()), 60, "a server stops")
@@ -453,7 +449,7 @@ static int fails(int descriptor, const char *variable) {
     char link[64], path[4096] = {0};
     snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
     if (!getenv(variable) || access(getenv(variable), F_OK)) return 0;
-    if (readlink(link, path, sizeof path - 1) <= 0 || !strstr(path, "znodes.mdb")) return 0;
+    if (readlink(link, path, sizeof path - 1) <= 0 || !strstr(path, ".mdb")) return 0;
     errno = EIO;
     return 1;
 }
@@ -474,16 +470,16 @@ def library(tmp_path):
     return path
 
 
-def test_a_checkpoint_is_not_retried_after_a_fatal_error_of_lmdb(library, tmp_path):
-    """LMDB refuses all transactions once it has failed to write a meta page."""
+def test_a_checkpoint_is_retried_in_a_new_file_after_an_error_of_lmdb(library, tmp_path):
     fault = tmp_path / "fault"
     with Aviary(tmp_path / "server") as server:
         server.start(environment={"LD_PRELOAD": str(library), "META_FAULT": str(fault)})
         write(server, "/before")
         fault.touch()
         aviaryctl("snapshot", server.data, status=tuple(range(1, 128)))
-        assert server.process.wait(30) == 74
-        assert "restart this process" in server.output
+        fault.unlink()
+        wait_until(lambda: server.figure("checkpoint_count"), 30, "the retry")
+        assert server.stop() == 0
         assert "before" in write(server.start(), "/after")
 
 

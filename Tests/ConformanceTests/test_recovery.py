@@ -17,6 +17,7 @@ from support.bystander import Bystander
 from support.cluster import Cluster
 from support.disturbances import contents_below
 from support.server import wait_until
+from support.store import corrupt_values, tables
 from support.wire import Closed, Wire, multi_create, multi_set
 
 BATCH = 500
@@ -248,7 +249,7 @@ def test_a_damaged_store_is_made_anew(writes, report, request, has_logs):
     assert victim.stop() == 0
     if not has_logs:
         shutil.rmtree(victim.data / "snapshots")
-    flipped = flip_blocks(victim.data / "store" / "znodes.mdb", 50 if has_logs else 100_000, random.Random(seed), 2 * BLOCK)
+    flipped = sum(flip_blocks(table, 50 if has_logs else 100_000, random.Random(seed), 2 * BLOCK) for table in tables(victim.data))
     begun = time.monotonic()
     victim.launch()
     served, equal = await_return(cluster, victim, begun)
@@ -266,14 +267,7 @@ def test_a_store_damaged_while_it_serves_is_replaced(cluster, report):
     assert victim.stop() == 0
     victim.launch()
     victim.wait_until_serving()
-    file = victim.data / "store" / "znodes.mdb"
-    data = file.read_bytes()
-    with open(file, "r+b") as opened:
-        place = data.find(DATA)
-        while place >= 0:
-            opened.seek(place + 50)
-            opened.write(b"!")
-            place = data.find(DATA, place + 1)
+    corrupt_values(victim, DATA)
     begun = time.monotonic()
     with Bystander(cluster.leader().port), socket.create_connection(("127.0.0.1", victim.port), 20) as monitor:
         with Wire(victim.port) as wire:
@@ -322,7 +316,7 @@ def test_aviaryctl_knows_a_replica_of_a_cluster(cluster):
     whole = run("verify", str(victim.data))
     assert whole.returncode == 0, whole.stdout + whole.stderr
     assert "initial members 1, 2, 3" in whole.stdout
-    flip_blocks(victim.data / "store" / "znodes.mdb", 100_000, random.Random(5), 2 * BLOCK)
+    flip_blocks(tables(victim.data)[-1], 100_000, random.Random(5), 2 * BLOCK)
     damaged = run("verify", str(victim.data))
     assert damaged.returncode == DAMAGED and "DAMAGED store" in damaged.stdout
     rebuilt = run("rebuild", str(victim.data))

@@ -7,6 +7,7 @@ import time
 
 from support.control import aviaryctl, aviaryctl_json
 from support.server import Aviary
+from support.store import tables
 from support.wire import Op, Wire, multi_body, multi_create
 
 FAMILY, IN_FLIGHT = 1_000, 4
@@ -51,10 +52,7 @@ def measure(data, new, count: int, report):
         timed(f"restore of a {name}", "restore", source, new, expecting="restored")
         assert aviaryctl_json("inspect", new)["znodes"] == count + more
         shutil.rmtree(new)
-    # A corrupt row in an intact page is the slowest case, because the whole store is read first.
-    with open(data / "store/znodes.mdb", "r+b") as store:
-        changed = store.read(16 << 20).replace(b"node-500", b"node-50/")
-        os.pwrite(store.fileno(), changed, 0)
+    flip(tables(data)[-1], 0)
     timed("repair of the store", "repair", data, expecting="nothing is missing")
     segment = next(file for file in sorted(data.glob("log/log-*")) if b"/tail-5" in file.read_bytes())
     flip(segment, segment.read_bytes().index(b"/tail-5"))

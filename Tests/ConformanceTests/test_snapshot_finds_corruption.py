@@ -1,11 +1,10 @@
 """A snapshot reads every row, so it can be the first to find a corrupt one."""
 
-import re
-
 from support.clients import kazoo
 from support.cluster import Cluster
 from support.control import aviaryctl
 from support.server import Aviary, four_letter_word, wait_until
+from support.store import corrupt_values
 
 VALUE = b"a value that the test corrupts " * 3
 FAILURE = tuple(range(1, 128))
@@ -15,10 +14,7 @@ def corrupt_a_row_and_take_a_snapshot(server):
     with kazoo(server) as client:
         client.create("/corrupt", VALUE)
         aviaryctl("snapshot", server.data)
-        with open(server.data / "store" / "znodes.mdb", "r+b") as file:
-            for found in re.finditer(VALUE, file.read()):
-                file.seek(found.start())
-                file.write(b"!")
+        corrupt_values(server, VALUE)
         client.create("/next")
     assert "checksum" in aviaryctl("snapshot", server.data, status=FAILURE)
 

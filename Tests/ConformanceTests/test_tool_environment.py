@@ -52,9 +52,9 @@ def disk(tmp_path, server):
         yield small
 
 
-@pytest.mark.parametrize("pattern", ["log/log-*1", "store/znodes.mdb", "snapshots/*"])
+@pytest.mark.parametrize("pattern", ["log/log-*1", "store/znodes/manifest", "store/znodes/*.mdb", "snapshots/*"])
 def test_a_permission_error_is_not_corruption(data, tmp_path, pattern):
-    (file,) = data.glob(pattern)
+    file = min(data.glob(pattern))
     before = znodes(data)
     file.chmod(0)
     lossy_backup = ["snapshot", "--lossy", "--to", tmp_path / "backup"]

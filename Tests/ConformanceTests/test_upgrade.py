@@ -11,7 +11,7 @@ from support.cluster import Cluster
 from support.control import aviaryctl
 from support.disturbances import Disturbance, Load, judge
 from support.server import wait_until
-from test_compaction import wait_for_run, write_scattered
+from test_compaction import write_scattered
 
 CLIENTS_EACH = 4
 
@@ -86,8 +86,7 @@ def test_behind_the_last_one_there_is_no_way_back(cluster, former):
         assert client.get("/before")[0] == client.get("/after")[0] == b"kept"
 
 
-def test_runs_wait_for_the_last_server(cluster, former):
-    """A killed server still rolls back. After the last upgrade, the same writes make a run."""
+def test_a_killed_server_rolls_back(cluster, former):
     cluster.start()
     first = cluster[1]
     first.settings["snapCount"] = 2
@@ -96,40 +95,28 @@ def test_runs_wait_for_the_last_server(cluster, former):
     count = first.figure("checkpoint_count")
     with kazoo(first) as client:
         wait_until(lambda: client.set("/", b"") and first.figure("checkpoint_count") > count + 2, 20, "checkpoints")
-    assert first.figure("store_runs") == 0
     first.kill()
     first.program = former
     with kazoo(cluster.start(first)[1]) as client:
         assert client.get(f"/n{changed[0]}")[0] == b"changed"
-    for replica in cluster:
-        exchange(cluster, replica, None)
-    with kazoo(first) as client:
-        wait_until(lambda: client.set("/", b"") and "version activated" in first.output, 20, "the new version")
-    write_scattered(first, b"again", creates=False)
-    wait_for_run(first)
 
 
-def test_a_standalone_server_rolls_back_once_its_runs_are_merged(server, former):
-    server.settings["snapCount"] = 2
-    changed = write_scattered(server.start())
-    wait_for_run(server)
-    wait_until(lambda: server.figure("store_runs") == 0, 60, "the runs are merged")
-    assert server.stop() == 0
-    server.program, server.settings = former, {}
-    with kazoo(server.start()) as client:
-        assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
-
-
-def test_an_older_release_refuses_a_store_with_runs(server, former):
-    server.settings["snapCount"] = 2
-    write_scattered(server.start())
-    wait_for_run(server)
-    server.kill()
-    store = server.data / "store/znodes.mdb"
-    before = store.read_bytes()
-    server.program, server.settings = former, {}
-    assert "format" in server.refuse()
-    assert store.read_bytes() == before
+@pytest.mark.parametrize("has_snapshot", [False, True])
+def test_a_standalone_server_is_upgraded_rolled_back_and_upgraded_again(server, former, has_snapshot):
+    """The former release rebuilds its file, which then overrides the tables that it has left behind."""
+    server.settings = {"snapCount": 2}
+    changed = []
+    for turn, program in enumerate([former, None, former, None]):
+        server.program = program
+        with kazoo(server.start()) as client:
+            assert all(client.get(f"/n{number}")[0] == b"%d" % (turn - 1) for number in changed)
+        assert (server.data / "store/znodes.mdb").exists() == bool(program)
+        if has_snapshot and turn == 1:
+            aviaryctl("snapshot", server.data)
+        changed = write_scattered(server, b"%d" % turn, creates=turn == 0, compacts=False)
+        assert server.stop() == 0
+        aviaryctl("verify", server.data)
+    assert server.output.count("converted the store") == 2
 
 
 def test_a_snapshot_of_an_older_release_restores(server, former, tmp_path):

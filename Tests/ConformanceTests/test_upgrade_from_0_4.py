@@ -1,6 +1,7 @@
-"""Release 0.4 has the same formats and command version, so it can replace this release at any time."""
+"""Release 0.4 has the same command version and rebuilds its store, so it can replace this release at any time."""
 
 import contextlib
+import os
 import pathlib
 import re
 
@@ -9,7 +10,9 @@ import pytest
 from support.clients import kazoo
 from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json
+from support.disk import SmallDisk
 from support.disturbances import Load, judge
+from support.server import wait_until
 from test_compaction import wait_for_run, write_scattered
 from test_upgrade import exchange
 from test_upgrade_from_0_3 import assert_expire_in_time, create_ttls, rewrite_all_files
@@ -54,3 +57,41 @@ def test_ttl_znodes_and_runs_survive_a_crash_and_a_change_of_release(server, for
     with kazoo(server) as client:
         assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
     assert not re.search("corrupt|unreadable", server.output)
+
+
+def test_a_file_that_is_the_only_copy_stays_until_there_is_a_snapshot(server, former):
+    server.program = former
+    server.settings["aviary.snapshotMegabytes"] = 1
+    with kazoo(server.start()) as client:
+        client.create("/kept", b"value")
+        oldest = min(server.data.glob("log/log-*"))
+        for _ in range(300):
+            client.set("/", os.urandom(500_000))
+        aviaryctl("snapshot", server.data)
+        wait_until(lambda: not oldest.exists(), 30, "the first segment is released")
+    assert server.stop() == 0
+    for snapshot in server.data.glob("snapshots/*"):
+        snapshot.write_bytes(snapshot.read_bytes()[:-1])
+    server.program = None
+    server.start().kill()
+    server.program = former
+    with kazoo(server.start()) as client:
+        assert client.get("/kept")[0] == b"value"
+
+
+def test_an_upgrade_without_space_changes_nothing(server, former, tmp_path):
+    with SmallDisk(tmp_path / "disk", 256 << 20) as disk:
+        server.data = disk.folder / "data"
+        server.program = former
+        with kazoo(server.start(wrapper=disk.wrapper)) as client:
+            for number in range(10):
+                client.create(f"/{number}", bytes(500_000))
+        assert server.stop() == 0
+        disk.fill(leaving=1 << 20)
+        server.program = None
+        assert "MiB of free space" in server.refuse(wrapper=disk.wrapper)
+        assert [path.name for path in disk.view.glob("data/store/znodes*")] == ["znodes.mdb"]
+        server.program = former
+        with kazoo(server.start(wrapper=disk.wrapper)) as client:
+            assert client.get("/9")[0] == bytes(500_000)
+        server.kill()

@@ -129,7 +129,9 @@ struct DirectoryToolsTests {
     func damage() async throws {
         try await withScratchDirectory { scratch in
             let written = try await WrittenDirectory(in: scratch, isStopped: false)
-            for (number, name) in ["log/log-0000000000000001", "store/znodes.mdb", "identity"].enumerated() {
+            let ofStore = try FileManager.default.contentsOfDirectory(atPath: "\(written.path)/store/znodes").sorted()
+            let names = ["log/log-0000000000000001", "identity"] + ofStore.map { "store/znodes/\($0)" }
+            for (number, name) in names.enumerated() {
                 let file = try #require(FileHandle(forUpdatingAtPath: "\(written.path)/\(name)"))
                 let bytes = [UInt8](try #require(try file.readToEnd()))
                 let usedCount = bytes.withUnsafeBytes { bytes in (bytes.lastIndex { $0 != 0 } ?? 0) + 1 }

@@ -52,7 +52,7 @@ struct MaintenanceSchedulerTests {
     func pageFaults() {
         for (gibibytes, rowCount, isDue) in [(12, 20_000, true), (12, 20, false), (1, 20_000, false)] {
             let scheduler = MaintenanceScheduler()
-            scheduler.load.noteStore(byteCount: gibibytes << 30, allowsRuns: true)
+            scheduler.load.noteStore(byteCount: gibibytes << 30)
             scheduler.load.noteLoaded(rowCount: rowCount)
             scheduler.apply(20_000, nanoseconds: 20_000_000)
             #expect(scheduler.isCheckpointDue(now: tick(1)) == isDue)
@@ -100,33 +100,26 @@ struct MaintenanceSchedulerTests {
         #expect(!scheduler.isStuck && scheduler.isCheckpointDue(now: tick(2_002)))
     }
 
-    @Test("a large store limits the pages changed per checkpoint; a small store may be copied completely")
-    func pages() {
-        let most = Limits.pagesPerCheckpointMax
-        for (pages, commands) in [(most, Int.max), (2 * most, most * 13 / 10), (1_000 * most, most)] {
-            let scheduler = MaintenanceScheduler()
-            scheduler.load.noteStore(byteCount: pages * 4_096, allowsRuns: false)
-            scheduler.apply(min(commands, options.commandsPerCheckpointMax) - 1)
-            #expect(!scheduler.isCheckpointDue(now: tick(1)))
-            scheduler.apply(most / 10)
-            #expect(scheduler.isCheckpointDue(now: tick(1)))
-        }
-    }
-
-    @Test("while a checkpoint is held, each step lets writers continue a little")
-    func held() {
+    @Test("writers advance with the steps before a checkpoint, and with the checkpoint", arguments: [false, true])
+    func throttle(bySize: Bool) {
         let scheduler = MaintenanceScheduler()
+        let frozen = options.deltaByteCountCheckpoint
+        scheduler.apply(delta: frozen)
         scheduler.checkpointBegan(now: tick(1), isNew: true)
-        let counts = [0, 1, 2, 3, nil].map { (step: Int?) in
-            scheduler.heldStepCount = step
-            var count = 0
+        var percent = 0
+        func write(at fraction: Double) -> Int {
+            scheduler.throttle.note(fraction: fraction)
             while !scheduler.mustWait {
-                scheduler.apply(nanoseconds: 1_000_000)
-                count += 1
+                percent += 1
+                let byteCount = frozen + (options.deltaByteCountMax - frozen) * percent / 100
+                scheduler.apply(delta: bySize ? byteCount : frozen, nanoseconds: bySize ? 0 : 1_000_000)
             }
-            return count
+            return percent
         }
-        #expect(counts == [15, 5, 5, 5, 70])
+        scheduler.throttle.beginStep(byteCount: frozen, overdueByteCount: 2 * frozen)
+        #expect([0, 0.5, 1].map(write) == [25, 35, 44])
+        scheduler.throttle.beginCheckpoint()
+        #expect([0, 0.5, 1].map(write) == [44, 72, 100])
     }
 
     @Test(
@@ -181,32 +174,24 @@ struct MaintenanceSchedulerTests {
         #expect(causesScrub == [false, false, true, false])
     }
 
-    @Test("a compaction waits during a mass deletion, but not during churn", arguments: [false, true])
-    func massDeletion(isMassDeletion: Bool) {
-        let scheduler = MaintenanceScheduler(used: 400 << 20, packed: 100 << 20)
-        var work = StoreWork(byteCount: 0)
-        work.isMassDeletion = isMassDeletion
-        scheduler.finishCheckpoint(work)
-        #expect(scheduler.isDue(.compaction, now: tick(2)) != isMassDeletion)
-        #expect(scheduler.isDue(.compaction, now: tick(5_001)))
-    }
-
-    @Test("runs are merged early when writes are rare, and eventually under any load", arguments: [10, 1_000])
+    @Test("a merge that is not owed waits longer the less it yields", arguments: [10, 1_000])
     func idleMerge(commandsPerSecond: UInt64) {
-        let scheduler = MaintenanceScheduler()
-        (scheduler.shape.backlog.runs, scheduler.shape.backlog.mainByteCount) = ([(100, 50, 1)], 1 << 30)
-        let first = (1...100).first { (second: UInt64) in
-            scheduler.note(commandCount: second * commandsPerSecond, now: tick(second * 1_000))
-            return scheduler.nextStep(now: tick(second * 1_000))?.step == .merge
+        let seconds = [2, 0.1, 0.01].map { yield in
+            let scheduler = MaintenanceScheduler()
+            scheduler.shape.backlog.runCount = 1
+            scheduler.shape.backlog.yield = yield
+            return (1...4_000).first { (second: UInt64) in
+                scheduler.note(commandCount: second * commandsPerSecond, now: tick(second * 1_000))
+                return scheduler.nextStep(now: tick(second * 1_000))?.step == .merge
+            }
         }
-        #expect(first == (commandsPerSecond == 10 ? 5 : 75))
+        #expect(seconds == [1, commandsPerSecond == 10 ? 5 : 3_600, 3_600])
     }
 
     @Test("a merge and a compaction get their shares although checkpoints leave no gap", arguments: 1...20)
     func shares(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let (scheduler, now, size) = (MaintenanceScheduler(used: 1 << 30), tick(1), 1 << 30)
-        scheduler.shape.backlog.mainByteCount = size
         scheduler.request(.compaction, after: .none)
         var (written, copied) = (0, 0)
         while copied < size, written < size {
@@ -215,16 +200,16 @@ struct MaintenanceSchedulerTests {
                     if copied == 0 { scheduler.began(.compaction, now: now) }
                     copied += 1 << 20
                 } else {
-                    let runs = scheduler.shape.backlog.runs.filter { $0.mergedCount < $0.rowCount }
-                    scheduler.shape.backlog.runs = runs.map { ($0.rowCount, $0.mergedCount + 10, $0.byteCount) }
+                    scheduler.shape.backlog.overdueByteCount -= 1 << 20
                 }
                 scheduler.stepDone(step, StoreWork(byteCount: 1 << 20), now: now)
             }
             let byteCount = Int.random(in: 1...Int(seed) + 4, using: &random) << 20
-            scheduler.shape.backlog.runs.insert((1_000, 0, byteCount), at: 0)
+            scheduler.shape.backlog.isOwed = true
+            scheduler.shape.backlog.overdueByteCount += byteCount
             scheduler.finishCheckpoint(StoreWork(byteCount: byteCount))
             written += byteCount
-            #expect(scheduler.shape.backlog.runs.count < 40)
+            #expect(scheduler.shape.backlog.overdueByteCount == byteCount)
         }
         #expect(written < size / 5 * 3)
     }
@@ -233,13 +218,13 @@ struct MaintenanceSchedulerTests {
         "a long read slows down the writer while it lags, and a scrub first hurries", arguments: [Job.snapshot, .scrub])
     func longRead(job: Job) {
         let scheduler = MaintenanceScheduler()
-        let rest = { scheduler.restNanoseconds(isOwed: true, afterWorkOf: 1_000) }
+        let rest = { scheduler.restFactor(isOwed: true) }
         scheduler.began(job, now: tick(1))
         scheduler.note(job, doneByteCount: 0, pinsStore: true)
         scheduler.finishCheckpoint(StoreWork(byteCount: 9 << 20))
         #expect(rest() == 0 && scheduler.isScrubHurried == (job == .scrub))
         scheduler.stepDone(.merge, StoreWork(byteCount: 9 << 20), now: tick(1))
-        #expect(rest() == 4_000)
+        #expect(rest() == 4)
         scheduler.note(job, doneByteCount: 100 << 20, pinsStore: true)
         #expect(rest() == 0 && !scheduler.isScrubHurried)
         scheduler.note(job, doneByteCount: 0, pinsStore: false)

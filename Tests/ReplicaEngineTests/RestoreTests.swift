@@ -121,7 +121,7 @@ struct RestoreTests {
         // Simulate a crash before the last step, with the store intact, corrupt or missing.
         for damage in 0..<3 {
             try write(.restored(identity, nil), "new")
-            let store = FilePath(path("new/store/znodes.mdb"))
+            let store = FilePath(path("new/store/znodes/manifest"))
             if damage == 1 { try RealFileSystem().open(store, [.write]).resize(to: 5_000) }
             if damage == 2 { try RealFileSystem().remove(store) }
             let error = #expect(throws: EngineError.self) { try RealClient(path("new")) }

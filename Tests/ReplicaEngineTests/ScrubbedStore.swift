@@ -21,10 +21,10 @@ final class ScrubbedStore: EngineStore {
     }
 
     func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try store.makeReader() }
-    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+    func writeCheckpoint(_ delta: Delta, _ control: JobControl) throws(MaintenanceFailure)
         -> StoreWork
     {
-        try store.writeCheckpoint(delta, allowsRuns: allowsRuns, control)
+        try store.writeCheckpoint(delta, control)
     }
     func writeSnapshot(
         in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime, _ control: JobControl
@@ -36,7 +36,9 @@ final class ScrubbedStore: EngineStore {
     }
     func switchToPrepared() throws(MaintenanceFailure) { try store.switchToPrepared() }
     var shape: StoreShape { store.shape }
-    func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork { try store.perform(step) }
+    func perform(_ step: StoreStep, _ control: JobControl) throws(MaintenanceFailure) -> StoreWork {
+        try store.perform(step, control)
+    }
     func requireRebuild() { store.requireRebuild() }
     var metrics: [Metric] { store.metrics }
     func close() { store.close() }

@@ -47,29 +47,22 @@ struct StoreDoubtTests {
         #expect(delays[2] <= options.intervalMilliseconds)
     }
 
-    @Test("is not reported as corrupt when the scrub runs out of file descriptors")
-    func descriptors() throws {
+    @Test("is not reported as corrupt when the scrub cannot open a file")
+    func inaccessible() throws {
         let scratch = try ScratchDirectory("doubt")
-        let disk = try memory(under: scratch)
-        let directory = try DataDirectory(scratch.path, logDirectory: nil, fileSystem: disk)
-        let store = try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0)
-        disk.inject(FaultInjection(.open, errno: .tooManyOpenFiles, isPersistent: true))
+        let store = try DiskStore(try filledDirectory(scratch), byteCountMax: 1 << 30)
+        try scratch.fileSystem.rename(scratch.file("store/znodes"), to: scratch.file("moved"))
+        try scratch.write([], to: "store/znodes")
         let failure = #expect(throws: MaintenanceFailure.self) { try store.scrub { _ in true } }
         #expect(failure?.message.contains("could not be checked") == true)
-        disk.inject()
-        #expect(try store.scrub { _ in true } == [])
         store.close()
     }
 
-    /// The disk loses a page that startup does not read. Every process that touches the page through the memory map
-    /// crashes, until a start checks all pages first.
-    @Test("is checked before it is mapped, after repeated crashes")
+    @Test("is verified completely at a start after repeated crashes")
     func deaths() throws {
         let scratch = try ScratchDirectory("doubt")
-        let disk = try memory(under: scratch)
-        disk.inject(
-            FaultInjection(.read, errno: .ioError, isPersistent: true, pathPart: "znodes.mdb", offsets: 8_192..<65_536))
-        let directory = try DataDirectory(scratch.path, logDirectory: nil, fileSystem: disk)
+        let directory = try filledDirectory(scratch)
+        try flipBit(scratch)
         // Drop the store without closing it, as a crash would.
         for _ in 0..<2 { _ = try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0) }
         for _ in 0..<2 {
@@ -79,19 +72,51 @@ struct StoreDoubtTests {
             #expect(error?.kind == .damagedStore, "\(error?.description ?? "")")
         }
         // Simulate a rebuilt store.
-        disk.inject()
-        let store = try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0)
-        store.close()
-        disk.inject(
-            FaultInjection(.read, errno: .ioError, isPersistent: true, pathPart: "znodes.mdb", offsets: 8_192..<65_536))
+        try flipBit(scratch)
+        try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0).close()
+        try flipBit(scratch)
         try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0).close()
     }
 
-    /// An empty store on the real disk, which LMDB maps, and in memory under the same path, where reads can fail.
-    private func memory(under scratch: ScratchDirectory) throws -> MemoryFileSystem {
-        let real = try DataDirectory(scratch.path, logDirectory: nil, fileSystem: RealFileSystem())
-        try DiskStore(real, byteCountMax: 1 << 30).close()
-        real.release()
-        return try scratch.copyInMemory()
+    @Test("is reported by the warm-up")
+    func warmUp() throws {
+        let scratch = try ScratchDirectory("doubt")
+        let directory = try filledDirectory(scratch)
+        try flipBit(scratch)
+        let store = try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0)
+        while store.isWarmingUp { DedicatedThread.yield() }
+        #expect(store.tick(now: Tick(rawValue: 0))?.contains("page 3") == true)
+        store.close()
+    }
+
+    @Test("trusts a verified page for 30 seconds")
+    func expiry() throws {
+        let scratch = try ScratchDirectory("doubt")
+        let store = try DiskStore(try filledDirectory(scratch), byteCountMax: 1 << 30)
+        try flipBit(scratch)
+        let isReadable = try [0, 29_999, 30_000].map { milliseconds in
+            _ = store.tick(now: Tick(rawValue: milliseconds))
+            let reader = try store.makeReader()
+            return (try? reader.forEachChild(of: .root, after: RawSpan()) { _, _ in true }) != nil
+        }
+        #expect(isReadable == [true, true, false])
+        store.close()
+    }
+
+    private func filledDirectory(_ scratch: ScratchDirectory) throws -> DataDirectory {
+        let directory = try DataDirectory(scratch.path, logDirectory: nil, fileSystem: RealFileSystem())
+        let store = try DiskStore(directory, byteCountMax: 1 << 30)
+        var tree = try ZnodeTree.open(store)
+        try store.writeCheckpoint(tree.freeze())
+        store.close()
+        return directory
+    }
+
+    /// Changes the unused space in the page of the znodes, which opening the store does not read.
+    private func flipBit(_ scratch: ScratchDirectory) throws {
+        let file = try scratch.fileSystem.open(scratch.file("store/znodes/00000001.mdb"), .write)
+        let offset: UInt64 = 3 * 4_096 + 1_000
+        let byte = try file.read(byteCountMax: 1, at: offset).map { $0 ^ 1 }
+        try file.write(byte.span.bytes, at: offset)
     }
 }

@@ -38,7 +38,7 @@ struct StoreRebuildTests {
     }
 
     private func damage(_ directory: String) throws {
-        let file = try RealFileSystem().open(FilePath(directory).appending("store/znodes.mdb"), [.write])
+        let file = try RealFileSystem().open(FilePath(directory).appending("store/znodes/manifest"), [.write])
         let garbage = [UInt8](repeating: 0xA5, count: 64 * 1_024)
         try file.write(garbage.span.bytes, at: 0)
     }
@@ -52,7 +52,7 @@ struct StoreRebuildTests {
         try fill(directory, takesSnapshot: takesSnapshot)
         try damage(directory)
         try check(directory, notice: takesSnapshot ? "snapshot-" : "replayed from the first")
-        let isKept = try RealFileSystem().exists(FilePath(directory).appending("store/znodes.mdb.damaged"))
+        let isKept = try RealFileSystem().exists(FilePath(directory).appending("store/znodes.damaged"))
         #expect(isKept)
         try check(directory, notice: nil)
     }
@@ -68,7 +68,7 @@ struct StoreRebuildTests {
         let error = #expect(throws: EngineError.self) { try RealClient(directory) }
         #expect(error?.kind == .damagedStore)
         #expect(error?.description.contains("cannot be rebuilt") == true)
-        let isThere = try RealFileSystem().exists(FilePath(directory).appending("store/znodes.mdb"))
+        let isThere = try RealFileSystem().exists(FilePath(directory).appending("store/znodes/manifest"))
         #expect(isThere)
     }
 

@@ -132,19 +132,6 @@ struct UpgradeTests {
         #expect(engine.identity.commandVersion == next)
     }
 
-    @Test("no member's store may write runs until the last server is upgraded")
-    func runs() throws {
-        let programs = try Programs([CommandVersion.fifth, CommandVersion.fifth, CommandVersion.fourth])
-        func permissions() -> [Bool] {
-            programs.cluster.replicas.compactMap(\.engine).map { $0.versions.allowsRuns() }
-        }
-        programs.write("mixed")
-        #expect(permissions() == [false, false, false])
-        try programs.exchange(3, for: CommandVersion.fifth)
-        programs.check(inForce: CommandVersion.fifth)
-        #expect(permissions() == [true, true, true])
-    }
-
     @Test("a new version becomes active only when the last server supports it, and rollback works until then")
     func rolling() throws {
         let programs = try Programs([released, released, released])

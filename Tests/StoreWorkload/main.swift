@@ -1,7 +1,5 @@
-// Creates a store in the directory given as the first argument, and writes some checkpoints. With a
-// second argument, it also writes runs, combines and merges them, and compacts the file. A test records this
-// process's system calls. Acknowledgements are printed line by line to standard output, so that they appear in the
-// recording too.
+// Writes checkpoints to the store in the directory given as the first argument, and merges them. A test records this process's
+// system calls. Acknowledgements are printed line by line to standard output, so that they appear in the recording too.
 
 import CoreTypes
 import Glibc
@@ -26,11 +24,9 @@ final class Workload {
 
     init(_ directory: FilePath) throws {
         var options = ZnodeStoreOptions()
-        (options.tuning.pageCreditByteCount, options.tuning.pagesPerMergeStep) = (1, 2)
-        options.tuning.bytesPerCompactionStep = 24_000
+        options.tuning.tableByteCountMin = 24_000
         options.tuning.combinedRunByteCounts = 8_000...8_000
         store = try ZnodeStore.open(directory, options: options)
-        say("opened")
         tree = try ZnodeTree.open(store)
         let body = ByteBuilder()
         OpenSessionBody(
@@ -48,10 +44,10 @@ final class Workload {
             CommandHeader(kind: operation.rawValue, session: session, attachment: attachment, sequence: sequence), body)
     }
 
-    func checkpoint(allowsRuns: Bool = false) throws {
+    func checkpoint() throws {
         let delta = tree.freeze()
         say("writing \(delta.meta.appliedSlot.rawValue)")
-        try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
+        try store.writeCheckpoint(delta)
         say("written \(delta.meta.appliedSlot.rawValue)")
         try tree.dropFrozen()
     }
@@ -87,29 +83,15 @@ for round in 0..<6 {
     try workload.checkpoint()
 }
 var combinedCount = 0
-for round in 0..<(CommandLine.arguments.count > 2 ? 6 : 0) {
+for round in 0..<3 {
     for name in (0..<6).map({ "/d/\($0)-\(170 + round)" }) {
         try workload.run(.setData) { $0.append(setDataRequest: name, data: [UInt8(round)], version: -1) }
     }
     try workload.run(.delete) { $0.append(deleteRequest: "/d/5-\(130 + round)", version: -1) }
     let runCount = workload.store.status.runCount
-    try workload.checkpoint(allowsRuns: true)
-    let status = workload.store.status
-    if runCount > 0, status.runCount == runCount, status.last?.deferredRowCount != 0 { combinedCount += 1 }
-    // The first run stays, so that the second checkpoint can combine with it.
-    for step in 0..<(round == 0 ? 0 : 3) { try maintain(workload.store, compacts: round == 1 && step == 0) }
-    try workload.tree.renewReader()
+    try workload.checkpoint()
+    if workload.store.status.runCount == runCount { combinedCount += 1 }
+    try workload.store.perform(.merge)
 }
-guard CommandLine.arguments.count > 2 else { exit(0) }
-for _ in 0..<100 where workload.store.status.runCount > 0 || workload.store.shape.copy != nil {
-    try maintain(workload.store, compacts: false)
-    try workload.tree.renewReader()
-}
-let status = workload.store.status
-exit(combinedCount > 0 && status.mergeStepCount > 0 && status.runCount == 0 && status.compactionCount == 1 ? 0 : 1)
-
-func maintain(_ store: ZnodeStore, compacts: Bool) throws {
-    try store.perform(.release)
-    try store.perform(.merge)
-    if compacts || store.shape.copy != nil { try store.perform(.compact) }
-}
+while try workload.store.perform(.compact).compaction == nil {}
+exit(combinedCount > 0 && workload.store.status.runCount == 0 ? 0 : 1)

@@ -1,6 +1,5 @@
 package import PosixIO
 package import SystemPackage
-package import TestDoubles
 
 /// An empty directory of the real file system for one test, removed with its files at the end.
 package final class ScratchDirectory {
@@ -28,26 +27,5 @@ package final class ScratchDirectory {
         if try fileSystem.exists(path) { try fileSystem.remove(path) }
         let target = try fileSystem.open(path, [.write, .create])
         try target.write(bytes.span.bytes, at: 0)
-    }
-
-    /// Copies all files to an in-memory file system under the same paths, so that tests can inject read failures.
-    package func copyInMemory() throws -> MemoryFileSystem {
-        let copy = MemoryFileSystem()
-        for ancestor in ["/tmp", path] { try copy.createDirectory(ancestor) }
-        try copyFiles(of: path, to: copy)
-        return copy
-    }
-
-    private func copyFiles(of directory: FilePath, to copy: MemoryFileSystem) throws {
-        for name in try fileSystem.list(directory) {
-            let path = directory.appending(name)
-            if (try? fileSystem.list(path)) != nil {
-                try copy.createDirectory(path)
-                try copyFiles(of: path, to: copy)
-            } else {
-                let bytes = try fileSystem.readFile(path, byteCountMax: 1 << 30)
-                try copy.open(path, [.write, .create]).write(bytes.span.bytes, at: 0)
-            }
-        }
     }
 }

@@ -45,7 +45,7 @@ struct CheckpointTests {
             try driver.checkpoint()
             #expect(
                 try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) }, "seed \(seed) round \(round)")
-            let system = try driver.store.systemRows().filter { $0.key != StoreMarker.key }
+            let system = try driver.store.systemRows()
             #expect(system == driver.model.systemRows.map { StoredRow($0) }, "seed \(seed) round \(round)")
             #expect(try largeDataCount(driver.store) == driver.model.largeDataCount, "seed \(seed) round \(round)")
             let report = try driver.store.verify()
@@ -58,7 +58,7 @@ struct CheckpointTests {
     /// One random change: creates of every size and name length, sets, deletes.
     private func step(_ driver: StoreDriver, _ paths: inout [String], _ random: inout SplitMix64) throws {
         let path = paths.randomElement(using: &random) ?? ""
-        let sizes = [0, 1, 100, 1_024, 1_025, 2_020, 2_021, 4_040, 9_000]
+        let sizes = [0, 1, 100, 1_024, 1_025, 2_000, 2_001, 4_040, 4_072, 4_073, 7_000, 9_000]
         let size = sizes.randomElement(using: &random) ?? 0
         let data = [UInt8](repeating: UInt8.random(in: 0...255, using: &random), count: size)
         switch Int.random(in: 0..<10, using: &random) {
@@ -80,46 +80,17 @@ struct CheckpointTests {
         Set(try store.chunkRows().map { Array($0.key.prefix(8)) }).count
     }
 
-    @Test("that appends rows fills pages, except for 14 bytes per row")
-    func appends() throws {
-        let directory = try ScratchDirectory("store-append")
+    @Test("packs values of any size", arguments: [100, 1_000, 2_100, 4_096, 7_000, 100_000])
+    func packing(dataByteCount: Int) throws {
+        let directory = try ScratchDirectory("store-packing")
         let driver = try StoreDriver(directory.path)
         try driver.open()
-        try driver.create("/p")
-        for number in 0..<4_000 {
-            try driver.create("/p/" + String(100_000 + number), data: [UInt8](repeating: 7, count: 100))
-            if number % 500 == 0 { try driver.checkpoint() }
+        for number in 0..<500_000 / dataByteCount {
+            try driver.create("/\(number)", data: [UInt8](repeating: 7, count: dataByteCount))
         }
         try driver.checkpoint()
-        let byteCount = try driver.store.nodeRows().reduce(0) { $0 + $1.key.count + $1.value.count + 10 + 14 }
-        #expect(try Double(driver.store.leafPageCount() * 4_080) < Double(byteCount) * 1.08)
-        #expect(
-            try driver.store.file.beginReading().statistics(driver.store.file.databases.nodes).overflowPageCount == 0)
-    }
-
-    @Test("that adds children to many parents in turn keeps pages full and preserves the following rows")
-    func gaps() throws {
-        let directory = try ScratchDirectory("store-gaps")
-        let driver = try StoreDriver(directory.path)
-        try driver.open()
-        for parent in 0..<12 { try driver.create("/p\(parent)") }
-        var random = SplitMix64(seed: 0x6A95)
-        for round in 0..<5 {
-            for parent in 0..<12 {
-                for child in 0..<Int.random(in: 40..<90, using: &random) {
-                    let path = "/p\(parent)/\(1_000 + round)-\(100 + child)"
-                    try driver.create(path, data: [UInt8](repeating: 7, count: 100))
-                }
-                // Change rows that follow the gap in the same page.
-                try driver.set("/p\(parent)/1000-10\(round % 5)", [UInt8(round)])
-                if round == 3, parent % 2 == 0 { try driver.delete("/p\(parent)/1001-102") }
-            }
-            try driver.checkpoint()
-            #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) }, "round \(round)")
-        }
-        #expect(try driver.store.verify().findings == [])
-        let byteCount = try driver.store.nodeRows().reduce(0) { $0 + $1.key.count + $1.value.count + 10 + 14 }
-        #expect(try Double(driver.store.leafPageCount() * 4_080) < Double(byteCount) * 1.3)
+        let run = try #require(driver.store.tables.manifest.runs.first)
+        #expect(run.geometry.byteCount < run.rowByteCount * 3 / 2)
     }
 
     @Test("that writes the same delta twice gives the same rows")
@@ -150,7 +121,7 @@ struct CheckpointTests {
         try driver.checkpoint()
         let status = driver.store.status
         let last = try #require(status.last)
-        #expect(last.rowCount == 5 && last.chunkCount == 3)
+        #expect(last.rowCount == 5 && last.chunkCount == 2)
         #expect(status.readerCount == 1)
         #expect(status.usedByteCount > 0 && status.usedByteCount < 200_000)
     }
@@ -168,11 +139,11 @@ struct CheckpointTests {
         #expect(driver.store.status.last?.rowCount == 1)
     }
 
-    @Test("that runs out of address space reports that, and leaves the previous one intact")
+    @Test("that exceeds the size limit reports that, and leaves the previous one intact")
     func mapFull() throws {
         let directory = try ScratchDirectory("store-full")
         var options = ZnodeStoreOptions()
-        options.mapByteCount = 1 << 20
+        options.byteCountMax = 1 << 20
         let driver = try StoreDriver(directory.path, options: options)
         try driver.open()
         try driver.create("/a")
@@ -185,6 +156,7 @@ struct CheckpointTests {
         #expect(error?.kind == .mapFull)
         #expect(try driver.store.nodeRows() == before)
         #expect(try driver.store.verify().findings == [])
+        #expect(try directory.tableNames().count == 1)
         // Reads are still served from the deltas.
         #expect(try driver.data("/c").count == 1_000_000)
     }

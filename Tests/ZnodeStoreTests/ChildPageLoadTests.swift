@@ -23,7 +23,7 @@ struct ChildPageLoadTests {
             try driver.create(Self.path(number), data: data)
         }
         try driver.checkpoint()
-        try evict(driver.store.file)
+        try evict(driver.store)
         let (page, others) = ((2_001...2_100).map(Self.path), (3_500..<3_600).map(Self.path))
         // A file system in memory cannot evict pages.
         let isCold = driver.lookAhead(page) != nil
@@ -47,7 +47,7 @@ struct ChildPageLoadTests {
         try driver.create("/dir")
         for number in 10..<30 { try driver.create(Self.path(number), data: [UInt8](repeating: 1, count: 500_000)) }
         try driver.checkpoint()
-        try evict(driver.store.file)
+        try evict(driver.store)
         let isCold = driver.lookAhead([Self.path(10)]) != nil
         let parent = Array("/dir".utf8)
         let load = ChildPageLoad(of: parent.span.bytes, ChildRange(detail: .data), isViewed: true, in: &driver.tree)
@@ -56,11 +56,12 @@ struct ChildPageLoadTests {
         #expect((driver.lookAhead([Self.path(20)]) != nil) == isCold)
     }
 
-    private func evict(_ file: StoreFile) throws {
-        file.environment.stopReadingAhead()
-        try file.environment.releaseResidentPages()
-        let handle = try #require(FileHandle(forReadingAtPath: file.path))
-        #expect(posix_fadvise(handle.fileDescriptor, 0, 0, POSIX_FADV_DONTNEED) == 0)
-        try file.beginReading().forgetCachedPages()
+    private func evict(_ store: ZnodeStore) throws {
+        for file in store.tables.files {
+            file.releaseResidentPages()
+            let handle = try #require(FileHandle(forReadingAtPath: file.path))
+            #expect(posix_fadvise(handle.fileDescriptor, 0, 0, POSIX_FADV_DONTNEED) == 0)
+        }
+        store.forgetVerifiedPages()
     }
 }

@@ -1,4 +1,5 @@
 import CoreTypes
+import LMDB
 import PosixIO
 import SnapshotFile
 import SystemPackage
@@ -43,17 +44,39 @@ struct StoreGoldenTests {
         #expect(try found == rows(golden))
     }
 
-    @Test("the marker row and the keys of large data have these bytes")
+    @Test("the keys of large data have these bytes")
     func bytes() {
-        let marker = StoreMarker().encode()
-        let value = marker.bytes.copied
-        #expect(StoreMarker.key == [0x56])
-        #expect(Array(value.dropFirst(8)) == [1, 0, 0, 0, 0xE4, 0x07, 0, 0])
-        #expect(StoreMarker(value: marker.bytes) == StoreMarker())
         let key = ByteBuilder()
         ChunkKey.replace(key, node: NodeID(rawValue: 0x0102_0304_0506_0708), index: 0x090A)
         let bytes = key.bytes.copied
         #expect(bytes == [1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
+    }
+
+    @Test("are read from the tables and the manifest of store format 3, which is encoded again byte for byte")
+    func tables() throws {
+        let directory = try ScratchDirectory("golden-tables")
+        let driver = try makeStoreWithRuns(directory.path, tableByteCount: 30_000)
+        try driver.create("/large", data: [UInt8](repeating: 5, count: 7_000))
+        try driver.checkpoint()
+        let path = golden.removingLastComponent().appending("store-version-3")
+        if try fileSystem.exists(path) == false {
+            try fileSystem.rename(directory.path, to: path)
+            Issue.record("the golden store was missing and was written: look at it before it is committed")
+        }
+        var options = ZnodeStoreOptions()
+        options.isReadOnly = true
+        let store = try ZnodeStore.open(path, options: options)
+        #expect(try store.allRows() == driver.store.allRows())
+        #expect(try store.verify().findings == [])
+        let manifest = store.tables.manifest
+        #expect(manifest.runs.count == 3 && manifest.partitions.count == 2)
+        let encoded = manifest.encoded()
+        let bytes = encoded.bytes.copied
+        #expect(try bytes == fileSystem.readFile(path.appending("znodes/manifest"), byteCountMax: 1 << 20))
+        let filters = [store, driver.store].map { store in
+            store.tables.manifest.runs.map { store.tables.tables[$0.number]?.filter.map { $0.bytes.copied } }
+        }
+        #expect(filters[0] == filters[1])
     }
 
     private func rows(_ path: FilePath) throws -> [StoredRow] {

@@ -1,6 +1,4 @@
 import CoreTypes
-import Foundation
-import LMDB
 import TestDoubles
 import TestSupport
 import Testing
@@ -35,40 +33,6 @@ extension StoreDriver {
 
 @Suite("Lookahead and views")
 struct LookaheadTests {
-    @Test("a probe finds exactly the rows that LMDB finds, for keys of any length")
-    func agreesWithLMDB() throws {
-        var random = SplitMix64(seed: 11)
-        let directory = try ScratchDirectory("probe")
-        let driver = try StoreDriver(directory.path)
-        try driver.open()
-        for _ in 0..<3_000 {
-            let name = (0..<Int.random(in: 1...40, using: &random)).map { _ in random.next() % 8 == 0 ? "é" : "a" }
-            try driver.create("/" + name.joined(), data: [UInt8](repeating: 7, count: 300))
-        }
-        try driver.checkpoint()
-        let (file, bytes) = (driver.store.file, ByteBuilder())
-        let keys = try driver.store.nodeRows().flatMap { row -> [[UInt8]] in
-            [row.key, row.key + [0], [UInt8](row.key.prefix(row.key.count - 1))]
-        }
-        for key in keys { bytes.append(key.span.bytes) }
-        let transaction = try file.beginReading()
-        var probe = PageProbe()
-        var offset = 0
-        for key in keys {
-            probe.add(
-                bytes.bytes.extracting(offset..<offset + key.count),
-                root: transaction.rootPage(ofDatabaseNamed: "nodes"))
-            offset += key.count
-        }
-        withExtendedLifetime(bytes) { probe.run(in: transaction) }
-        for (index, key) in keys.enumerated() {
-            var found: [UInt8]?
-            if case .found(let value) = probe.outcome(of: index) { found = value.bytes(in: transaction).copied }
-            let expected = try transaction.value(file.databases.nodes, key.span.bytes)?.copied
-            #expect(found == expected, "\(key)")
-        }
-    }
-
     @Test("reads after a lookahead see the newest run, deletions and later checkpoints")
     func isNeverStale() throws {
         let directory = try ScratchDirectory("lookahead-runs")
@@ -85,8 +49,8 @@ struct LookaheadTests {
             }
             try driver.delete(paths[round])
             expected[round] = nil
-            try driver.checkpoint(allowsRuns: true)
-            _ = try driver.store.maintain(compacts: true)
+            try driver.checkpoint()
+            try driver.store.perform(.merge)
             #expect(paths.map { try? driver.data($0) } == expected)
         }
     }
@@ -103,7 +67,7 @@ struct LookaheadTests {
         #expect(driver.tree.takeLoadedRowCount() == paths.count)
         for path in paths.prefix(10) { #expect(try driver.set(path, [5]) == .ok) }
         #expect(driver.tree.takeLoadedRowCount() == 0)
-        try driver.checkpoint(allowsRuns: true)
+        try driver.checkpoint()
         #expect(driver.store.status.last?.rowCount == 10)
     }
 
@@ -124,7 +88,7 @@ struct LookaheadTests {
                 case 8..<12: return try driver.delete(target)
                 default:
                     if let delta = driver.tree.frozenDelta {
-                        try driver.store.writeCheckpoint(delta, allowsRuns: true)
+                        try driver.store.writeCheckpoint(delta)
                         try driver.tree.dropFrozen()
                     } else {
                         _ = driver.tree.freeze()
@@ -140,59 +104,22 @@ struct LookaheadTests {
         #expect(try drivers[0].store.chunkRows() == drivers[1].store.chunkRows())
     }
 
-    @Test("a page fault or many misses end the trust in pages that were only seen, until a quiet period has passed")
+    @Test("a page fault, or many misses that replace other pages, end the trust in verified pages")
     func aging() {
         var aging = CacheAging()
-        func advance(seconds: UInt64, faultCount: Int, residentCount: Int = 0) -> [Bool] {
-            let hasEnded = aging.advance(
+        func advance(seconds: UInt64, faultCount: Int, missCount: Int = 0, residentCount: Int = 0) -> Bool {
+            aging.missCount += missCount
+            return aging.advance(
                 to: seconds * 1_000_000_000, majorFaultCount: { faultCount }, residentPageCount: { residentCount })
-            return [hasEnded, aging.trustsNeighbors]
         }
-        #expect(advance(seconds: 1, faultCount: 5) == [true, true])
-        #expect(advance(seconds: 2, faultCount: 5) == [false, true])
-        #expect(advance(seconds: 3, faultCount: 6) == [true, false])
-        #expect(advance(seconds: 4, faultCount: 7) == [false, false])
-        #expect(advance(seconds: 33, faultCount: 7) == [true, true])
-        #expect(advance(seconds: 34, faultCount: 7) == [false, true])
-        aging.missCount = 300
-        #expect(advance(seconds: 35, faultCount: 7) == [false, false])
-        aging.missCount = 9_000
-        #expect(advance(seconds: 36, faultCount: 7) == [true, false])
-        // Misses that enlarge the resident set have evicted nothing.
-        aging.missCount = 9_000
-        #expect(advance(seconds: 37, faultCount: 7, residentCount: 9_000) == [false, false])
-        aging.missCount = 18_000
-        #expect(advance(seconds: 38, faultCount: 7, residentCount: 10_000) == [true, false])
-    }
-
-    @Test("a probe of corrupt pages returns only values within a page")
-    func corruptPages() throws {
-        var random = SplitMix64(seed: 12)
-        let directory = try ScratchDirectory("probe-corrupt")
-        let driver = try makeStoreWithRuns(directory.path)
-        let (file, keys) = (driver.store.file, try driver.store.nodeRows().map(\.key))
-        let transaction = try file.beginReading()
-        let (root, pageSize) = (transaction.rootPage(ofDatabaseNamed: "nodes"), file.environment.pageByteCount)
-        let handle = try #require(FileHandle(forUpdatingAtPath: file.path))
-        var probe = PageProbe()
-        var foundCount = 0
-        for _ in 0..<20_000 {
-            let page = Int.random(in: 2..<file.usedByteCount / pageSize, using: &random)
-            let offset = Int.random(in: 0..<(Bool.random(using: &random) ? 64 : pageSize), using: &random)
-            try handle.seek(toOffset: UInt64(page * pageSize + offset))
-            try handle.write(contentsOf: [UInt8.random(in: 0...255, using: &random)])
-            let key = keys[Int.random(in: keys.indices, using: &random)]
-            probe.removeAll()
-            for start in [root, page] { probe.add(key.span.bytes, root: start) }
-            probe.run(in: transaction)
-            for index in 0...1 {
-                guard case .found(let value) = probe.outcome(of: index) else { continue }
-                let bytes = value.bytes(in: transaction).copied
-                #expect(bytes.count < pageSize)
-                foundCount += 1
-            }
+        let afterFaults = [(1, 5), (2, 5), (3, 6), (4, 7), (33, 7), (34, 8)].map {
+            advance(seconds: $0, faultCount: $1)
         }
-        #expect(foundCount > 0 && foundCount < 20_000)
+        #expect(afterFaults == [false, false, true, false, false, true])
+        let afterMisses = [(300, 0), (9_000, 0), (9_000, 9_000), (9_000, 10_000)].map {
+            advance(seconds: 35, faultCount: 8, missCount: $0, residentCount: $1)
+        }
+        #expect(afterMisses == [false, true, false, true])
     }
 
     @Test(
@@ -204,7 +131,7 @@ struct LookaheadTests {
         try driver.delete("/dir/z101")
         for name in ["z102/a", "z103/a", "frozen", "gone"] { try driver.create("/dir/" + name) }
         let delta = driver.tree.freeze()
-        if isFrozenStored { try driver.store.writeCheckpoint(delta, allowsRuns: true) }
+        if isFrozenStored { try driver.store.writeCheckpoint(delta) }
         for name in ["gone", "z104", "z103/a", "z103"] { try driver.delete("/dir/" + name) }
         for name in ["z101", "z103", "z102/a/b", String(repeating: "n", count: 600)] {
             try driver.create("/dir/" + name)
@@ -218,10 +145,10 @@ struct LookaheadTests {
         let view = try SubtreeView(
             of: &driver.tree, directory: path.span.bytes.extracting(first: operation == .getChildren2 ? 4 : 0),
             for: RawSpan())
-        if !isFrozenStored { try driver.store.writeCheckpoint(delta, allowsRuns: true) }
+        if !isFrozenStored { try driver.store.writeCheckpoint(delta) }
         try driver.tree.dropFrozen()
         for name in ["frozen", "z101", "z500", "z102/a/b"] { try driver.delete("/dir/" + name) }
-        try driver.store.writeCheckpoint(driver.tree.freeze(), allowsRuns: true)
+        try driver.store.writeCheckpoint(driver.tree.freeze())
         try view.read { tree in
             if operation == .getChildren2 {
                 try tree.getChildren(path.span.bytes, identities: RawSpan(), withStat: true, into: found)

@@ -23,7 +23,7 @@ private final class ClusterFiles {
 
     init() throws { scratch = try ScratchDirectory("simulated-runs") }
 
-    /// Opens the data file as the model's last process left it. Builds a new one if a fault has replaced the model's rows.
+    /// Opens the store as the model's last process left it. Builds a new one if a fault has replaced the model's rows.
     func open(_ base: ModelZnodeBase) throws -> ZnodeStore {
         directoryCount += 1
         let (directory, fileSystem) = (scratch.file("\(directoryCount)"), RealFileSystem())
@@ -31,14 +31,12 @@ private final class ClusterFiles {
         let former = latest.firstIndex { $0.base === base }.map { latest.remove(at: $0).store }
         let survivor = try former.flatMap { try $0.holdsRows(of: base) ? $0 : nil }
         if let survivor {
-            let bytes = try fileSystem.readFile(FilePath(survivor.path), byteCountMax: 1 << 30)
-            try fileSystem.replaceFile(directory.appending("znodes.mdb"), with: bytes.span.bytes)
+            try fileSystem.rename(FilePath(survivor.path), to: directory.appending("znodes"))
         } else {
             try fill(directory, from: base)
         }
         var options = ZnodeStoreOptions.miniature(combiningUpTo: directoryCount.isMultiple(of: 2) ? 3_000 : 0)
-        (options.tuning.pageCreditByteCount, options.tuning.rowsPerMergeStep) = (0, 3)
-        options.tuning.bytesPerCompactionStep = 2_000
+        options.tuning.tableByteCountMin = 1_000
         let store = try ZnodeStore.open(directory, options: options)
         if store.status.runCount > 0 { counts.startsWithRuns += 1 }
         latest.append((base, store))
@@ -46,29 +44,26 @@ private final class ClusterFiles {
     }
 
     private func fill(_ directory: FilePath, from base: ModelZnodeBase) throws {
-        let (environment, databases) = try StoreBuilder.create(directory.appending("znodes.mdb"))
-        var transaction = try environment.beginWriting()
-        for (database, rows) in [(databases.nodes, base.rows), (databases.system, base.systemRows)] {
+        let builder = try StoreBuilder(in: StoreDirectory(directory))
+        func append(_ section: Section, _ rows: [ModelZnodeBase.Row]) throws {
             for (key, value) in rows.map({ ($0.key, $0.value) }) {
-                try transaction.put(database, key.span.bytes, value.span.bytes)
+                try builder.append(section, key.span.bytes, value.span.bytes)
             }
         }
-        let key = ByteBuilder()
-        for (node, bytes) in base.largeData {
-            for index in 0..<ChunkKey.count(dataByteCount: bytes.count) {
-                ChunkKey.replace(key, node: node, index: index)
-                let chunk = Array(bytes.dropFirst(index * ChunkKey.dataByteCount).prefix(ChunkKey.dataByteCount))
-                try transaction.put(databases.chunks, key.bytes, chunk.span.bytes)
-            }
+        try append(.nodes, base.rows)
+        for (node, bytes) in base.largeData.sorted(by: { $0.0 < $1.0 }) {
+            try builder.append(largeData: bytes.span.bytes, of: node)
         }
-        try transaction.commit()
+        try append(.system, base.systemRows)
+        try builder.finish()
+        try StoreDirectory(directory).switchToPrepared()
     }
 }
 
 extension ZnodeStore {
     fileprivate func holdsRows(of base: ModelZnodeBase) throws -> Bool {
         try nodeRows() == base.rows.map { StoredRow($0) }
-            && systemRows().filter { $0.key[0] >= 97 } == base.systemRows.map { StoredRow($0) }
+            && systemRows() == base.systemRows.map { StoredRow($0) }
     }
 }
 
@@ -102,19 +97,19 @@ private final class MirroredStore: EngineStore, @unchecked Sendable {
         return try real.makeReader()
     }
 
-    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+    func writeCheckpoint(_ delta: Delta, _ control: JobControl) throws(MaintenanceFailure)
         -> StoreWork
     {
-        let work = try model.writeCheckpoint(delta, allowsRuns: allowsRuns, control)
-        change { try $0.writeCheckpoint(delta, allowsRuns: allowsRuns) }
+        let work = try model.writeCheckpoint(delta, control)
+        change { try $0.writeCheckpoint(delta) }
         return work
     }
 
-    func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork {
-        let work = try model.perform(step)
+    func perform(_ step: StoreStep, _ control: JobControl) throws(MaintenanceFailure) -> StoreWork {
+        let work = try model.perform(step, control)
         stepCount += 1
         change {
-            if try $0.maintain(compacts: step == .compact || stepCount % 16 == 4) != nil {
+            if try $0.perform(step == .compact || stepCount % 4 == 0 ? .compact : .merge).compaction != nil {
                 files.counts.compactions += 1
             }
         }

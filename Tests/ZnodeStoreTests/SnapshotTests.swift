@@ -74,10 +74,10 @@ struct StoreSnapshotTests {
             if !isAbandoned {
                 try reader.noteGrowth(to: written.byteCount)
                 #expect(try preparation.step() > 0 && preparation.result?.slot == written.slot)
-                try ZnodeStore.switchToPrepared(in: target.path)
+                try StoreDirectory(target.path).switchToPrepared()
             }
             try preparation.discard()
-            #expect(try fileSystem.list(target.path) == (isAbandoned ? [] : ["znodes.mdb"]))
+            #expect(try fileSystem.list(target.path) == (isAbandoned ? [] : ["znodes"]))
         }
         let store = try ZnodeStore.open(target.path)
         #expect(try store.nodeRows() == driver.store.nodeRows())
@@ -126,26 +126,19 @@ struct StoreSnapshotTests {
         try reader.verify()
     }
 
-    @Test("replaces an existing store, but not while that store is open")
+    @Test("replaces an existing store")
     func replaces() throws {
         let directory = try ScratchDirectory("store-replace")
         let other = try ScratchDirectory("store-other")
         let path = directory.file("snapshot")
-        var driver: StoreDriver? = try makeSampleStore(directory.path)
-        _ = try driver?.store.writeSnapshot(to: path, origin: sampleOrigin, fileSystem: fileSystem)
-        let digest = driver?.tree.digest()
-        var old: StoreDriver? = try makeSampleStore(other.path, znodes: 7)
-        let error = #expect(throws: StoreError.self) {
-            try ZnodeStore.restore(in: other.path, from: SnapshotReader(path, fileSystem: fileSystem))
-        }
-        #expect(error?.kind == .inUse)
-        old = nil
-        driver = nil
-        _ = (old, driver)
+        let driver = try makeSampleStore(directory.path)
+        _ = try driver.store.writeSnapshot(to: path, origin: sampleOrigin, fileSystem: fileSystem)
+        let digest = driver.tree.digest()
+        _ = try makeSampleStore(other.path, znodes: 7)
         try ZnodeStore.restore(in: other.path, from: SnapshotReader(path, fileSystem: fileSystem))
         var restored = try ZnodeTree.open(ZnodeStore.open(other.path))
         #expect(restored.digest() == digest)
-        #expect(try fileSystem.list(other.path).filter { $0.contains(".new") } == [])
+        #expect(try fileSystem.list(other.path) == ["znodes"])
     }
 
     @Test(
@@ -239,9 +232,9 @@ final class Changes: @unchecked Sendable {
     }
 }
 
-/// Flips a bit of a row in the data file, wherever LMDB has put it. The store may be open: it sees the change.
+/// Flips a bit of a row in the newest table, wherever LMDB has put it. The store may be open: it sees the change.
 func flip(_ directory: ScratchDirectory, finding bytes: [UInt8], at offset: Int) throws {
-    let name = "znodes.mdb"
+    let name = try #require(try directory.tableNames().last)
     let file = try directory.read(name)
     var places: [Int] = []
     var start = 8_192

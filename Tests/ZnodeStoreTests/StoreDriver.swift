@@ -99,9 +99,9 @@ final class StoreDriver {
     }
 
     /// Freezes the delta, writes it to the store and the model, and drops it.
-    func checkpoint(allowsRuns: Bool = false) throws {
+    func checkpoint() throws {
         let delta = tree.freeze()
-        try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
+        try store.writeCheckpoint(delta)
         model.writeCheckpoint(delta)
         try tree.dropFrozen()
     }
@@ -117,33 +117,41 @@ final class StoreDriver {
 }
 
 extension ZnodeStore {
-    /// All rows of one database, or for nil those of all znodes, in key order.
-    func rows(_ database: Database?) throws -> [StoredRow] {
+    func rows(_ section: Section) throws -> [StoredRow] {
         var rows: [StoredRow] = []
-        try StoreView(file).scan(database, "test") { key, value in
+        try StoreView(tables).forEachRow(section) { key, value in
             rows.append(StoredRow(key: key.copied, value: value.copied))
             return true
         }
         return rows
     }
 
-    func nodeRows() throws -> [StoredRow] { try rows(nil) }
-    func chunkRows() throws -> [StoredRow] { try rows(file.databases.chunks) }
-    func systemRows() throws -> [StoredRow] { try rows(file.databases.system) }
-    func leafPageCount() throws -> Int { try file.beginReading().statistics(file.databases.nodes).leafPageCount }
-}
+    func nodeRows() throws -> [StoredRow] { try rows(.nodes) }
+    func chunkRows() throws -> [StoredRow] { try rows(.chunks) }
+    func systemRows() throws -> [StoredRow] { try rows(.system) }
+    func allRows() throws -> [[StoredRow]] { try Section.allCases.map(rows) }
 
-extension ZnodeStore {
-    /// Does a merge step, and a step of a compaction that is running or that `compacts` begins. A compaction lets some
-    /// runs accumulate.
-    func maintain(compacts: Bool = false) throws(StoreError) -> CompactionReport? {
-        try perform(.release)
-        if shape.copy?.backlog.runs.count ?? 0 > 1 { try perform(.mergeCopy) }
-        if !compacts, shape.copy == nil || shape.backlog.runs.count > 3 { try perform(.merge) }
-        return compacts || shape.copy != nil ? try perform(.compact).compaction : nil
-    }
-
+    @discardableResult
     func compact() throws(StoreError) -> CompactionReport {
         while true { if let report = try perform(.compact).compaction { return report } }
+    }
+
+    /// Writes any rows as a store with valid page checksums.
+    static func build(_ rows: [[StoredRow]], in path: FilePath) throws {
+        let builder = try StoreBuilder(in: StoreDirectory(path), ZnodeStoreOptions.miniature.tuning)
+        for (section, rows) in zip(Section.allCases, rows) {
+            for (key, value) in rows.map({ ($0.key, $0.value) }) {
+                try builder.append(section, key.span.bytes, value.span.bytes)
+            }
+        }
+        try builder.finish()
+        try StoreDirectory(path).switchToPrepared()
+    }
+}
+
+extension ScratchDirectory {
+    /// The names of the store's tables, relative to this directory.
+    func tableNames() throws -> [String] {
+        try fileSystem.list(file("znodes")).filter { $0.hasSuffix(".mdb") }.map { "znodes/\($0)" }
     }
 }

@@ -13,9 +13,7 @@ final class TombstonePageTests {
 
     init() throws {
         directory = try ScratchDirectory("tombstone-pages")
-        var options = ZnodeStoreOptions()
-        options.tuning.pageCreditByteCount = 0
-        driver = try StoreDriver(directory.path, options: options)
+        driver = try StoreDriver(directory.path, options: .miniature)
         try driver.open()
     }
 
@@ -24,7 +22,7 @@ final class TombstonePageTests {
         for number in 10_000..<27_000 { try driver.create("/\(number)") }
         try driver.checkpoint()
         for number in 10_100..<26_900 { try driver.delete("/\(number)") }
-        try driver.checkpoint(allowsRuns: true)
+        try driver.checkpoint()
         func firstName(after name: String) throws(TreeFailure) -> [UInt8]? {
             let request = ChildPageRequest(path: Array("/".utf8), after: Array(name.utf8), limit: 10)
             return try ChildPage(request, identities: RawSpan(), &driver.tree).names.first
@@ -45,7 +43,7 @@ final class TombstonePageTests {
         for first in [10_000, 18_500] {
             for number in first..<first + 8_500 { try driver.delete("/\(number)") }
             _ = try ChildPage(request, identities: RawSpan(), &driver.tree)
-            try driver.checkpoint(allowsRuns: true)
+            try driver.checkpoint()
         }
         #expect(try ChildPage(request, identities: RawSpan(), &driver.tree).names.first == Array("27000".utf8))
     }

@@ -10,8 +10,8 @@ struct CompactCommand: AsyncParsableCommand {
         commandName: "compact",
         abstract: "Return the free space in a running server's store to the file system.",
         discussion: """
-            The server copies its store into a new file while it keeps serving, so the disk needs room for that copy. \
-            It does the same by itself when about half of the file is free. Interrupting this command does not stop \
+            The server merges all runs of its store while it keeps serving. It does the same by itself when it is idle, or \
+            short of disk space. Interrupting this command does not stop \
             the compaction; see "aviaryctl jobs".
 
             \(ServerTarget.discussion)

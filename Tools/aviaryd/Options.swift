@@ -40,10 +40,7 @@ struct StorageOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            """
-            The maximum size of the store. This reserves address space, not memory, and is halved until the \
-            reservation succeeds. (default: 1024)
-            """,
+            "The maximum size of the store after a compaction. (default: 1024)",
             valueName: "GiB"))
     var storeGigabytes: Int?
 

@@ -4,7 +4,7 @@
 # Suites that take more than about five CPU seconds. Tools/test unit with a suite's name gives its time.
 slow_swift_tests='^(DirectoryTools|Program)Tests\.|Crash|Explorer'
 slow_swift_tests+='|\.(Simulation|Children|Installation|LargeWrite|SimulatedRuns|Run|StoreDamage|ZnodeRow)Tests/'
-slow_swift_tests+='|\.(TransactionMistake|ReadView|ClusterChange|TombstonePage|PageAudit|Shortage)Tests/'
+slow_swift_tests+='|\.(TransactionMistake|ReadView|ClusterChange|TombstonePage|AimedFault|LegacyFile|Shortage)Tests/'
 slow_swift_tests+='|^ReplicaEngineTests\.(Restore|Expiry|TornLog|StoreRebuild|Upgrade|SnapshotGiving|Readmission)Tests/'
 slow_swift_tests+='|^ReplicaEngineTests\.(Places|FillingDisk|DamagedLog|SlowDisk)Tests/'
 # WorldTests/seeds stays in the first tier.
@@ -69,7 +69,10 @@ variants() {
         "$conformance"/test_{recipes,sessions,events,zkcli,differential,keeper_operations,access_table}.py
 }
 
-benchmarks() { blackbox "benchmark tool" .build/release "$conformance" -m benchmark; }
+benchmarks() {
+    need_packages libfuse3-dev xfsprogs
+    blackbox "benchmark tool" .build/release "$conformance" -m benchmark
+}
 
 campaigns() {
     swift_tests "Swift campaigns" --filter Campaign

@@ -29,14 +29,11 @@ upgrade() {
     case $base in
     0.1) ;;
     0.2) tests+=("$conformance/test_upgrade_from_0_2.py") ;;
-    0.3)
-        # From 0.3 on, a release reads and writes runs.
-        tests+=("$conformance/test_upgrade_from_0_3.py" "$with_tls"
-            -k "not runs_wait_for_the_last_server and not refuses_a_store_with_runs")
-        ;;
+    0.3) tests+=("$conformance/test_upgrade_from_0_3.py" "$with_tls") ;;
     *)
         # No command version is activated, so the tests of that step do not apply.
         tests=("$conformance"/test_upgrade{_from_0_4.py,.py::test_a_snapshot_of_an_older_release_restores} "$with_tls"
+            "$conformance/test_upgrade.py::test_a_standalone_server_is_upgraded_rolled_back_and_upgraded_again"
             "$conformance/test_upgrade_from_0_3.py::test_an_upgrade_and_a_rollback_expire_only_silent_sessions")
         ;;
     esac

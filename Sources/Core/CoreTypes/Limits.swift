@@ -133,16 +133,13 @@ package enum Limits {
     package static let deltaByteCountMax = 64 * 1_048_576
     /// Number of commands since the last checkpoint at which a new checkpoint starts. This keeps log replay short.
     package static let commandsPerCheckpointMax = 250_000
-    /// Approximate maximum number of store pages that one checkpoint modifies. LMDB copies each such page into memory,
-    /// and does not free that memory afterwards.
-    package static let pagesPerCheckpointMax = 40_000
     /// The estimated time to replay the log since the last checkpoint, as a restart would, at which a new checkpoint
     /// starts.
     package static let replayMillisecondsCheckpoint: UInt64 = 100
     /// Limits the estimated time that a restart would need to replay the commands applied during a running checkpoint.
     /// At this limit, writers wait for that checkpoint to finish.
     package static let replayMillisecondsWaiting: UInt64 = 100
-    /// A store file up to this size has all its pages verified each time it is opened.
+    /// A store up to this size has all its pages verified each time it is opened.
     package static let auditedAtOpenByteCountMax = 64 * 1_048_576
     /// Maximum size of a name that fits into a store key. Longer names use a hashed key.
     package static let inlineNameByteCountMax = 503

@@ -179,10 +179,6 @@ package struct PointInTimeTree {
             let own = try? StoppedTree(nil, store, isScratch: false), own.checkpointSlot > .none,
             !moment.precedes(own.tree.lastZxid, own.tree.lastTime)
         else { return nil }
-        if keepsStore, !isStoreVerified {
-            let report = try EngineError.ofStore { () throws(StoreError) in try DirectoryCheck.verifyRows(of: store) }
-            if let corruption = report.findings.first { throw EngineError(store: corruption) }
-        }
         onStep("copying the store")
         let progress = WorkProgress.bytes("copying the store", of: UInt64(store.usedByteCount))
         try EngineError.ofStore { () throws(StoreError) in try store.copy(to: scratch.path, afterStep: progress) }
@@ -207,7 +203,7 @@ package struct PointInTimeTree {
 
     private func open(_ scratch: ScratchDirectory) throws(EngineError) -> StoppedTree {
         let store = try StoppedTree.openStore(in: scratch.path, isReadOnly: false)
-        if !keepsStore { try scratch.empty() }
+        if !keepsStore { try EngineError.ofStore(store.makeTemporary) }
         return try StoppedTree(directory, store, isScratch: true, in: scratch, survivors: survivors, isLossy: isLossy)
     }
 }

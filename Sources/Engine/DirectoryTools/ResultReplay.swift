@@ -88,7 +88,7 @@ final class ResultReplay {
             let results = ResultRun.all(in: bytes.bytes)
             recent[tree.tree.appliedSlot] = (ballot, results)
             recentCount += results.count + 1
-            try tree.writeCheckpointIfLarge(after: tree.output.results.count)
+            try tree.writeCheckpointIfLarge()
         }
         return true
     }

@@ -24,7 +24,7 @@ package final class ScratchDirectory: Sendable {
         TemporaryFiles.remove(path)
     }
 
-    /// Unlinks the directory's files. Open files stay usable, and leave nothing behind if the process is killed.
+    /// Removes the directory's contents.
     package func empty() throws(EngineError) {
         try EngineError.ofFiles("cannot remove the temporary files") { () throws(FileError) in
             try fileSystem.removeContents(of: path)

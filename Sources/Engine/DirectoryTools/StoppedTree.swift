@@ -40,7 +40,6 @@ package final class StoppedTree {
     /// Whether the tree's slot numbers no longer match the log's, because the commands of one log slot were applied as
     /// separate slots. The log cannot then be continued from this tree.
     private(set) var hasOwnSlots = false
-    private var changeCount = 0
     /// Whether replay stopped before the end of the log, at a slot that is missing or corrupt here but that other
     /// replicas have.
     var isStuck: Bool { nextSlot <= lastSlot }
@@ -88,24 +87,22 @@ package final class StoppedTree {
             _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
         }
         let store = try Self.openStore(in: scratch.path, isReadOnly: false)
-        try scratch.empty()
+        try EngineError.ofStore(store.makeTemporary)
         try self.init(nil, store, isScratch: true, in: scratch)
     }
 
-    /// - Parameter checksPages: whether to check all pages of the store before using it, which a starting server does
-    ///   only for a small store. Without the check, accessing an unreadable page through the memory map would kill the
-    ///   process.
+    /// - Parameter checksPages: whether to check all pages of the store before using it. Otherwise the intact pages
+    ///   of a corrupt store stay readable.
     static func openStore(
         in directory: FilePath, isReadOnly: Bool, checksPages: Bool = false
     ) throws(EngineError) -> ZnodeStore {
-        if isReadOnly, !ZnodeStore.isThere(in: directory, RealFileSystem()) {
-            throw EngineError(.damagedStore, "\(directory): the file znodes.mdb is missing; run aviaryctl rebuild")
+        if isReadOnly, !StoreDirectory(directory).hasStore {
+            throw EngineError(.damagedStore, "\(directory): the store is missing; run aviaryctl rebuild")
         }
         var options = ZnodeStoreOptions()
-        if checksPages { options.pagesCheckedByteCountMax = .max }
+        options.pagesCheckedByteCountMax = checksPages ? .max : 0
         options.isReadOnly = isReadOnly
         options.residentByteCountMax = Self.residentByteCountMax
-        options.readsAhead = false
         return try EngineError.ofStore { () throws(StoreError) in try ZnodeStore.open(directory, options: options) }
     }
 
@@ -243,7 +240,7 @@ package final class StoppedTree {
             } else {
                 try apply(tree.appliedSlot.next)
             }
-            try writeCheckpointIfLarge(after: Int(header?.commandCount ?? 1))
+            try writeCheckpointIfLarge()
         }
         return true
     }
@@ -284,24 +281,21 @@ package final class StoppedTree {
         }
     }
 
-    /// Writes a checkpoint when one is due. This bounds the memory for both the delta and the pages that a checkpoint
-    /// copies.
-    ///
-    /// - Parameter commandCount: the number of commands since the last call.
-    func writeCheckpointIfLarge(after commandCount: Int = 1) throws(EngineError) {
-        changeCount += commandCount
-        let isDue = changeCount >= WriteLoad.commandCountDue(storeByteCount: store.usedByteCount)
-        if isScratch, isDue || tree.activeByteCount >= Limits.deltaByteCountCheckpoint { try writeCheckpoint() }
+    /// Writes a checkpoint when one is due, which bounds the memory for the delta.
+    func writeCheckpointIfLarge() throws(EngineError) {
+        if isScratch, tree.activeByteCount >= Limits.deltaByteCountCheckpoint { try writeCheckpoint() }
     }
 
     /// Writes the changes since the last checkpoint to the scratch store.
     func writeCheckpoint() throws(EngineError) {
         guard isScratch else { return }
-        changeCount = 0
         let delta = tree.freeze()
         // Release the previous checkpoint's pages, so that they do not add to the peak memory of this one.
         store.trimResidentPages()
-        _ = try EngineError.ofStore { () throws(StoreError) in try store.writeCheckpoint(delta) }
+        try EngineError.ofStore { () throws(StoreError) in
+            try store.writeCheckpoint(delta)
+            while store.shape.backlog.overdueByteCount > 0 { try store.perform(.merge) }
+        }
         store.trimResidentPages()
         do throws(StorageFault) {
             try tree.dropFrozen()

@@ -15,8 +15,7 @@ package struct EngineOptions: Sendable {
     /// Nil to keep no journal.
     package var journal: JournalOptions?
     package var views = ViewLimits()
-    /// The address space reserved for the store, in bytes, which limits the store's size. Less is reserved if this much
-    /// is not available.
+    /// The limit on the store's size after a compaction.
     package var storeByteCountMax = 1 << 40
     /// The delta's size at which a checkpoint starts.
     package var deltaByteCountCheckpoint = Limits.deltaByteCountCheckpoint

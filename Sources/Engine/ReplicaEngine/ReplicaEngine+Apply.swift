@@ -44,10 +44,11 @@ extension ReplicaEngine {
 
     /// Hands the results of the maintenance threads to the components that wait for them.
     func processMaintenance() {
+        jobs.maintainer.noteProgress()
         for outcome in maintenance.takeOutcomes() {
             switch outcome {
             case .checkpoint(let slot, let result, let time): jobs.checkpointEnded(slot, result, nanoseconds: time)
-            case .step(let step, let result, let time): jobs.stepEnded(step, result, nanoseconds: time)
+            case .step(let step, let result): jobs.stepEnded(step, result)
             case .snapshot(let result, let files):
                 if case .success = result { healthMonitor.snapshotTaken() }
                 jobs.snapshotEnded(result, files: files)

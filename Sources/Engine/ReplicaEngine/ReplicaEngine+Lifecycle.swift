@@ -68,7 +68,7 @@ extension ReplicaEngine {
     /// - Returns: false if the job is not running.
     package func cancel(_ job: Job) -> Bool { jobs.cancel(job) }
 
-    /// Rewrites the store without its free space, while the engine serves. `done` is called on the engine's thread.
+    /// Merges all runs of the store, while the engine serves. `done` is called on the engine's thread.
     package func requestCompaction(done: @escaping @Sendable (Result<CompactionReport, MaintenanceFailure>) -> Void) {
         if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
         jobs.requestCompaction(done: done)
@@ -185,18 +185,16 @@ extension ReplicaEngine {
     private func lastCheckpoint() -> String? {
         do throws(MaintenanceFailure) {
             guard appliedSlot > scheduler.checkpointSlot else { return nil }
-            // A store without runs stays so, because the operator may be stopping it to roll back.
-            let allowsRuns = versions.allowsRuns() && store.hasRuns
             guard !deferred.isWithinSlot else { return "a slot is partly applied; the next start will replay it" }
             guard records.isAppliedDurable else {
                 return "cannot write the transaction log; the next start will fetch the missing slots"
             }
             if let frozen = shared.withLock({ $0.frozenDelta }) {
-                try store.writeCheckpoint(frozen, allowsRuns: allowsRuns)
+                try store.writeCheckpoint(frozen)
                 try changeTree { tree throws(StorageFault) in try tree.dropFrozen() }
             }
             try changeTree { tree throws(StorageFault) in try tree.finishDeferredWork() }
-            try store.writeCheckpoint(shared.withLock { $0.freeze() }, allowsRuns: allowsRuns)
+            try store.writeCheckpoint(shared.withLock { $0.freeze() })
             return nil
         } catch {
             return "the final checkpoint failed, so the next start will replay the transaction log: \(error.message)"

@@ -123,7 +123,7 @@ package final class ReplicaEngine {
         snapshotSender = SnapshotSender(time, diagnostics, maintenance, links, slots, cluster, directory: directory)
         deferred = DeferredWork(diagnostics, shared, wake: parts.wake)
         jobs = BackgroundJobs(
-            time, diagnostics, faults, slots, cluster, versions, records, scheduler, scrubber, receiver, snapshotSender,
+            time, diagnostics, faults, slots, cluster, records, scheduler, scrubber, receiver, snapshotSender,
             deferred, parts: parts)
         suspects = SuspectSessions(diagnostics, directory, shared, links, slots, cluster, deferred)
         let history = HistoryExchange(diagnostics, faults, directory, links, slots, cluster, suspects)

@@ -29,7 +29,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     package internal(set) var feedRetentionMegabytes: Int?
     /// `aviary.snapshotMegabytes`: MiB of transaction log between snapshots.
     package internal(set) var snapshotMegabytes: Int?
-    /// `aviary.storeGigabytes`: GiB of address space for the store.
+    /// `aviary.storeGigabytes`: the store's maximum size.
     package internal(set) var storeGigabytes: Int?
     /// `aviary.archiveDir`: the directory in which transaction log segments are archived.
     package internal(set) var archiveDirectory: String?

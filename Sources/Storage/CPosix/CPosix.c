@@ -91,6 +91,13 @@ int aviary_write_back(int descriptor) {
     return errno == EIO || errno == ENOSPC || errno == EDQUOT ? -errno : 0;
 }
 
+int aviary_write_out(int descriptor, uint64_t offset, uint64_t count) {
+    unsigned int flags = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    if (RETRY(sync_file_range(descriptor, (off_t)offset, (off_t)count, flags)) == 0) return 0;
+    // The wait consumes a writeback error, so a later fsync would not report it.
+    return errno == ENOSYS || errno == EINVAL || errno == EPERM || errno == EOPNOTSUPP ? 0 : -errno;
+}
+
 int aviary_resize(int descriptor, uint64_t count) {
     return RETRY(ftruncate(descriptor, (off_t)count)) == 0 ? 0 : -errno;
 }

@@ -1,52 +1,31 @@
-internal import CLMDB
+internal import CLMDBPages
 
-/// A cursor over the rows of a database in key order, within one read transaction.
-///
-/// `key` and `value` point into the memory map. They are valid until the cursor moves or the transaction ends, and the
-/// compiler checks both conditions.
-@safe package struct Cursor: ~Copyable, ~Escapable {
-    private var place: CursorPlace
-    private let database: Database
-    private let handle: ReadHandle
-    private let path: String
+/// A cursor over the rows of a database in key order. Its keys and values stay valid after it has moved.
+@safe package struct Cursor {
+    private var state: aviary_cursor
+    private let isBackward: Bool
+    /// Only on a row may `key` and `value` be read.
+    package private(set) var isAtRow = false
 
-    @_lifetime(immortal)
-    init(_ pointer: OpaquePointer, _ database: Database, _ handle: ReadHandle, _ path: String) {
-        unsafe place = CursorPlace(pointer, handle.bounds)
-        self.database = database
-        self.handle = handle
-        self.path = path
+    /// Starts at the first row from `key` on, or with `isBackward` at the last row before it.
+    package init(_ database: Database, at key: RawSpan, isBackward: Bool = false) throws(LMDBError) {
+        self.isBackward = isBackward
+        unsafe state = aviary_cursor()
+        unsafe state.tree = aviary_tree(file: database.file, root: database.root)
+        try arrive(unsafe aviary_cursor_seek(&state, key.start, key.byteCount, isBackward))
     }
 
-    deinit { unsafe handle.giveBack(cursor: place.pointer, database.handle) }
-
-    /// The key of the current row; empty if the cursor is not on a row.
     package var key: RawSpan {
-        @_lifetime(borrow self)
-        get { unsafe _overrideLifetime(place.key.bytes, borrowing: self) }
+        @_lifetime(immortal)
+        get { unsafe RawSpan(mapped: state.row.key, byteCount: state.row.key_size) }
     }
 
-    /// The value of the current row; empty if the cursor is not on a row.
-    package var value: RawSpan {
-        @_lifetime(borrow self)
-        get { unsafe _overrideLifetime(place.value.bytes, borrowing: self) }
-    }
+    package var value: StoredValue { unsafe StoredValue(file: state.tree.file, row: state.row) }
 
-    /// Moves to the last row. Returns false if there is none.
-    @_lifetime(self: copy self)
-    package mutating func moveToLast() throws(LMDBError) -> Bool { try place.move(MDB_LAST, path) }
+    package mutating func advance() throws(LMDBError) { try arrive(unsafe aviary_cursor_step(&state, isBackward)) }
 
-    /// Moves to the next row, or to the first if the cursor is not positioned. Returns false if there is none.
-    @_lifetime(self: copy self)
-    package mutating func moveToNext() throws(LMDBError) -> Bool { try place.move(MDB_NEXT, path) }
-
-    /// Moves to the previous row. Returns false if there is none.
-    @_lifetime(self: copy self)
-    package mutating func moveToPrevious() throws(LMDBError) -> Bool { try place.move(MDB_PREV, path) }
-
-    /// Moves to the first row with an equal or greater key, comparing unsigned bytes. Returns false if there is none.
-    @_lifetime(self: copy self)
-    package mutating func move(toOrAfter key: RawSpan) throws(LMDBError) -> Bool {
-        try place.move(toOrAfter: key, path)
+    private mutating func arrive(_ outcome: aviary_outcome) throws(LMDBError) {
+        isAtRow = outcome == .found
+        if outcome == .corrupt { throw unsafe LMDBError(corruptPage: state.page, of: state.tree.file) }
     }
 }

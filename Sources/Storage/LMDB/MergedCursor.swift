@@ -1,32 +1,24 @@
-internal import CLMDB
 internal import CoreTypes
 
-/// A cursor over the rows of several databases in key order, within one read transaction.
-///
-/// Rows with equal keys appear one after the other, in the order of their databases. `key` and `value` are valid until
-/// the cursor moves or the transaction ends.
-@safe package struct MergedCursor: ~Copyable, ~Escapable {
-    private var places: [CursorPlace] = []
-    /// A binary min-heap of the indexes of the places that are on a row.
+/// A cursor over the rows of several databases in key order. Rows with equal keys appear one after the other, in the order
+/// of their databases.
+package struct MergedCursor {
+    private var cursors: [Cursor] = []
+    /// A binary min-heap of the indexes of the cursors that are on a row.
     private var heap: [Int] = []
-    private let databases: [Database]
-    private let handle: ReadHandle
-    private let path: String
 
     /// Whether the previous row had the same key, and so came from an earlier database.
     package private(set) var isDuplicate = false
 
-    @_lifetime(borrow transaction)
-    package init(_ transaction: borrowing ReadTransaction, _ databases: [Database]) {
-        self.databases = databases
-        handle = transaction.handle
-        path = transaction.environment.path
-    }
-
-    deinit {
-        for (place, database) in zip(places, databases) {
-            unsafe handle.giveBack(cursor: place.pointer, database.handle)
+    /// Starts at the first row from `key` on.
+    package init(_ databases: [Database], at key: RawSpan) throws(LMDBError) {
+        cursors.reserveCapacity(databases.count)
+        heap.reserveCapacity(databases.count)
+        for (index, database) in databases.enumerated() {
+            cursors.append(try Cursor(database, at: key))
+            if cursors[index].isAtRow { heap.append(index) }
         }
+        for position in (0..<heap.count / 2).reversed() { sink(from: position) }
     }
 
     /// Whether the cursor is on a row. Only then may the row's properties be read.
@@ -36,49 +28,25 @@ internal import CoreTypes
     package var source: Int { heap[0] }
 
     package var key: RawSpan {
-        @_lifetime(borrow self)
-        get { unsafe _overrideLifetime(places[heap[0]].key.bytes, borrowing: self) }
+        @_lifetime(immortal)
+        get { cursors[heap[0]].key }
     }
 
-    package var value: RawSpan {
-        @_lifetime(borrow self)
-        get { unsafe _overrideLifetime(places[heap[0]].value.bytes, borrowing: self) }
-    }
+    package var value: StoredValue { cursors[heap[0]].value }
 
-    /// Moves to the first row with an equal or greater key.
-    @_lifetime(self: copy self)
-    package mutating func move(toOrAfter key: RawSpan) throws(LMDBError) {
-        heap.removeAll(keepingCapacity: true)
-        isDuplicate = false
-        for index in databases.indices {
-            if index == places.count {
-                places.append(unsafe CursorPlace(try handle.openCursor(databases[index], path), handle.bounds))
-            }
-            if try places[index].move(toOrAfter: key, path) { heap.append(index) }
-        }
-        for position in (0..<heap.count / 2).reversed() { sink(from: position) }
-    }
-
-    /// Moves to the next row.
-    ///
-    /// - Parameter endsSource: skips all further rows of the current row's database.
-    @_lifetime(self: copy self)
-    package mutating func moveToNext(endsSource: Bool = false) throws(LMDBError) {
+    package mutating func advance() throws(LMDBError) {
         let index = heap[0]
-        // Keys of a read transaction stay valid after the cursor has moved.
-        let previous = unsafe places[index].key
-        let hasNext = endsSource ? false : try places[index].move(MDB_NEXT, path)
-        if hasNext {
-            unsafe aviary_lmdb_prefetch_next_row(places[index].key)
-        } else {
+        let previous = cursors[index].key
+        try cursors[index].advance()
+        if !cursors[index].isAtRow {
             heap[0] = heap[heap.count - 1]
             heap.removeLast()
         }
         sink(from: 0)
-        isDuplicate = unsafe isAtRow && heap[0] != index && aviary_lmdb_compare(previous, places[heap[0]].key) == 0
+        isDuplicate = false
+        if isAtRow, heap[0] != index { isDuplicate = previous.equals(key) }
     }
 
-    @_lifetime(self: copy self)
     private mutating func sink(from start: Int) {
         var position = start
         while 2 * position + 1 < heap.count {
@@ -92,7 +60,6 @@ internal import CoreTypes
 
     @inline(__always)
     private func precedes(_ left: Int, _ right: Int) -> Bool {
-        let order = unsafe aviary_lmdb_compare(places[left].key, places[right].key)
-        return order < 0 || order == 0 && left < right
+        cursors[max(left, right)].key.precedes(cursors[min(left, right)].key) == (left > right)
     }
 }

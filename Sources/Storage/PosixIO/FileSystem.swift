@@ -69,6 +69,9 @@ package protocol File: AnyObject, Sendable {
     /// Starts writeback of dirty pages, without making them durable. The next sync then delays other files' syncs less.
     func writeBack() throws(FileError)
 
+    /// Sends the dirty pages of a range to the disk and waits for them, without making them durable.
+    func writeOut(_ range: Range<Int>) throws(FileError)
+
     /// Makes data and metadata durable (`fsync`). The file's name also needs `syncDirectory`.
     func syncAll() throws(FileError)
 
@@ -107,6 +110,8 @@ package protocol DirectoryLock: AnyObject, Sendable {
 
 extension File {
     package func writeBack() throws(FileError) {}
+
+    package func writeOut(_ range: Range<Int>) throws(FileError) {}
 }
 
 extension FileSystem {

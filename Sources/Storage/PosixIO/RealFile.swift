@@ -45,6 +45,11 @@ package final class RealFile: File {
         try finish(.sync, aviary_write_back(descriptor.rawValue), nil)
     }
 
+    package func writeOut(_ range: Range<Int>) throws(FileError) {
+        try refuseAfterFailure(.sync, nil)
+        try finish(.sync, aviary_write_out(descriptor.rawValue, UInt64(range.lowerBound), UInt64(range.count)), nil)
+    }
+
     package func syncAll() throws(FileError) {
         try refuseAfterFailure(.sync, nil)
         try finish(.sync, aviary_sync_all(descriptor.rawValue), nil)

@@ -5,9 +5,8 @@ package import SystemPackage
 
 /// Counts the process crashes since the store's pages were last verified. The count is in a file next to the store.
 ///
-/// If the disk cannot read a page, or LMDB encounters a corrupt one, access through the memory map kills the process,
-/// and kills it again after each restart. A `read` system call returns an error instead. So after a few crashes,
-/// startup checks all pages with such reads before mapping them, and rebuilds a corrupt store. This covers every kind
+/// If the disk cannot reread a verified page that the kernel has evicted, access through the memory map kills the process.
+/// So after a few crashes, startup verifies all pages, and rebuilds a corrupt store. This covers every kind
 /// of crash and needs no signal handler, which an embedded store must leave to its host.
 ///
 /// Most crashes have other causes, and reading all pages is slow. A crash before the run's first checkpoint therefore
@@ -53,7 +52,7 @@ package final class StoreCrashCounter: Sendable {
     /// Whether all pages must be checked before they are mapped.
     package var needsFullPageCheck: Bool { state.withLock { $0.earlier >= Self.weightMax } }
 
-    /// Call this just before mapping the data file. From then on, a crash counts as a crash during startup, which has
+    /// Call this just before mapping the store. From then on, a crash counts as a crash during startup, which has
     /// the higher weight.
     package func runBegins() { change { $0.own = Self.weightBeforeCheckpoint } }
 
@@ -78,14 +77,14 @@ package final class StoreCrashCounter: Sendable {
     package func requireRebuild() { change { $0.earlier = Self.weightOfRebuild } }
 
     /// Returns whether `requireRebuild` was called, and clears that record. If the rebuild then fails, the following
-    /// start checks and uses the old data file instead of rebuilding again.
+    /// start checks and uses the old store instead of rebuilding again.
     package func takeRebuildRequirement() -> Bool {
         guard state.withLock({ $0.earlier == Self.weightOfRebuild }) else { return false }
         change { $0.earlier = Self.weightMax }
         return true
     }
 
-    /// Call this when the data file is closed cleanly, so that this run does not count as a crash.
+    /// Call this when the store is closed cleanly, so that this run does not count as a crash.
     package func runEnds() { change { $0.own = 0 } }
 
     private func change(_ body: (inout State) -> Void) {

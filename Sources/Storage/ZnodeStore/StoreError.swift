@@ -10,15 +10,12 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: Equatable, Sendable {
         /// The disk is full. The previous state is intact, and the same call can succeed once space is available.
         case outOfSpace
-        /// The reserved address space is used up. The previous state is intact.
+        /// The store has reached its size limit. The previous state is intact.
         case mapFull
         /// A read or write failed. The previous state is intact, and the call may be retried.
         case failed
-        /// The disk reported an I/O error for the store's file. The last committed state is intact.
+        /// The disk reported an I/O error for one of the store's files. The last committed state is intact.
         case ioError
-        /// The write of LMDB's meta page, the last step of a commit, failed. The file holds either the previous or the
-        /// new state, intact. The store accepts no writes until it is reopened.
-        case fenced
         /// The file is corrupt, or the disk has lost part of it.
         case damaged
         /// The snapshot is invalid, incomplete or inconsistent.
@@ -27,19 +24,13 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case newerVersion(UInt32)
         /// The linked LMDB is a release that is not supported. This says nothing about the file.
         case unsupportedLibrary
-        /// The file was written with LMDB 0.9 and this process uses 1.0, or the reverse. A read-only open cannot
-        /// convert it.
-        case needsConversion
         /// The file is not a store.
         case notAStore
-        /// This process already has the store open.
-        case inUse
         /// The caller cancelled the work, by returning false from its throttling callback.
         case cancelled
     }
 
     package var kind: Kind
-    /// The data file.
     package var path: String
     /// The operation and the failure, with the key if there is one.
     package var what: String
@@ -62,18 +53,14 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
     package var remedy: String {
         switch kind {
         case .outOfSpace: "free space on the file system, or enlarge it; the operation is retried"
-        case .mapFull: "open the store with more address space"
+        case .mapFull: "raise the limit on the store's size"
         case .failed: "check the kernel log; the operation can be retried"
         case .ioError: "check the disk and the kernel log"
-        case .fenced: "restart this process, which replays the missing writes from the transaction log"
         case .damaged: StoreError.rebuildRemedy
         case .damagedSnapshot: "use another snapshot"
         case .newerVersion: "use the version that wrote it, or a newer one"
         case .unsupportedLibrary: "install LMDB 0.9 or 1.0 and link this program against it; the data is unchanged"
-        case .needsConversion:
-            "start the server (or open the embedded store) once to convert it, or use a build linked against that LMDB"
         case .notAStore: "check the path, or rebuild the store from the newest snapshot and the transaction log"
-        case .inUse: "use the instance that is already open"
         case .cancelled: "run it again later"
         }
     }
@@ -85,22 +72,19 @@ extension StoreError {
     init(_ error: LMDBError) {
         let kind: Kind
         switch error.kind {
-        case .openTwice: kind = .inUse
-        case .mapFull: kind = .mapFull
         case .unsupportedLibrary: kind = .unsupportedLibrary
-        case .fatal: kind = .fenced
-        case .notAnEnvironment: kind = .notAStore
         case .system(let code) where StoreError.spaceCodes.contains(code): kind = .outOfSpace
         case .system(let code) where StoreError.unreadableCodes.contains(code): kind = .ioError
-        default: kind = error.kind.indicatesCorruption ? .damaged : .failed
+        case .system: kind = .failed
+        case .corrupted, .truncated, .invalidKey: kind = .damaged
         }
         self.init(kind, error.path, "\(error.operation): \(error.kind.text)")
     }
 
-    /// Wraps an LMDB error, and adds the key of the affected row.
-    init(_ error: LMDBError, key: RawSpan) {
+    /// Wraps an error from writing a table or a manifest.
+    init(tableFile error: FileError) {
         self.init(error)
-        what += ", key \(key.hexadecimal)"
+        if StoreError.unreadableCodes.contains(error.errno.rawValue) { kind = .ioError }
     }
 
     init(_ error: FileError) {
@@ -149,6 +133,14 @@ extension StoreError {
     /// The errors of a read whose data the disk has lost: EIO, EBADMSG and EUCLEAN. Other errors do not prove
     /// corruption.
     private static let unreadableCodes: [Int32] = [5, 74, 117]
+}
+
+extension StoredValue {
+    /// `verified`, for the write path.
+    @_lifetime(immortal)
+    func bytes() throws(StoreError) -> RawSpan {
+        do throws(LMDBError) { return try verified() } catch { throw StoreError(error) }
+    }
 }
 
 extension StorageFault {

@@ -34,25 +34,26 @@ package final class SimulatedStore: EngineStore {
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { base.makeReader() }
 
-    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+    package func writeCheckpoint(_ delta: Delta, _ control: JobControl) throws(MaintenanceFailure)
         -> StoreWork
     {
         try refuseIfCorrupt()
         base.writeCheckpoint(delta)
         if mutant == .tornCheckpoint, base.rows.count > 8 { base.removeRow(at: base.rows.count - 1) }
-        if allowsRuns { owedStepCount.add(Int(delta.meta.appliedSlot.rawValue % 5), ordering: .relaxed) }
+        owedStepCount.add(Int(delta.meta.appliedSlot.rawValue % 5), ordering: .relaxed)
         return StoreWork(byteCount: Int(delta.meta.appliedSlot.rawValue % 3) * Self.stepByteCount / 2)
     }
 
     package var shape: StoreShape {
         var shape = StoreShape()
-        // With three runs for each step, the merge is overdue from three steps on.
-        shape.backlog.runs = Array(repeating: (1_000, 0, 1), count: 3 * owedStepCount.load(ordering: .relaxed))
-        if compactionStepCount.load(ordering: .relaxed) > 0 { shape.copy = (0, MergeBacklog()) }
+        let count = owedStepCount.load(ordering: .relaxed)
+        shape.backlog.runCount = count
+        shape.backlog.isOwed = count > 0
+        shape.backlog.overdueByteCount = max(count - 2, 0) * Self.stepByteCount
         return shape
     }
 
-    package func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork {
+    package func perform(_ step: StoreStep, _ control: JobControl) throws(MaintenanceFailure) -> StoreWork {
         try refuseIfCorrupt()
         let stepCount = compactionStepCount.load(ordering: .relaxed)
         switch step {
@@ -63,7 +64,7 @@ package final class SimulatedStore: EngineStore {
             }
             compactionStepCount.store(stepCount > 0 ? stepCount - 1 : 3, ordering: .relaxed)
         case .abandonCompaction: compactionStepCount.store(0, ordering: .relaxed)
-        case .mergeCopy, .release: break
+        case .release: break
         }
         let report = step == .compact && stepCount == 1 ? CompactionReport(formerByteCount: 0, byteCount: 0) : nil
         return StoreWork(byteCount: Self.stepByteCount, compaction: report)

@@ -1,13 +1,14 @@
+import CoreTypes
 import PosixIO
 import Synchronization
 import SystemPackage
 import TestDoubles
 
+@testable import ZnodeStore
+
 /// The disk at one moment of a recorded run, and what was acknowledged by then.
 struct CrashMoment: Sendable {
     var image: DiskImage
-    /// Whether the store had been opened, in which case it must exist.
-    var isOpened = false
     /// Slots of the checkpoint that was last acknowledged, and of the one that was being written.
     var writtenSlot: UInt64 = 0
     var writingSlot: UInt64 = 0
@@ -23,16 +24,16 @@ final class CrashReplay {
     private var files: [Int: any File] = [:]
     private var offsets: [Int: UInt64] = [:]
     private var directories: Set<Int> = []
-    /// Symbolic links from outside the directory to files in it.
-    private var links: [String: String] = [:]
     /// Whether to skip file syncs, like a system that ignores them. The test must detect that.
     private let ignoresSyncs: Bool
 
     init(recordedIn directory: FilePath, ignoresSyncs: Bool = false) throws {
-        recorded = directory
+        recorded = directory.appending("znodes")
         self.ignoresSyncs = ignoresSyncs
         try fileSystem.createDirectory(Self.directory)
         try fileSystem.syncDirectory(Self.directory)
+        let empty = Manifest().encoded()
+        try fileSystem.replaceFile(Self.directory.appending("manifest"), with: empty.bytes)
         fileSystem.observe { [history] call, image in
             if call.operation != .write || call.isDataSync { history.add(image) }
         }
@@ -68,8 +69,6 @@ final class CrashReplay {
             if let source = mapped(source), let target = mapped(target) {
                 try fileSystem.rename(source, to: target)
             }
-        case .link(let path, let target): links[path] = target
-        case .remove(let path) where links[path] != nil: links[path] = nil
         case .remove(let path):
             if let path = mapped(path), try fileSystem.exists(path) { try fileSystem.remove(path) }
         }
@@ -85,11 +84,10 @@ final class CrashReplay {
         }
     }
 
-    /// Maps a file of the recorded directory to its replay path. Skips lock files, which are irrelevant after a crash.
+    /// Maps a file of the recorded directory to its replay path.
     private func mapped(_ path: String) -> FilePath? {
-        let path = FilePath(links[path] ?? path)
-        guard path.removingLastComponent() == recorded, let name = path.lastComponent?.string,
-            !name.hasSuffix("-lock")
+        let path = FilePath(path)
+        guard path.removingLastComponent() == recorded, let name = path.lastComponent?.string
         else { return nil }
         return Self.directory.appending(name)
     }
@@ -114,7 +112,6 @@ final class History: Sendable {
         let slot = words.last.flatMap { UInt64($0) } ?? 0
         state.withLock { state in
             switch words.first {
-            case "opened": state.now.isOpened = true
             case "writing": state.now.writingSlot = slot
             case "written": state.now.writtenSlot = slot
             default: break

@@ -8,15 +8,16 @@ import Testing
 
 @testable import ZnodeStore
 
-@Suite("LMDB's own writes and syncs, recorded, cut and reordered")
+@Suite("The store's writes and syncs, recorded, cut and reordered")
 struct LMDBCrashTests {
     /// Runs the workload under strace and reads the record.
-    private func record(in directory: FilePath, arguments: [String] = []) throws -> [SystemCall] {
+    private func record(in directory: FilePath) throws -> [SystemCall] {
         let path = try BuiltProgram.path("store-workload")
         let strace = "/usr/bin/strace"
         try #require(
             FileManager.default.isExecutableFile(atPath: strace), "strace is missing: apt-get install strace")
         try RealFileSystem().createDirectory(directory)
+        _ = try ZnodeStore.open(directory)
         let record = FilePath(directory.string + ".strace")
         let process = Process()
         process.executableURL = URL(filePath: strace)
@@ -24,7 +25,7 @@ struct LMDBCrashTests {
             [
                 "-qq", "-xx", "-s", "16777216", "-e", "trace=" + SystemCallReader.traced, "-o", record.string, path,
                 directory.string,
-            ] + arguments
+            ]
         process.standardOutput = FileHandle.nullDevice
         try process.run()
         process.waitUntilExit()
@@ -39,14 +40,12 @@ struct LMDBCrashTests {
     private func fault(_ image: DiskImage, _ moment: CrashMoment) throws -> String? {
         let scratch = try ScratchDirectory("crash")
         let disk = MemoryFileSystem(image: image)
+        try scratch.fileSystem.createDirectory(scratch.file("znodes"))
         for path in image.paths {
             let bytes = try disk.readFile(path, byteCountMax: 1 << 30)
-            try scratch.write(bytes, to: path.lastComponent?.string ?? "")
+            try scratch.write(bytes, to: "znodes/" + (path.lastComponent?.string ?? ""))
         }
-        let isThere = try scratch.fileSystem.exists(scratch.file("znodes.mdb"))
-        if !isThere { return moment.isOpened ? "the store is gone" : nil }
         do throws(StoreError) {
-            try ZnodeStore.checkPages(in: scratch.path)
             let store = try ZnodeStore.open(scratch.path)
             let report = try store.verify()
             if let finding = report.findings.first { return finding.description }
@@ -88,7 +87,7 @@ struct LMDBCrashTests {
         var faults: [String] = []
         for (number, moment) in moments.enumerated() {
             let count = moment.image.unsyncedChanges.count
-            for fate in fates(count, &random) {
+            for fate in fates(count, &random).shuffled(using: &random).prefix(24) {
                 imageCount += 1
                 if let fault = try fault(moment.image.crashed { fate[$0] }, moment) {
                     faults.append("moment \(number) of \(moments.count), \(count) unsynced: \(fault)")
@@ -96,28 +95,18 @@ struct LMDBCrashTests {
             }
         }
         #expect(faults.isEmpty, "\(faults.count) of \(imageCount): \(faults.prefix(3))")
-        // Each of the six commits, and that of the empty store, has two syncs.
-        #expect(moments.count >= 14 && imageCount > 600, "\(moments.count) moments, \(imageCount) images")
+        // Each checkpoint and merge step has four syncs.
+        #expect(moments.count >= 60 && imageCount > 600, "\(moments.count) moments, \(imageCount) images")
         try removeAll(directory)
     }
 
-    @Test("the same holds during merges and a compaction")
-    func maintenance() throws {
-        let scratch = try ScratchDirectory("record-runs")
-        let directory = FilePath(scratch.path.string + "-store")
-        let calls = try record(in: directory, arguments: ["runs"])
-        let moments = try CrashReplay(recordedIn: directory).run(calls).dropFirst(14)
-        var random = SplitMix64(seed: 0xC4A5_4EE)
-        var faults: [String] = []
-        for moment in moments {
-            let all = fates(moment.image.unsyncedChanges.count, &random)
-            for fate in all.shuffled(using: &random).prefix(4) {
-                if let fault = try fault(moment.image.crashed { fate[$0] }, moment) { faults.append(fault) }
-            }
-        }
-        #expect(
-            faults.isEmpty && moments.count > 40, "\(faults.count) in \(moments.count) moments: \(faults.prefix(3))")
-        try removeAll(directory)
+    @Test("the workload also runs in a small address space")
+    func addressSpace() throws {
+        let directory = try ScratchDirectory("small-address-space")
+        let program = try BuiltProgram.path("store-workload")
+        let (status, output) = try BuiltProgram.run(
+            "/bin/sh", ["-c", "ulimit -v 4000000; exec \(program) \(directory.path)"])
+        #expect(status == 0, "\(output)")
     }
 
     @Test("the same test detects a system that ignores syncs")

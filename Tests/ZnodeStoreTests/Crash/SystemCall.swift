@@ -7,7 +7,6 @@ enum SystemCall: Equatable {
     case sync(descriptor: Int)
     case resize(descriptor: Int, byteCount: UInt64)
     case rename(source: String, target: String)
-    case link(path: String, target: String)
     case remove(path: String)
 }
 
@@ -59,9 +58,6 @@ struct SystemCallReader {
         case "rename":
             let source = String(decoding: arguments.nextString(), as: UTF8.self)
             return .rename(source: source, target: String(decoding: arguments.nextString(), as: UTF8.self))
-        case "symlink":
-            let target = String(decoding: arguments.nextString(), as: UTF8.self)
-            return .link(path: String(decoding: arguments.nextString(), as: UTF8.self), target: target)
         case "unlink": return .remove(path: String(decoding: arguments.nextString(), as: UTF8.self))
         case "unlinkat": return .remove(path: String(decoding: arguments.nextString(), as: UTF8.self))
         default: throw Unreadable(line: text(line))

@@ -1,23 +1,18 @@
 /// One small piece of a store's background work. It does not change the store's contents.
 package enum StoreStep: Sendable {
-    /// Merges some rows of the runs into the main database.
+    /// Merges the runs into one partition.
     case merge
-    /// The same, in the file that a compaction is writing.
-    case mergeCopy
-    /// Begins or continues a compaction.
+    /// Begins or continues a compaction, which merges all runs that exist at its start.
     case compact
     case abandonCompaction
-    /// Frees a part of a file that a compaction has replaced.
+    /// Frees some tables that were replaced.
     case release
 }
 
 /// What a checkpoint or a `StoreStep` has done.
 package struct StoreWork: Sendable {
-    /// The approximate number of bytes written, copied or freed.
+    /// The approximate number of bytes written or freed.
     package var byteCount: Int
-    package var addsRun = false
-    /// Whether a checkpoint mostly removed rows.
-    package var isMassDeletion = false
     /// Set by the step that completes a compaction.
     package var compaction: CompactionReport?
 
@@ -28,32 +23,34 @@ package struct StoreWork: Sendable {
 
 /// The sizes of a store after its last change.
 package struct StoreShape: Sendable {
-    /// The file up to its last used page.
+    /// The current tables.
     package var usedByteCount = 0
-    /// The pages that hold rows.
-    package var liveByteCount = 0
     /// The estimated size after a compaction.
     package var packedByteCount = 0
     package var backlog = MergeBacklog()
-    /// The file that a compaction is writing; nil if there is none.
-    package var copy: (byteCount: Int, backlog: MergeBacklog)?
-    /// The rest of the files that compactions have replaced.
+    /// The tables that were replaced, but are not freed yet.
     package var retiredByteCount = 0
 
     package init() {}
 
-    /// The free space that a compaction or a snapshot may need.
+    /// The free space that a snapshot, a compaction or a rebuild may need.
     package var copyByteCountMax: Int { packedByteCount + packedByteCount / 8 }
 }
 
-/// The runs of one file (article *Runs*).
+/// The merging that a store's runs need (article *Merging*).
 package struct MergeBacklog: Sendable {
-    /// Newest first.
-    package var runs: [(rowCount: Int, mergedCount: Int, byteCount: Int)] = []
-    package var mainByteCount = 0
+    package var runCount = 0
+    /// The approximate size of the rows that merging all runs would write.
+    package var byteCount = 0
+    /// Whether the merge must advance to keep the number and size of the runs within their limits.
+    package var isOwed = false
+    /// The part of `byteCount` that must be written before the next checkpoint.
+    package var overdueByteCount = 0
+    /// The bytes that further merging would free for each byte that it rewrites.
+    package var yield = 0.0
 
-    /// The maximum number of runs that one pass of the merge collects.
-    package static let runsPerPassMax = 32
+    /// Whether to merge even while writes continue.
+    package var isDue: Bool { isOwed || yield >= 2 }
 
     package init() {}
 }

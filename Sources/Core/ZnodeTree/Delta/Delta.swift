@@ -22,11 +22,22 @@ package final class Delta: @unchecked Sendable {
     /// The approximate memory use.
     package var byteCount: Int { table.byteCount }
 
+    /// The approximate size of the changed rows and their data. O(n).
+    package var rowByteCount: Int {
+        (0..<table.entryLimit).reduce(64 * table.systemRows.entries.count) { total, number in
+            let entry = table[DeltaIndex(rawValue: number)]
+            guard entry.flags.contains(.changed) else { return total }
+            let contents = bytes(entry.longName).byteCount + bytes(entry.acl).byteCount + bytes(entry.data).byteCount
+            return total + 8 + bytes(entry.keyName).byteCount + (entry.isRemoved ? 0 : 40 + contents)
+        }
+    }
+
     /// The bytes that `run` points to, which must be in this delta's arena.
     @_lifetime(borrow self)
     func bytes(_ run: ByteRun) -> RawSpan { unsafe _overrideLifetime(RawSpan(run), borrowing: self) }
 
     /// Calls `body` with all changed rows of znodes in key order, encoded on the fly; the spans are valid during the call only.
+    /// Only `largeData` stays valid for as long as the delta exists.
     ///
     /// - Complexity: O(n log n) in the number of entries, once for the sort.
     package func forEachRow<Failure: Error>(

@@ -63,7 +63,6 @@ package final class FollowedDirectory {
     }
 
     private func apply(_ event: FollowFeed.Event) throws(EngineError) {
-        var changeCount = 0
         switch event {
         case .snapshot(let path, let zxid, _):
             feed.update { ($0.isLoading, $0.snapshotCount) = (true, $0.snapshotCount + 1) }
@@ -76,7 +75,8 @@ package final class FollowedDirectory {
         case .transaction(let record):
             let transaction = try record.decoded()
             try builder?.add(transaction)
-            (position, time, changeCount) = (record.zxid, record.time, transaction.changes.count)
+            position = record.zxid
+            time = record.time
         case .synced(let epoch, let quorum):
             try builder?.settle()
             builder?.quorum = quorum
@@ -87,7 +87,7 @@ package final class FollowedDirectory {
             builder?.imported.stored.tree.markImport(at: position, time: time)
             checkpointDue = checkpointDue ?? MonotonicClock.tick.adding(milliseconds: Self.checkpointMilliseconds)
         }
-        try builder?.imported.stored.writeCheckpointIfLarge(after: changeCount)
+        try builder?.imported.stored.writeCheckpointIfLarge()
     }
 
     private func exactCopy() throws(EngineError) -> (builder: ZooKeeperTreeBuilder, position: Zxid) {

@@ -1,5 +1,4 @@
 package import CoreTypes
-internal import PosixIO
 package import ReplicaEngine
 internal import ZnodeStore
 package import ZnodeTree
@@ -84,11 +83,6 @@ package final class MirroredTree {
         let base = try imported.finish(.elections(acceptedEpoch: 0))
         return try directory.make { path throws(EngineError) in
             try EngineError.ofStore { () throws(StoreError) in try tree.store.copy(to: path) { _ in true } }
-            try EngineError.ofFiles("cannot sync the new store") { () throws(FileError) in
-                try RealFileSystem().syncDirectory(path)
-            }
-            // A checkpoint syncs the store's whole file, including the contents that were just copied.
-            try ImportedTree(in: path).stored.writeCheckpoint()
             return base
         }
     }

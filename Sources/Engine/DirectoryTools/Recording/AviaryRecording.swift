@@ -51,7 +51,7 @@ struct AviaryRecording: Recording {
             } catch {
                 throw EngineError(.damaged, "the changes before \(tree.position) cannot be decoded: \(error)")
             }
-            try tree.writeCheckpointIfLarge(after: tree.output.results.count)
+            try tree.writeCheckpointIfLarge()
         }
         guard !tree.isStuck else {
             throw EngineError(

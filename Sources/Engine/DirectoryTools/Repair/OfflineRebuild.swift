@@ -24,13 +24,12 @@ package struct OfflineRebuild {
         files = ((try? fileSystem.list(folder)) ?? []).map {
             (
                 $0,
-                $0.hasPrefix(Self.dataName) ? nil : try? fileSystem.readFile(folder.appending($0), byteCountMax: 65_536)
+                $0.hasPrefix(StoreDirectory.prefix)
+                    ? nil : try? fileSystem.readFile(folder.appending($0), byteCountMax: 65_536)
             )
         }
         notice = try StoreRebuild.run(path, logDirectory: logDirectory)
     }
-
-    private static let dataName = "znodes.mdb"
 
     /// Applies the log, and compacts the store. Each step is a durable checkpoint, as on a server.
     ///
@@ -54,21 +53,20 @@ package struct OfflineRebuild {
         }
     }
 
-    /// The old file returns only after the records about it. A crash before that leaves no store, which a start rebuilds.
+    /// The old store returns only after the records about it. A crash before that leaves no store, which a start rebuilds.
     ///
-    /// - Returns: false if there was no old file.
+    /// - Returns: false if there was no old store.
     private func undo(in folder: FilePath) throws(EngineError) -> Bool {
-        let (fileSystem, data) = (RealFileSystem(), folder.appending(Self.dataName))
+        let fileSystem = RealFileSystem()
         let added = ((try? fileSystem.list(folder)) ?? []).filter { name in !files.contains { $0.name == name } }
-        guard let aside = added.first(where: { $0.hasPrefix(Self.dataName + ".damaged") }) else { return false }
-        do throws(FileError) {
-            try fileSystem.remove(data)
-            for case (let name, let bytes?) in files
-            where (try? fileSystem.readFile(folder.appending(name), byteCountMax: bytes.count)) != bytes {
-                try unsafe fileSystem.replaceFile(folder.appending(name), with: bytes.span.bytes)
+        guard let aside = added.first(where: StoreDirectory.isSetAside) else { return false }
+        do {
+            try StoreDirectory(folder).reinstate(aside) {
+                for case (let name, let bytes?) in files
+                where (try? fileSystem.readFile(folder.appending(name), byteCountMax: bytes.count)) != bytes {
+                    try unsafe fileSystem.replaceFile(folder.appending(name), with: bytes.span.bytes)
+                }
             }
-            try fileSystem.rename(folder.appending(aside), to: data)
-            try fileSystem.syncDirectory(folder)
         } catch {
             throw EngineError(
                 .diskFull,

@@ -37,7 +37,7 @@ final class RebuildReplay {
         while tree.tree.appliedSlot < last, try tree.applyNext() != nil {
             let proposal = tree.proposal
             comparison.compare(tree.tree.appliedSlot, proposal: proposal.bytes, tree.output)
-            try tree.writeCheckpointIfLarge(after: tree.output.results.count)
+            try tree.writeCheckpointIfLarge()
         }
         isComplete = tree.tree.appliedSlot >= comparison.lastSlot
         try tree.writeCheckpoint()

@@ -142,7 +142,7 @@ package struct ZooKeeperImport {
                 unmatched.removeAll { $0.zxid == zxid.rawValue }
                 report.transactionCount += 1
                 try builder.add(transaction)
-                try builder.imported.stored.writeCheckpointIfLarge(after: transaction.changes.count)
+                try builder.imported.stored.writeCheckpointIfLarge()
             }
         }
         if let file = unmatched.last {

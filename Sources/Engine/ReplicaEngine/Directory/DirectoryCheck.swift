@@ -16,7 +16,7 @@ package struct DirectoryCheck: Sendable {
         package var isWhole: Bool
         /// A summary of the part's contents, or the problem with its location and remedy.
         package var text: String
-        /// For the store: the slot of its checkpoint, if that is readable. Reading it again would check all pages again.
+        /// For the store: the slot of its checkpoint, if that is readable.
         package var slot = Slot.none
 
         package init(part: String, isWhole: Bool, text: String) {
@@ -173,12 +173,12 @@ package struct DirectoryCheck: Sendable {
         }
     }
 
-    /// Verifies a store whose pages were checked when it was opened.
+    /// Verifies the pages and rows of a store, and reports the progress.
     package static func verifyRows(of store: ZnodeStore) throws(StoreError) -> VerifyReport {
         var pace = VerifyPace()
-        pace.checksPages = false
         pace.afterStep = { progress in
             store.trimResidentPages()
+            guard progress.rowCountTotal > 0 else { return true }
             WorkProgress.report("checking the store", progress.rowCount, of: progress.rowCountTotal, "znodes")
             return true
         }
@@ -186,13 +186,13 @@ package struct DirectoryCheck: Sendable {
     }
 
     private func store(_ slot: inout Slot) throws(EngineError) -> (Bool, String) {
-        guard ZnodeStore.isThere(in: directory.storePath, directory.fileSystem) else {
-            return (false, "\(directory.storePath): the file znodes.mdb is missing; run aviaryctl rebuild")
+        guard StoreDirectory(directory.storePath).hasStore else {
+            return (false, "\(directory.storePath): the store is missing; run aviaryctl rebuild")
         }
         do throws(StoreError) {
             var options = ZnodeStoreOptions()
             options.isReadOnly = true
-            options.pagesCheckedByteCountMax = .max
+            options.pagesCheckedByteCountMax = 0
             options.residentByteCountMax = 64 * 1_048_576
             let store = try ZnodeStore.open(directory.storePath, options: options)
             slot = (try? store.meta())?.slot ?? .none
@@ -227,17 +227,12 @@ extension DataDirectory {
         guard try exists(at: FilePath(path)) else {
             throw EngineError(.directoryNotUsable, "\(path): not a data directory: it has no \"identity\" file")
         }
+        do throws(StoreError) { try ZnodeStore.checkLibrary(for: FilePath(path)) } catch {
+            throw EngineError(store: error)
+        }
         let directory = try DataDirectory(
             FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: fileSystem, access: .tool)
         try directory.permissions?.requireReadable()
-        do throws(StoreError) {
-            try ZnodeStore.checkLibrary(for: directory.storePath, fileSystem)
-        } catch {
-            // The offline tools must be able to open a corrupt store.
-            if error.provesCorruption { return directory }
-            directory.release()
-            throw EngineError(store: error)
-        }
         return directory
     }
 }

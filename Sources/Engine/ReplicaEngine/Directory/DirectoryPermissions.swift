@@ -1,5 +1,6 @@
 internal import PosixIO
 internal import SystemPackage
+internal import ZnodeStore
 
 /// Keeps the files of a data directory usable for both the offline tools and the server's user.
 struct DirectoryPermissions: Sendable {
@@ -27,7 +28,10 @@ struct DirectoryPermissions: Sendable {
         let files =
             entries(in: logPath) { $0.hasPrefix("log-") }
             + entries(in: path.appending("snapshots")) { $0.hasPrefix("snapshot-") && !$0.contains(".") }
-        for file in files + [path.appending("store/znodes.mdb")] {
+        let tables = path.appending("store/znodes")
+        let ofStore =
+            [path.appending("store/znodes.mdb"), tables.appending("manifest")] + entries(in: tables) { _ in true }
+        for file in files + ofStore {
             do throws(FileError) {
                 _ = try fileSystem.open(file, [])
             } catch {
@@ -46,7 +50,7 @@ struct DirectoryPermissions: Sendable {
             files += entries(in: directory) { Self.ownPrefixes.contains(where: $0.hasPrefix) }
         }
         // These two may be symbolic links to another disk.
-        files += entries(in: path.appending("store")) { $0.hasPrefix("znodes.mdb") }
+        files += entries(in: path.appending("store")) { $0.hasPrefix(StoreDirectory.prefix) }
         files += entries(in: path.appending("snapshots")) { $0.hasPrefix("snapshot-") }
         for file in files { fileSystem.inheritOwner(at: file, from: path) }
     }

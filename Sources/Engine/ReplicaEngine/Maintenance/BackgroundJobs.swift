@@ -15,7 +15,6 @@ final class BackgroundJobs {
     private let log: DurableLog
     private let store: any EngineStore
     private let slots: Slots
-    private let versions: CommandVersions
     private let records: RecordLog
     private let receiver: SnapshotReceiver
     private let snapshotSender: SnapshotSender
@@ -36,14 +35,16 @@ final class BackgroundJobs {
 
     init(
         _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots, _ cluster: ClusterView,
-        _ versions: CommandVersions, _ records: RecordLog, _ scheduler: MaintenanceScheduler, _ scrubber: Scrubber,
+        _ records: RecordLog, _ scheduler: MaintenanceScheduler, _ scrubber: Scrubber,
         _ receiver: SnapshotReceiver, _ snapshotSender: SnapshotSender, _ deferred: DeferredWork, parts: EngineParts
     ) {
         (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
-        (self.versions, self.records, self.scheduler, self.scrubber) = (versions, records, scheduler, scrubber)
+        self.records = records
+        self.scheduler = scheduler
+        self.scrubber = scrubber
         (self.receiver, self.snapshotSender, self.deferred) = (receiver, snapshotSender, deferred)
         (options, directory, log, store) = (parts.options, parts.directory, parts.log, parts.store)
-        maintainer = StoreMaintainer(time, diagnostics, faults, slots, versions, scheduler, parts: parts)
+        maintainer = StoreMaintainer(time, diagnostics, faults, slots, scheduler, parts: parts)
         snapshotter = Snapshotter(time, diagnostics, faults, cluster, scheduler, parts: parts)
         scheduler.reset(
             store.shape, checkpointSlot: parts.replay.storeSlot, snapshotSlot: parts.snapshotSlot, now: time.now)
@@ -135,7 +136,7 @@ final class BackgroundJobs {
     func cancel(_ job: Job) -> Bool {
         guard status(of: job).percent != nil else { return false }
         switch job {
-        case .checkpoint: maintainer.checkpoint.control.cancel()
+        case .checkpoint: maintainer.checkpoint.cancel()
         case .merge: maintainer.cancelMerge()
         case .compaction: maintainer.cancelCompaction()
         case .snapshot: snapshotter.current.control.cancel()
@@ -157,16 +158,17 @@ final class BackgroundJobs {
         var (done, total, isRunning) = (state.byteCounts.done, shape.packedByteCount, state.isRunning)
         switch job {
         case .checkpoint:
-            (done, total) = (
-                maintainer.checkpoint.control.done.load(ordering: .relaxed), maintainer.checkpoint.rowCount
-            )
+            done = maintainer.checkpoint.done.load(ordering: .relaxed)
+            total = 1_000
         case .merge:
-            (done, total) = shape.backlog.runs.reduce((0, 0)) { ($0.0 + $1.mergedCount, $0.1 + $1.rowCount) }
+            done = max(total - shape.backlog.byteCount, 0)
             isRunning = scheduler.isDue(.merge, now: time.now)
-        case .compaction: total += total / 4
+        case .compaction: total = done + shape.backlog.byteCount
         case .snapshot: break
         case .scrub:
-            total = snapshotter.files.reduce(2 * shape.liveByteCount + Int(log.status.segmentByteCount)) {
+            total = snapshotter.files.reduce(
+                shape.usedByteCount + shape.packedByteCount + Int(log.status.segmentByteCount)
+            ) {
                 $0 + $1.byteCount
             }
         }
@@ -179,7 +181,10 @@ final class BackgroundJobs {
     func tick() {
         let written = log.writtenByteCount
         scheduler.load.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
-        scheduler.load.noteStore(byteCount: scheduler.shape.usedByteCount, allowsRuns: versions.allowsRuns())
+        scheduler.load.noteStore(byteCount: scheduler.shape.usedByteCount)
+        if store.isWarmingUp { scheduler.endLull(now: time.now) }
+        if let finding = store.tick(now: time.now) { faults.corruptionFound(finding) }
+        maintainer.noteProgress()
         scheduler.note(commandCount: diagnostics.counters.commands, now: time.now)
         if time.now >= measured.next || written - measured.logByteCount > scheduler.space.segmentByteCount / 32 {
             measureDisk()
@@ -209,6 +214,7 @@ final class BackgroundJobs {
         if needsReview { noteProgress() }
         if scheduler.isCheckpointDue(now: time.now), records.isAppliedRecorded { maintainer.freeze() }
         if maintainer.isCheckpointWaiting { maintainer.writeFrozen(mayHold: true) }
+        maintainer.noteWaiting()
         guard exchange(&needsReview, with: false) else { return }
         maintainer.startStep()
         let isSending = snapshotSender.status(now: time.now).step != .none
@@ -227,6 +233,7 @@ final class BackgroundJobs {
         }
         note(.snapshot, snapshotter.current.control)
         note(.scrub, scrubber.control)
+        maintainer.updateRests()
         scrubber.control.isHurried.store(scheduler.isScrubHurried, ordering: .relaxed)
     }
 
@@ -238,7 +245,7 @@ final class BackgroundJobs {
         }
         let (shape, free) = (scheduler.shape, freeByteCount(directory.path))
         var space = DiskSpace(
-            freeByteCount: free + shape.retiredByteCount + (shape.copy?.byteCount ?? 0),
+            freeByteCount: free + (scheduler.isPinnedBySnapshot ? 0 : shape.retiredByteCount),
             segmentByteCount: log.segmentByteCount, copyByteCount: shape.copyByteCountMax,
             deltaByteCount: scheduler.load.deltaByteCount,
             releasableByteCount: log.byteCount(releasedBy: slots.applied, after: scheduler.snapshotSlot),
@@ -264,9 +271,9 @@ final class BackgroundJobs {
         if !failure.isCancellation { failUncheckpointed(failure) }
     }
 
-    func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
+    func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>) {
         needsReview = true
-        maintainer.stepEnded(step, result, nanoseconds: nanoseconds)
+        maintainer.stepEnded(step, result)
     }
 
     func snapshotEnded(_ result: Result<SnapshotReport, MaintenanceFailure>, files: [StoredSnapshot]) {

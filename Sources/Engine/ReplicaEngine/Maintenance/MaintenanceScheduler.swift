@@ -29,8 +29,7 @@ final class MaintenanceScheduler {
     /// The next checkpoint waits for the clean-up of a large write.
     @safe @exclusivity(unchecked) var isCheckpointDeferred = false
     @safe @exclusivity(unchecked) var isCheckpointRequested = false
-    /// While the frozen delta waits for an overdue job: the steps that have ended meanwhile.
-    @safe @exclusivity(unchecked) var heldStepCount: Int?
+    @safe @exclusivity(unchecked) var throttle = WriteThrottle.open
     /// When the next periodic scrub is due; nil if there are none.
     var scrubTick: Tick?
 
@@ -44,25 +43,22 @@ final class MaintenanceScheduler {
 
     @safe @exclusivity(unchecked) private var checkpoint = JobState()
     private var others = (merge: JobState(), compaction: JobState(), snapshot: JobState(), scrub: JobState())
-    private var lastCheckpoint = (tick: Tick(rawValue: 0), work: StoreWork(byteCount: 0))
     private var lastRunTick = Tick(rawValue: 0)
     /// The start of the current period without a new run and with few commands.
     private var lull = (since: Tick(rawValue: 0), commandCount: UInt64(0))
     /// Whether no checkpoint has followed the last compaction.
     private var isCompact = false
-    /// Until then, a reader is assumed to hold the files that compactions have replaced.
+    /// Until then, a reader is assumed to hold the tables that merges have replaced.
     private var releaseTick = Tick(rawValue: 0)
-    /// Freeing those files is owed four steps for each checkpoint.
-    private var unreleasedStepCount = 0
 
-    /// The bytes that may be written without paying a job its share, and the runs by which the merge may lag.
+    /// The bytes that may be written without paying a job its share.
     private static let toleratedByteCount = 16 * 1_048_576
-    private static let toleratedRunCount = 4
     private static let lullMilliseconds: UInt64 = 5_000
     private static let lullCommandCountMax: UInt64 = 2_500
-    /// Longer than the interval between two checkpoints, so a load that adds no run in this time produces none.
-    private static let runAgeMillisecondsMax: UInt64 = 75_000
-    private static let compactionGainMin = 32 * 1_048_576
+    /// See `MergeBacklog.yield`.
+    private static let lullYieldMin = 1.0 / 32
+    /// After this long without a checkpoint, the last runs are merged at any cost.
+    private static let runAgeMillisecondsMax: UInt64 = 3_600_000
 
     init(_ options: EngineOptions) {
         self.options = options
@@ -98,6 +94,8 @@ final class MaintenanceScheduler {
         }
     }
 
+    var isCheckpointRunning: Bool { checkpoint.isRunning }
+
     // MARK: Events
 
     func request(_ job: Job, after slot: Slot) {
@@ -123,6 +121,7 @@ final class MaintenanceScheduler {
     func checkpointBegan(now: Tick, isNew: Bool) {
         began(.checkpoint, now: now)
         isCheckpointRequested = !isNew
+        throttle = isNew ? WriteThrottle(frozenByteCount: load.deltaByteCount) : .open
         if isNew { load.deltaFrozen() }
     }
 
@@ -130,11 +129,11 @@ final class MaintenanceScheduler {
         let wasFailing = self[job].lastFailure?.isUnexplained == true
         (self[job].isRunning, self[job].lastFailure) = (false, failure)
         guard let failure else { return }
-        // A corrupt page can make LMDB fail with any error, and retries would never end.
+        // A disk that fails writes may have lost data too.
         if job == .checkpoint || job == .merge, failure.isUnexplained, !wasFailing, scrubTick != nil { scrubTick = now }
-        // A compaction that has only checked the free space is cheap to repeat.
-        let isCheap = job == .compaction && failure.isOutOfSpace && self[job].byteCounts.done == 0
-        self[job].notBefore = now.adding(milliseconds: (isCheap ? .merge : job).retryMilliseconds)
+        // A compaction keeps its finished steps, and frees space.
+        let isUrgent = job == .compaction && failure.isOutOfSpace
+        self[job].notBefore = now.adding(milliseconds: (isUrgent ? .merge : job).retryMilliseconds)
         if job == .checkpoint { isCheckpointRequested = true }
     }
 
@@ -143,9 +142,11 @@ final class MaintenanceScheduler {
 
     func checkpointWritten(_ work: StoreWork, slot: Slot, now: Tick) {
         ended(.checkpoint, now: now)
-        (checkpointSlot, hasCheckpoint, isCompact, lastCheckpoint) = (slot, true, false, (now, work))
-        unreleasedStepCount = shape.retiredByteCount > 0 ? 5 : 0
-        if work.addsRun { (lastRunTick, lull.since) = (now, now) }
+        checkpointSlot = slot
+        hasCheckpoint = true
+        isCompact = false
+        lastRunTick = now
+        endLull(now: now)
         for job in [Job.compaction, .snapshot, .scrub] {
             self[job].byteCounts.written += work.byteCount
             // A request can be for a slot that this replica has yet to receive.
@@ -162,19 +163,17 @@ final class MaintenanceScheduler {
     }
 
     func stepDone(_ step: StoreStep, _ work: StoreWork, now: Tick) {
-        heldStepCount? += 1
         switch step {
         case .merge:
             ended(.merge, now: now)
             for job in [Job.snapshot, .scrub] { self[job].byteCounts.written += work.byteCount }
-        case .compact, .mergeCopy:
+        case .compact:
             others.compaction.byteCounts.done += work.byteCount
             guard work.compaction != nil else { return }
             ended(.compaction, now: now)
-            // The new file has none of the old runs.
+            // The runs of a failed merge are gone.
             (isCompact, others.merge.lastFailure) = (true, nil)
         case .release:
-            unreleasedStepCount = max(unreleasedStepCount - 1, 0)
             if work.byteCount == 0 { releaseTick = now.adding(milliseconds: 100) }
         case .abandonCompaction: ended(.compaction, failure: .cancelled, now: now)
         }
@@ -190,6 +189,9 @@ final class MaintenanceScheduler {
         if commandCount - lull.commandCount >= Self.lullCommandCountMax { lull = (now, commandCount) }
     }
 
+    /// Postpones the merges that only an idle store needs.
+    func endLull(now: Tick) { lull.since = now }
+
     // MARK: Shares
 
     /// How much work a job is owed for the writes so far. Above 0 it does not rest, and above 1 the writes wait for it.
@@ -197,7 +199,7 @@ final class MaintenanceScheduler {
         let (done, written) = self[job].byteCounts
         let paid: Int
         switch job {
-        case .merge: return Self.debt(of: shape.backlog)
+        case .merge: return shape.backlog.overdueByteCount > 0 ? 2 : shape.backlog.isOwed ? 0.5 : 0
         case .compaction where self[job].isRunning: paid = done / 2
         case .snapshot where self[job].isRunning && self[job].pinsStore: paid = done * 2 / 5
         // A scrub reads the store twice.
@@ -207,35 +209,16 @@ final class MaintenanceScheduler {
         return Double(written - paid) / Double(Self.toleratedByteCount)
     }
 
-    /// Each run is owed a fixed fraction of a pass over the keys for each later run. The smaller that is, the more rows
-    /// share each page write. It is large enough to keep the runs below two fifths of the main database.
-    private static func debt(of backlog: MergeBacklog) -> Double {
-        let (runs, countMax) = (backlog.runs, MergeBacklog.runsPerPassMax)
-        guard !runs.isEmpty else { return -.infinity }
-        let fittingCount = backlog.mainByteCount / 5 * 2 * runs.count / runs.reduce(1) { $0 + $1.byteCount }
-        let runsPerPass = min(max(fittingCount - toleratedRunCount, fittingCount / 2, 1), countMax)
-        var (owed, rowCount) = (0, 1)
-        for (age, run) in runs.enumerated() {
-            owed += (age + 1) * run.rowCount - runsPerPass * run.mergedCount
-            rowCount += run.rowCount
-        }
-        return max(Double(owed) / Double(rowCount), Double(runs.count - countMax)) / Double(toleratedRunCount)
-    }
-
     /// The step that the checkpoint thread is owed most, if there is one to do.
     func nextStep(now: Tick) -> (step: StoreStep, debt: Double)? {
         var best: (step: StoreStep, debt: Double)?
         func offer(_ step: StoreStep, _ debt: Double) {
             if best.map({ debt > $0.debt }) ?? true { best = (step, debt) }
         }
-        if isReleasing(now: now) {
-            offer(.release, Double(unreleasedStepCount))
-        } else if isDue(.compaction, now: now) {
-            // The first step must not wait for a gap between checkpoints.
-            return (.compact, .infinity)
-        }
+        // The first step must not wait for a gap between checkpoints.
+        if isDue(.compaction, now: now) { return (.compact, .infinity) }
+        if isReleasing(now: now) { offer(.release, 0) }
         if others.compaction.isRunning { offer(.compact, debt(of: .compaction)) }
-        if let copy = shape.copy, Self.debt(of: copy.backlog) > 0 { offer(.mergeCopy, Self.debt(of: copy.backlog)) }
         if isDue(.merge, now: now) { offer(.merge, debt(of: .merge)) }
         return best
     }
@@ -243,17 +226,20 @@ final class MaintenanceScheduler {
     /// Whether the next checkpoint waits for steps.
     func isStepOverdue(now: Tick) -> Bool { nextStep(now: now)?.debt ?? 0 > 1 }
 
-    /// How long the checkpoint thread rests before its next work. Writes only slow down for a snapshot or a scrub, which may
-    /// hang.
-    func restNanoseconds(isOwed: Bool, afterWorkOf nanoseconds: UInt64) -> UInt64 {
-        if max(debt(of: .snapshot), debt(of: .scrub)) > 1 { return min(4 * nanoseconds, 200_000_000) }
-        return isOwed ? 0 : min(nanoseconds, 10_000_000)
+    /// How long the checkpoint thread rests, as a multiple of its working time. Writes only slow down for a snapshot or a scrub,
+    /// which may hang.
+    func restFactor(isOwed: Bool) -> Int {
+        max(debt(of: .snapshot), debt(of: .scrub)) > 1 ? 4 : isOwed || checkpoint.isRunning ? 0 : 1
     }
 
-    /// Whether the scrub ignores its rate limit, because its read transaction keeps too much space in use.
+    /// Whether the scrub ignores its rate limit, because it keeps too many replaced tables.
     var isScrubHurried: Bool {
-        debt(of: .scrub) > 0.5 || others.scrub.pinsStore && (shape.retiredByteCount > 0 || space.isLow)
+        debt(of: .scrub) > 0.5
+            || others.scrub.pinsStore && (shape.retiredByteCount > shape.packedByteCount / 4 || space.isLow)
     }
+
+    /// Whether the tables that merges replace will keep their space for a while.
+    var isPinnedBySnapshot: Bool { others.snapshot.isRunning && others.snapshot.pinsStore }
 
     // MARK: Triggers
 
@@ -263,7 +249,7 @@ final class MaintenanceScheduler {
         else { return false }
         let headroom = space.headroom
         return isCheckpointRequested || load.deltaByteCount >= staggered(options.deltaByteCountCheckpoint)
-            || load.commandsSinceCheckpoint >= min(options.commandsPerCheckpointMax, load.commandCountDue)
+            || load.commandsSinceCheckpoint >= options.commandsPerCheckpointMax
             || load.activeReplayNanoseconds >= staggered(options.replayMillisecondsCheckpoint * 1_000_000)
             // A snapshot makes the log obsolete only up to the last checkpoint.
             || load.written.sinceCheckpoint >= staggered(options.writtenByteCountPerSnapshotMin / 2)
@@ -287,7 +273,7 @@ final class MaintenanceScheduler {
         return switch job {
         case .checkpoint: isCheckpointDue(now: now)
         case .merge: isMergeDue(now: now)
-        case .compaction: isCompactionDue(now: now)
+        case .compaction: isCompactionDue
         case .snapshot: state.lastFailure != nil || isSnapshotDue(now: now, logDivisor: isSendingSnapshot ? 2 : 1)
         case .scrub: scrubTick.map { now >= $0 } ?? false
         }
@@ -303,24 +289,19 @@ final class MaintenanceScheduler {
 
     func isReleasing(now: Tick) -> Bool { shape.retiredByteCount > 0 && now >= releaseTick }
 
-    /// Merging more than is owed costs a page for each row. That is wasted if writes are about to fill another run, or if a
-    /// compaction is copying the runs.
+    /// A merge rewrites a whole partition, so one that is not owed must be worth that.
     private func isMergeDue(now: Tick) -> Bool {
-        if debt(of: .merge) > 0 { return true }
-        guard !shape.backlog.runs.isEmpty, !others.compaction.isRunning else { return false }
-        return now >= lull.since.adding(milliseconds: Self.lullMilliseconds)
-            || now >= lastRunTick.adding(milliseconds: Self.runAgeMillisecondsMax)
+        let backlog = shape.backlog
+        if backlog.isOwed { return true }
+        guard backlog.runCount > 0, !isCopying else { return false }
+        return backlog.isDue || now >= lastRunTick.adding(milliseconds: Self.runAgeMillisecondsMax)
+            || backlog.yield >= Self.lullYieldMin && now >= lull.since.adding(milliseconds: Self.lullMilliseconds)
     }
 
-    /// Frequent checkpoints reuse the pages that the last ones have freed. During a mass deletion, a compaction would copy
-    /// rows that are about to be deleted.
-    private func isCompactionDue(now: Tick) -> Bool {
-        let isRecent = now < lastCheckpoint.tick.adding(milliseconds: Self.lullMilliseconds)
-        guard !isRecent || !lastCheckpoint.work.isMassDeletion else { return false }
-        let packed = shape.packedByteCount
-        let gain = shape.usedByteCount - packed - (isRecent ? 4 * lastCheckpoint.work.byteCount : 0)
-        return gain > max(packed / 10 * 8, Self.compactionGainMin)
-            || !isCompact && gain > max(space.dataHeadroom, packed / 8, space.segmentByteCount / 4)
+    /// The merge keeps the runs within their limit, which a tight disk cannot afford.
+    private var isCompactionDue: Bool {
+        let gain = shape.usedByteCount - shape.packedByteCount
+        return !isCompact && gain > max(space.dataHeadroom, shape.packedByteCount / 8, space.segmentByteCount / 4)
     }
 
     private func isSnapshotDue(now: Tick, logDivisor: Int) -> Bool {
@@ -355,19 +336,14 @@ final class MaintenanceScheduler {
 
     /// Whether writers must wait for the running checkpoint, which bounds memory use and the replay time of the next
     /// start.
-    ///
-    /// While the checkpoint waits for steps, each step releases a little more of these limits. Writers then slow down to
-    /// that pace, instead of using up the limits at once and stopping.
     var mustWait: Bool {
         guard checkpoint.isRunning else {
             return load.deltaByteCount >= options.deltaByteCountMax
                 && (isCheckpointDeferred || checkpoint.lastFailure?.isCancellation == true)
         }
-        let (share, whole) = heldStepCount.map { ($0 + 2, $0 + 14) } ?? (1, 1)
-        let headroom = max(options.deltaByteCountMax - options.deltaByteCountCheckpoint, 0)
-        return load.deltaByteCount >= options.deltaByteCountMax - headroom / whole * (whole - share)
-            || load.activeReplayNanoseconds >= options.replayMillisecondsWaiting * 1_000_000 / UInt64(whole)
-                * UInt64(share)
+        let room = max(options.deltaByteCountMax - throttle.frozenByteCount, 0)
+        return Double(options.deltaByteCountMax - load.deltaByteCount) <= Double(room) * (1 - throttle.share)
+            || Double(load.activeReplayNanoseconds) >= Double(options.replayMillisecondsWaiting) * 1e6 * throttle.share
     }
 
     /// Whether checkpoints are failing and the deltas have reached their memory limit. No writes are accepted then.

@@ -154,7 +154,7 @@ final class MaintenanceThread: Sendable {
 /// The outcome of a maintenance job.
 enum MaintenanceOutcome: Sendable {
     case checkpoint(Slot, Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64)
-    case step(StoreStep, Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64)
+    case step(StoreStep, Result<StoreWork, MaintenanceFailure>)
     /// The list has the snapshots that remain.
     case snapshot(Result<SnapshotReport, MaintenanceFailure>, [StoredSnapshot])
     /// The corruption found by a scrub; nil if it was cancelled.

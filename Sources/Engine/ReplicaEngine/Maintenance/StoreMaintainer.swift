@@ -1,12 +1,13 @@
 internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
+internal import Synchronization
 internal import ZnodeTree
 
 /// Runs the jobs that change the store, on the checkpoint thread: checkpoints, and the steps of merges and compactions.
 ///
 /// A checkpoint waits for at most one step, unless steps are overdue. The tree's reader is renewed after each, which lets the
-/// store reuse its pages.
+/// store free the replaced tables.
 final class StoreMaintainer {
     private let time: DriverClock
     private let diagnostics: Diagnostics
@@ -17,17 +18,21 @@ final class StoreMaintainer {
     private let journal: Journal?
     private let thread: MaintenanceThread
     private let slots: Slots
-    private let versions: CommandVersions
     private let scheduler: MaintenanceScheduler
     private let mayRest: Bool
+    private let wake: @Sendable () -> Void
 
     /// A frozen delta whose checkpoint may start once the transaction log is durable through `sequence`.
     @safe @exclusivity(unchecked) private var frozen: (delta: Delta, sequence: LogSequence)?
     /// The last checkpoint that was begun.
-    private(set) var checkpoint = (control: JobControl(), rowCount: 0)
+    private(set) var checkpoint = JobControl()
+    /// Whether the frozen delta has waited for an overdue step.
+    private var isHeld = false
     private(set) var isStepping = false
-    /// The duration of the last checkpoint or step.
-    private var workNanoseconds: UInt64 = 0
+    /// The last step that was begun.
+    private var step = (control: JobControl(), isOwed: false)
+    /// The most that a step has written.
+    private var stepByteCount = 8 * 1_048_576
     var waiters = JobWaiters<CompactionReport>()
     /// The checkpoint with which the last compaction began.
     private var compactedSlot = Slot.none
@@ -35,11 +40,13 @@ final class StoreMaintainer {
     private var isMergeCancelled = false
 
     init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots, _ versions: CommandVersions,
+        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots,
         _ scheduler: MaintenanceScheduler, parts: EngineParts
     ) {
         (self.time, self.diagnostics, self.faults) = (time, diagnostics, faults)
-        (self.slots, self.versions, self.scheduler) = (slots, versions, scheduler)
+        self.slots = slots
+        self.scheduler = scheduler
+        wake = parts.wake
         (log, store, shared, journal) = (parts.log, parts.store, parts.shared, parts.journal)
         (thread, mayRest) = (parts.maintenance.checkpoints, parts.options.runsMaintenanceThreads)
     }
@@ -59,7 +66,29 @@ final class StoreMaintainer {
         guard let (delta, isNew) = due else { return }
         scheduler.checkpointBegan(now: time.now, isNew: isNew)
         invariant(delta.meta.appliedSlot <= slots.applied, "a checkpoint beyond the applied slot")
-        (frozen, checkpoint) = ((delta, slots.appliedSequence), (JobControl(), delta.count))
+        frozen = (delta, slots.appliedSequence)
+        checkpoint = JobControl(onAwaitedProgress: wake)
+        updateRests()
+    }
+
+    /// Passes the progress towards the running checkpoint to the throttle.
+    func noteProgress() {
+        guard scheduler.isCheckpointRunning else { return }
+        let control = frozen == nil ? checkpoint : step.control
+        scheduler.throttle.note(fraction: Double(control.done.load(ordering: .relaxed)) / 1_000)
+    }
+
+    /// Asks for a wake-up at the next progress if writers wait for it.
+    func noteWaiting() {
+        guard scheduler.isCheckpointRunning else { return }
+        let control = frozen == nil ? checkpoint : step.control
+        control.isAwaited.store(scheduler.mustWait, ordering: .relaxed)
+    }
+
+    func updateRests() {
+        guard mayRest else { return }
+        checkpoint.restFactor.store(scheduler.restFactor(isOwed: true), ordering: .relaxed)
+        step.control.restFactor.store(scheduler.restFactor(isOwed: step.isOwed), ordering: .relaxed)
     }
 
     /// Starts writing the frozen delta once its slots are durable in this replica's log, and no step is overdue.
@@ -70,24 +99,25 @@ final class StoreMaintainer {
     /// writers.
     func writeFrozen(mayHold: Bool) {
         guard let (delta, sequence) = frozen, sequence <= log.durableSequence else { return }
-        if mayHold, scheduler.heldStepCount != nil && isStepping || scheduler.isStepOverdue(now: time.now) {
-            scheduler.heldStepCount = scheduler.heldStepCount ?? 0
+        if mayHold, isHeld && isStepping || scheduler.isStepOverdue(now: time.now) {
+            isHeld = true
             return startStep()
         }
-        if scheduler.heldStepCount.take() != nil { diagnostics.counters.heldCheckpoints += 1 }
+        if exchange(&isHeld, with: false) { diagnostics.counters.heldCheckpoints += 1 }
         frozen = nil
-        let (control, allowsRuns, slot) = (checkpoint.control, versions.allowsRuns(), delta.meta.appliedSlot)
-        perform(isOwed: true) { [store, journal] () throws(MaintenanceFailure) in
+        scheduler.throttle.beginCheckpoint()
+        let slot = delta.meta.appliedSlot
+        perform { [store, journal, control = checkpoint] () throws(MaintenanceFailure) in
             guard !control.isCancelled else { throw .cancelled }
             journal?.flush()
-            return try store.writeCheckpoint(delta, allowsRuns: allowsRuns, control)
+            return try store.writeCheckpoint(delta, control)
         } outcome: {
             .checkpoint(slot, $0, nanoseconds: $1)
         }
     }
 
     func checkpointEnded(_ slot: Slot, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
-        (workNanoseconds, scheduler.shape) = (nanoseconds, store.shape)
+        scheduler.shape = store.shape
         switch result {
         case .success(let work):
             invariant(slot >= scheduler.checkpointSlot, "the checkpoint went back")
@@ -119,7 +149,7 @@ final class StoreMaintainer {
         if isStepping { isMergeCancelled = true } else { scheduler.ended(.merge, failure: .cancelled, now: time.now) }
     }
 
-    /// Frees the files of compactions, because the store is about to be replaced.
+    /// Ends a compaction and frees the replaced tables, because the store is about to be replaced.
     func windDown() {
         guard !isStepping else { return }
         if scheduler[.compaction].isRunning {
@@ -145,17 +175,26 @@ final class StoreMaintainer {
 
     private func start(_ step: StoreStep, isOwed: Bool) {
         isStepping = true
-        perform(isOwed: isOwed) { [store] () throws(MaintenanceFailure) in
-            try store.perform(step)
-        } outcome: {
-            .step(step, $0, nanoseconds: $1)
+        let control = JobControl(onAwaitedProgress: wake)
+        self.step = (control, isOwed)
+        updateRests()
+        if frozen != nil {
+            scheduler.throttle.beginStep(
+                byteCount: stepByteCount, overdueByteCount: scheduler.shape.backlog.overdueByteCount)
+        }
+        perform { [store] () throws(MaintenanceFailure) in
+            try store.perform(step, control)
+        } outcome: { result, _ in
+            .step(step, result)
         }
     }
 
-    func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
-        (isStepping, workNanoseconds, scheduler.shape) = (false, nanoseconds, store.shape)
+    func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>) {
+        isStepping = false
+        scheduler.shape = store.shape
         switch result {
         case .success(let work):
+            if step != .release { stepByteCount = max(stepByteCount, work.byteCount) }
             scheduler.stepDone(step, work, now: time.now)
             do throws(StorageFault) {
                 try shared.withLock { tree throws(StorageFault) in try tree.renewReader() }
@@ -179,13 +218,11 @@ final class StoreMaintainer {
     }
 
     private func perform(
-        isOwed: Bool, _ work: @escaping @Sendable () throws(MaintenanceFailure) -> StoreWork,
+        _ work: @escaping @Sendable () throws(MaintenanceFailure) -> StoreWork,
         outcome:
             @escaping @Sendable (Result<StoreWork, MaintenanceFailure>, _ nanoseconds: UInt64) -> MaintenanceOutcome
     ) {
-        let rest = mayRest ? scheduler.restNanoseconds(isOwed: isOwed, afterWorkOf: workNanoseconds) : 0
         thread.perform {
-            if rest > 0 { _ = WakeSignal().wait(nanoseconds: rest) }
             let start = MonotonicClock.nanoseconds
             let result = Result(catching: work)
             return outcome(result, MonotonicClock.nanoseconds - start)

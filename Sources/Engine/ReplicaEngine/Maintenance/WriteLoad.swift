@@ -1,7 +1,7 @@
 internal import CoreTypes
 
 /// Measures the writes that the next checkpoint and the next snapshot will cover.
-package struct WriteLoad {
+struct WriteLoad {
     /// Bytes of the deltas in memory.
     var deltaByteCount = 0
     var commandsSinceCheckpoint = 0
@@ -17,8 +17,6 @@ package struct WriteLoad {
     private var untimedCount = 0
     /// The time that a replay would spend on each row that it reads from the store, beyond the timed apply.
     private var rowNanoseconds: UInt64 = 0
-    /// The number of commands after which the next checkpoint would reach its limit of copied pages.
-    private(set) var commandCountDue = Int.max
 
     mutating func noteWritten(byteCount: Int) {
         written = (written.sinceCheckpoint + byteCount, written.sinceSnapshot + byteCount)
@@ -62,23 +60,9 @@ package struct WriteLoad {
     private static let nanosecondsPerLookahead: UInt64 = 1_000
 
     /// Recomputes the limits that depend on the store's size. Called when the store was opened or has grown.
-    ///
-    /// - Parameter allowsRuns: whether scattered rows go to a run, and so copy no pages.
-    mutating func noteStore(byteCount: Int, allowsRuns: Bool) {
-        commandCountDue = allowsRuns ? .max : Self.commandCountDue(storeByteCount: byteCount)
+    mutating func noteStore(byteCount: Int) {
         let share = Double(max(byteCount - Self.faultFreeByteCount, 0)) / Double(max(byteCount, 1))
         let lookahead = byteCount > Limits.auditedAtOpenByteCountMax ? Self.nanosecondsPerLookahead : 0
         rowNanoseconds = lookahead + UInt64(share * Self.nanosecondsPerFault)
-    }
-
-    /// The number of commands after which a checkpoint would copy its maximum number of pages.
-    ///
-    /// In a store of P pages, n commands that each change a random page change P (1 - exp(-n / P)) pages. So changing m
-    /// pages takes -P ln(1 - m / P) commands. The code computes the first terms of that series. A store of at most m
-    /// pages has no limit.
-    package static func commandCountDue(storeByteCount: Int) -> Int {
-        let (pages, most) = (storeByteCount / 4_096, Limits.pagesPerCheckpointMax)
-        guard pages > most else { return .max }
-        return most + most * most / (2 * pages) + most * most / pages * most / (3 * pages)
     }
 }

@@ -121,10 +121,6 @@ final class CommandVersions {
 
     // MARK: Formats
 
-    /// Whether the store may write runs, which 0.1 and 0.2 cannot read. In a cluster that waits until no member can
-    /// roll back.
-    func allowsRuns() -> Bool { !cluster.isClustered || active >= CommandVersion.fifth }
-
     /// Adopts the version that is active in the tree.
     func follow(_ version: UInt16, since slot: Slot) {
         guard version > active else { return }

@@ -102,7 +102,7 @@ struct EngineOpening {
     ) throws(EngineError) -> ReplicaEngine {
         do throws(EngineError) {
             if known != nil, closedStore?.exists(in: directory) == false {
-                throw EngineError(.damagedStore, "the store's file was missing from \(directory.storePath)")
+                throw EngineError(.damagedStore, "the store was missing from \(directory.storePath)")
             }
             return try open(directory, known, notices: notices, rebuildNotice: nil)
         } catch {
@@ -146,6 +146,8 @@ struct EngineOpening {
                 if let cluster = options.cluster { .init(of: cluster.founding.cluster) } else { .init(at: wallClock()) }
             try epoch?.begin(in: &tree, store, after: base)
         }
+        let rollback = RollbackPreparation(
+            directory, known, store, isRestored: base != nil, holdsUpgrades: options.holdsUpgrades)
         var (log, recovered) = try openLog(directory, known, after: tree.appliedSlot, mayBegin: base != nil)
         recovered.applyBase()
         report.log = recovered.report
@@ -161,6 +163,7 @@ struct EngineOpening {
                 throw EngineError(.damagedStore, "the store is older than the first slot of the transaction log")
             }
             try refuse(commandVersion: tree.commandVersion)
+            try rollback?.run(tree, log: recovered.identity, replica: options.replica, time: wallClock())
             var identity = try settleIdentity(directory, known, recovered, log, base)
             // A directory restored from a snapshot has its command version only in the store, so copy the version to
             // the identity file.

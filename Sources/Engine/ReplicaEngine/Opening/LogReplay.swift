@@ -32,8 +32,6 @@ struct LogReplay {
                     + "\(recovered.reachedSlot.rawValue): the log's newest segments are missing or corrupt; "
                     + "restore them")
         }
-        let commandCountMax = min(
-            options.commandsPerCheckpointMax, WriteLoad.commandCountDue(storeByteCount: store.byteCount))
         // Only a rebuild replays more than the deltas of one process can hold.
         var byteCountMax = options.deltaByteCountMax + options.deltaByteCountCheckpoint / 3
         var lookahead = store.byteCount > Limits.auditedAtOpenByteCountMax ? Lookahead() : nil
@@ -62,7 +60,7 @@ struct LogReplay {
             // replay can hold two deltas' worth of commands. Split it into two deltas, because a single checkpoint of
             // all of it would need twice the memory.
             if tree.frozenDelta == nil,
-                report.activeCommandCount >= commandCountMax || tree.deltaByteCount >= byteCountMax / 2
+                report.activeCommandCount >= options.commandsPerCheckpointMax || tree.deltaByteCount >= byteCountMax / 2
             {
                 _ = tree.freeze()
                 report.activeCommandCount = 0
@@ -78,20 +76,17 @@ struct LogReplay {
     ///
     /// - Returns: false if the store cannot be written now.
     private func checkpoint(_ tree: inout ZnodeTree, _ report: inout ReplayReport) throws(EngineError) -> Bool {
-        let allowsRuns = options.cluster == nil || tree.commandVersion >= CommandVersion.fifth
         while report.storeSlot < tree.appliedSlot {
             let delta = if let frozen = tree.frozenDelta { frozen } else { tree.freeze() }
-            guard (try? store.writeCheckpoint(delta, allowsRuns: allowsRuns)) != nil else { return false }
+            guard (try? store.writeCheckpoint(delta)) != nil else { return false }
             report.storeSlot = delta.meta.appliedSlot
             do throws(StorageFault) { try tree.dropFrozen() } catch {
                 throw EngineError(.damagedStore, "reading the store failed during log replay: \(error)")
             }
         }
         report.activeCommandCount = 0
-        while case let backlog = store.shape.backlog,
-            backlog.runs.reduce(0, { $0 + $1.byteCount }) > backlog.mainByteCount / 5 * 2
-        {
-            guard (try? store.perform(.merge)) != nil, (try? tree.renewReader()) != nil else { break }
+        while store.shape.backlog.overdueByteCount > 0 {
+            guard (try? store.perform(.merge, JobControl())) != nil, (try? tree.renewReader()) != nil else { break }
         }
         return true
     }

@@ -2,6 +2,7 @@ internal import Consensus
 internal import CoreTypes
 internal import PosixIO
 package import SystemPackage
+internal import ZnodeStore
 
 /// Creates a data directory from existing data, such as a snapshot or another system's files.
 ///
@@ -65,12 +66,8 @@ package struct NewDirectory {
 
     /// Removes the files of an incomplete store, and no others: the folder may be a symbolic link to anywhere.
     package func removeStore(of directory: DataDirectory) throws(EngineError) {
-        let leftovers = try names(in: directory.storePath).filter { $0.hasPrefix("znodes.mdb") }
-        do throws(FileError) {
-            for name in leftovers { try fileSystem.remove(directory.storePath.appending(name)) }
-            if !leftovers.isEmpty { try fileSystem.syncDirectory(directory.storePath) }
-        } catch {
-            throw EngineError(file: error, purpose: "cannot remove the files of an interrupted restore")
+        do throws(StoreError) { try StoreDirectory(directory.storePath).removeStore() } catch {
+            throw EngineError(.directoryNotUsable, "cannot remove the files of an interrupted restore: \(error)")
         }
     }
 

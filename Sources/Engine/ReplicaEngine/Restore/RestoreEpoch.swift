@@ -52,7 +52,7 @@ package struct RestoreEpoch: Equatable, Sendable {
                     + "clock, then empty the directory and run aviaryctl restore again")
         }
         do throws(MaintenanceFailure) {
-            try store.writeCheckpoint(tree.freeze(), allowsRuns: false)
+            try store.writeCheckpoint(tree.freeze())
         } catch {
             throw EngineError(
                 error.isOutOfSpace ? .diskFull : .directoryNotUsable, "cannot record the first zxid: \(error.message)")

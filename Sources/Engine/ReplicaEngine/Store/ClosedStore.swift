@@ -13,15 +13,15 @@ package protocol ClosedStore {
 
     /// Replaces the store with the contents of a snapshot, or with an empty store. Durable on return.
     ///
-    /// - Returns: where the old file is kept, if there was one.
+    /// - Returns: where the old store is kept, if there was one.
     /// - Throws: a permanent failure if the snapshot is corrupt.
     func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath?
 }
 
-/// The LMDB file of a data directory.
+/// The LMDB files of a data directory.
 struct ClosedDiskStore: ClosedStore {
     func exists(in directory: DataDirectory) -> Bool {
-        ZnodeStore.isThere(in: directory.storePath, directory.fileSystem)
+        StoreDirectory(directory.storePath).hasStore
     }
 
     func checkpointSlot(in directory: DataDirectory) throws(MaintenanceFailure) -> Slot? {
@@ -42,7 +42,7 @@ struct ClosedDiskStore: ClosedStore {
             } else {
                 aside = try ZnodeStore.reset(in: directory.storePath)
             }
-            // The recorded crashes and corruption concern the old file.
+            // The recorded crashes and corruption concern the old store.
             StoreCrashCounter(in: directory.storePath, fileSystem: directory.fileSystem).pagesWereVerified()
             return aside
         } catch {

@@ -16,7 +16,12 @@ package final class DiskStore: EngineStore {
     private let deaths: StoreCrashCounter
     /// Writes in a row that failed with an I/O error.
     private let ioErrorCount = Atomic(0)
+    private let warmUp = Mutex<WarmUp?>(nil)
+    /// When the store's pages must next be verified again; nil before the first tick.
+    private let verificationExpiry = Mutex<Tick?>(nil)
 
+    /// How long a verified page is trusted. The kernel may evict and reread it at any time.
+    private static let verificationMilliseconds: UInt64 = 30_000
     /// The number of consecutive I/O errors after which the store counts as permanently failed. That is about 20
     /// seconds of checkpoint retries, which outlasts a brief outage of network storage.
     private static let ioErrorCountMax = 10
@@ -24,16 +29,16 @@ package final class DiskStore: EngineStore {
     /// Opens the store of a data directory, or creates an empty one.
     ///
     /// - Parameters:
-    ///   - byteCountMax: the address space to reserve for the store.
-    ///   - checkedByteCountMax: the file size up to which all pages are checked on opening. A larger file is checked
+    ///   - byteCountMax: the limit on the store's size.
+    ///   - checkedByteCountMax: the size up to which all pages are checked on opening. A larger store is checked
     ///     only after repeated crashes of the process.
     package init(
         _ directory: DataDirectory, byteCountMax: Int, checkedByteCountMax: Int = Limits.auditedAtOpenByteCountMax
     ) throws(EngineError) {
         var options = ZnodeStoreOptions()
-        options.mapByteCount = byteCountMax
-        options.pagesCheckedByteCountMax = UInt64(checkedByteCountMax)
-        options.fileSystem = directory.fileSystem
+        options.byteCountMax = byteCountMax
+        options.pagesCheckedByteCountMax = checkedByteCountMax
+        options.keepsLegacyFile = true
         fileSystem = directory.fileSystem
         path = directory.storePath
         self.options = options
@@ -45,12 +50,37 @@ package final class DiskStore: EngineStore {
         if isSuspect { options.pagesCheckedByteCountMax = .max }
         deaths.runBegins()
         do throws(StoreError) {
-            opened = Mutex(try ZnodeStore.open(path, options: options))
+            opened = Mutex(
+                try ZnodeStore.open(
+                    path, options: options, conversionProgress: WorkProgress.bytes("converting the store")))
         } catch {
             deaths.runEnds()
             throw EngineError(store: error)
         }
         if isSuspect { deaths.pagesWereVerified() }
+        warmUp.withLock { $0 = WarmUp(store) }
+    }
+
+    deinit { warmUp.withLock { $0 }?.stop() }
+
+    /// See `ZnodeStoreOptions.keepsLegacyFile`.
+    var hasLegacyFile: Bool { store.hasLegacyFile }
+
+    func removeLegacyFile() throws(EngineError) {
+        do throws(StoreError) { try store.removeLegacyFile() } catch { throw EngineError(store: error) }
+    }
+
+    package var isWarmingUp: Bool { warmUp.withLock { $0?.isRunning == true } }
+
+    package func tick(now: Tick) -> String? {
+        verificationExpiry.withLock { expiry in
+            if let expiry {
+                guard now >= expiry else { return }
+                opened.withLock { $0 }?.forgetVerifiedPages()
+            }
+            expiry = now.adding(milliseconds: Self.verificationMilliseconds)
+        }
+        return warmUp.withLock { $0?.takeFinding()?.description }
     }
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try store.makeReader() }
@@ -62,14 +92,11 @@ package final class DiskStore: EngineStore {
         return store
     }
 
-    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+    package func writeCheckpoint(_ delta: Delta, _ control: JobControl) throws(MaintenanceFailure)
         -> StoreWork
     {
         let work = try change { () throws(StoreError) in
-            try store.writeCheckpoint(delta, allowsRuns: allowsRuns) { rowCount in
-                control.done.store(rowCount, ordering: .relaxed)
-                return !control.isCancelled
-            }
+            try store.writeCheckpoint(delta, progress: control.makeWriteProgress())
         }
         deaths.checkpointWasWritten()
         return work
@@ -77,12 +104,12 @@ package final class DiskStore: EngineStore {
 
     package var shape: StoreShape { opened.withLock { $0 }?.shape ?? StoreShape() }
 
-    package func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork {
-        try change { () throws(StoreError) in try store.perform(step) }
+    package func perform(_ step: StoreStep, _ control: JobControl) throws(MaintenanceFailure) -> StoreWork {
+        try change { () throws(StoreError) in try store.perform(step, progress: control.makeWriteProgress()) }
     }
 
     /// Runs a write to the store, and records a failure after which the store must be rebuilt.
-    private func change<Result>(_ body: () throws(StoreError) -> Result) throws(MaintenanceFailure) -> Result {
+    private func change(_ body: () throws(StoreError) -> StoreWork) throws(MaintenanceFailure) -> StoreWork {
         do throws(StoreError) {
             let result = try body()
             ioErrorCount.store(0, ordering: .relaxed)
@@ -92,9 +119,8 @@ package final class DiskStore: EngineStore {
             ioErrorCount.store(count, ordering: .relaxed)
             let isRepeated = count >= Self.ioErrorCountMax
             var failure = MaintenanceFailure(error)
-            failure.isPermanent = error.provesCorruption || error.kind == .fenced || isRepeated
-            if failure.isPermanent { deaths.corruptionWasFound() }
-            if isRepeated || error.provesCorruption { requireRebuild() }
+            failure.isPermanent = error.provesCorruption || isRepeated
+            if failure.isPermanent { requireRebuild() }
             throw failure
         }
     }
@@ -144,14 +170,15 @@ package final class DiskStore: EngineStore {
     package func switchToPrepared() throws(MaintenanceFailure) {
         close()
         do throws(StoreError) {
-            try ZnodeStore.switchToPrepared(in: path)
-            // Reset the crash count that triggers a full page check, because those crashes happened with the store file
+            try StoreDirectory(path).switchToPrepared()
+            // Reset the crash count that triggers a full page check, because those crashes happened with the store
             // that was just replaced.
             deaths.pagesWereVerified()
             deaths.runBegins()
             ioErrorCount.store(0, ordering: .relaxed)
             let made = try ZnodeStore.open(path, options: options)
             opened.withLock { $0 = made }
+            warmUp.withLock { $0 = WarmUp(made) }
         } catch {
             throw MaintenanceFailure(error)
         }
@@ -179,27 +206,28 @@ package final class DiskStore: EngineStore {
     package var metrics: [Metric] {
         guard let status = opened.withLock({ $0 })?.status else { return [] }
         return [
-            .gauge("store_used_bytes", status.usedByteCount, "Bytes used in the store file."),
-            .gauge("store_live_bytes", status.liveByteCount, "Bytes of the store file's pages that hold rows."),
+            .gauge("store_used_bytes", status.usedByteCount, "Bytes of the store's files."),
+            .gauge("store_live_bytes", status.liveByteCount, "Estimated bytes of the store after a compaction."),
             .gauge("store_runs", status.runCount, "Runs in the store that are not yet merged."),
             .counter(
                 "store_merge_steps", status.mergeStepCount,
-                "Transactions that merged runs into the store's main database."),
-            .counter("store_compactions", status.compactionCount, "Completed compactions of the store file."),
-            .gauge("store_map_bytes", status.mapByteCount, "Address space reserved for the store in bytes."),
+                "Steps that merged runs into a partition of the store."),
+            .counter("store_compactions", status.compactionCount, "Completed compactions of the store."),
+            .gauge("store_map_bytes", status.byteCountMax, "Limit on the store's size in bytes."),
             .gauge(
                 "store_resident_bytes", status.residentByteCount ?? 0, "Bytes of the store that are resident in memory."
             ),
-            .gauge("store_readers", status.readerCount, "Open read transactions of the store."),
+            .gauge("store_readers", status.readerCount, "Open readers of the store."),
             .gauge(
                 "store_oldest_reader_ms", status.oldestReaderNanoseconds / 1_000_000,
-                "Age of the oldest read transaction in milliseconds."),
+                "Age of the oldest reader's state in milliseconds."),
             .gauge("store_checkpoint_rows", status.last?.rowCount ?? 0, "Rows written by the last checkpoint."),
         ]
     }
 
     package func close() {
-        opened.withLock { $0 = nil }
+        warmUp.withLock { $0.take() }?.stop()
+        opened.withLock { $0.take() }?.abandonConversion()
         deaths.runEnds()
     }
 }
@@ -228,8 +256,7 @@ extension EngineError {
             switch error.kind {
             case .outOfSpace: .diskFull
             case .newerVersion: .newerVersion
-            case .inUse: .directoryInUse
-            case .mapFull, .failed, .ioError, .fenced, .cancelled, .unsupportedLibrary, .needsConversion:
+            case .mapFull, .failed, .ioError, .cancelled, .unsupportedLibrary:
                 .directoryNotUsable
             default: .damagedStore
             }

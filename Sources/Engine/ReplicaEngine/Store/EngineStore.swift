@@ -13,17 +13,14 @@ package protocol EngineStore: ZnodeBase {
     var conversionNotice: String? { get }
 
     /// Writes a frozen delta to the store atomically. Durable on return.
-    ///
-    /// - Parameter allowsRuns: whether the store may defer scattered rows to a later merge, in a layout that 0.1 and 0.2
-    ///   cannot read.
     @discardableResult
-    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool, _ control: JobControl) throws(MaintenanceFailure)
+    func writeCheckpoint(_ delta: Delta, _ control: JobControl) throws(MaintenanceFailure)
         -> StoreWork
 
     var shape: StoreShape { get }
 
     /// Runs on the thread that writes checkpoints.
-    func perform(_ step: StoreStep) throws(MaintenanceFailure) -> StoreWork
+    func perform(_ step: StoreStep, _ control: JobControl) throws(MaintenanceFailure) -> StoreWork
 
     /// Writes a snapshot of the last checkpoint, with the slot as its name. Durable and verified on return.
     ///
@@ -49,6 +46,14 @@ package protocol EngineStore: ZnodeBase {
     /// - Throws: if the store could not be checked, which does not imply corruption.
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) throws(MaintenanceFailure) -> [String]
 
+    /// Lets the verification of pages expire.
+    ///
+    /// - Returns: corruption that the store has found in the background.
+    func tick(now: Tick) -> String?
+
+    /// Whether the store is reading itself into the page cache.
+    var isWarmingUp: Bool { get }
+
     /// Records that the store is corrupt, so that the next start rebuilds it.
     func requireRebuild()
 
@@ -64,12 +69,14 @@ package protocol EngineStore: ZnodeBase {
 
 extension EngineStore {
     package var warning: String? { nil }
+    package var isWarmingUp: Bool { false }
+    package func tick(now: Tick) -> String? { nil }
     /// Bytes on disk.
     var byteCount: Int { shape.usedByteCount }
-    var hasRuns: Bool { !shape.backlog.runs.isEmpty }
+    var hasRuns: Bool { shape.backlog.runCount > 0 }
 
-    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
-        try writeCheckpoint(delta, allowsRuns: allowsRuns, JobControl())
+    func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure) {
+        try writeCheckpoint(delta, JobControl())
     }
 }
 

@@ -16,14 +16,15 @@ internal import SystemPackage
 ///
 /// A replica with other voters needs no complete log, because it fetches missing slots from its peers.
 ///
-/// Crash safety: the new file is built next to the old one. The old file is renamed only once the new one is complete
-/// and durable, and never over another file. A crash between the two renames leaves no store, and the next start
+/// Crash safety: the new store is built next to the old one. The old store is renamed only once the new one is complete
+/// and durable, and never over another one. A crash between the two renames leaves no store, and the next start
 /// repeats the rebuild.
 package struct StoreRebuild {
     private let directory: DataDirectory
     private let identity: DirectoryIdentity
     /// Whether the cluster has other voters, from which this replica can fetch slots that its directory lacks.
-    private var hasOtherVoters: Bool { !identity.isStandaloneOrSoleVoter }
+    private var hasOtherVoters: Bool { mayUsePeers && !identity.isStandaloneOrSoleVoter }
+    var mayUsePeers = true
     private var snapshots: SnapshotDirectory { directory.snapshots }
     private let store: any ClosedStore
     /// Only checks whether a rebuild is possible.
@@ -32,7 +33,7 @@ package struct StoreRebuild {
     package var findings: [DirectoryCheck.Finding] = []
 
     /// - Parameters:
-    ///   - store: nil for the directory's LMDB file.
+    ///   - store: nil for the directory's LMDB files.
     ///  - isTrial: changes nothing, and throws if a rebuild is impossible.
     package init(
         _ directory: DataDirectory, _ identity: DirectoryIdentity, store: (any ClosedStore)? = nil,
@@ -97,7 +98,7 @@ package struct StoreRebuild {
                 + "restore a backup of the directory, or restore a snapshot with aviaryctl restore")
     }
 
-    private func kept(_ aside: FilePath?) -> String { aside.map { "; the old file is kept as \($0)" } ?? "" }
+    private func kept(_ aside: FilePath?) -> String { aside.map { "; the old store is kept as \($0)" } ?? "" }
 
     /// Replaces the old store with an empty one, so that the directory no longer appears corrupt.
     private func beginStore(_ cause: EngineError) throws(EngineError) -> FilePath? {
@@ -213,7 +214,7 @@ package struct StoreRebuild {
         return found
     }
 
-    /// The highest slot known from the snapshots and the old store. Reads the old store's pages.
+    /// The highest slot known from the snapshots and the old store.
     private func highestKnownSlot(_ cause: EngineError) throws(EngineError) -> Slot {
         let named = (try? snapshots.slots().first) ?? .none
         if isTrial, let found = findings.first(where: { $0.part == "store" }) { return max(named, found.slot) }

@@ -28,6 +28,8 @@ int aviary_sync_data(int descriptor);
 int aviary_sync_all(int descriptor);
 // Starts writeback of the file's dirty pages. Does nothing if the system does not support that.
 int aviary_write_back(int descriptor);
+/// Writes the dirty pages of a range, and waits for the disk to accept them.
+int aviary_write_out(int descriptor, uint64_t offset, uint64_t count);
 int64_t aviary_byte_count(int descriptor);
 int aviary_resize(int descriptor, uint64_t count);
 // Reserves blocks without writing them. Returns -EOPNOTSUPP if the file system does not support that.

@@ -16,8 +16,8 @@ struct LargeDataCheck {
     /// Registers a znode whose chunks will follow.
     mutating func expect(_ node: NodeID, _ data: ZnodeRow.LargeData) { expected.append((node, data)) }
 
-    /// Consumes the next chunk. Returns false if it is not the expected one.
-    mutating func take(_ key: RawSpan, _ piece: RawSpan) -> Bool {
+    /// Consumes the next chunk, and passes complete data on. Returns false if the chunk is not the expected one.
+    mutating func take(_ key: RawSpan, _ piece: RawSpan, _ sink: some RowSink) throws(StoreError) -> Bool {
         if !isSorted {
             expected.sort { $0.node < $1.node }
             isSorted = true
@@ -32,6 +32,7 @@ struct LargeDataCheck {
         guard bytes.count == wanted.data.byteCount else { return true }
         let bytes = bytes
         guard hash64(bytes.bytes) == wanted.data.hash else { return false }
+        try sink.append(largeData: bytes.bytes, of: node)
         bytes.removeAll()
         pieceCount = 0
         next += 1

@@ -1,57 +1,25 @@
 package import CoreTypes
-internal import LMDB
-internal import PosixIO
 internal import SnapshotFile
 internal import ZnodeTree
 
-/// Copies one state of a store into a snapshot. Verifies the rows as it goes, so that corruption never spreads.
-struct SnapshotExport {
+/// Writes the rows of a store to a snapshot.
+struct SnapshotExport: RowSink {
     let writer: SnapshotWriter
-    let meta: MetaRow
-    /// Called periodically with the bytes copied since the last call.
-    let progress: (_ byteCount: Int) -> Void
+    private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
 
-    func run(_ view: borrowing StoreView) throws(StoreError) {
-        var totals = RowTotals()
-        try copy(view, nil, "nodes", StoreSection.nodes) { key, value throws(StorageFault) in
-            _ = try totals.addNode(key, value, view)
-            return true
+    func append(_ section: Section, _ key: RawSpan, _ value: RawSpan) throws(StoreError) {
+        do throws(SnapshotError) { try writer.append(section.inSnapshot, key: key, value: value) } catch {
+            throw StoreError(error)
         }
-        try copy(view, view.databases.chunks, "chunks", StoreSection.chunks) { _, _ in true }
-        try copy(view, view.databases.system, "system", StoreSection.system) { key, value throws(StorageFault) in
-            try totals.addSystem(key, value, view)
-            return StoreMarker.isReplicated(key)
-        }
-        try totals.check(against: meta, "snapshot", path: view.path)
     }
 
-    /// Copies the rows of a database for which `check` returns true.
-    ///
-    /// - Parameter database: nil for the znodes, from the main database and the runs.
-    private func copy(
-        _ view: borrowing StoreView, _ database: Database?, _ name: String, _ section: SnapshotSection,
-        _ check: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
-    ) throws(StoreError) {
-        var (unreportedByteCount, yields) = (0, YieldSchedule())
-        var failure: StoreError?
-        do throws(StorageFault) {
-            try view.scan(database, name) { key, value throws(StorageFault) in
-                unreportedByteCount += key.byteCount + value.byteCount
-                if unreportedByteCount >= 262_144 { progress(exchange(&unreportedByteCount, with: 0)) }
-                yields.noteRow()
-                guard try check(key, value) else { return true }
-                do throws(SnapshotError) {
-                    try writer.append(section, key: key, value: value)
-                    return true
-                } catch {
-                    failure = StoreError(error)
-                    return false
-                }
-            }
-        } catch {
-            throw StoreError(error, path: view.path)
+    func append(largeData data: RawSpan, of node: NodeID) throws(StoreError) {
+        let key = chunkKey
+        let size = ChunkKey.snapshotChunkByteCount
+        for start in stride(from: 0, to: data.byteCount, by: size) {
+            ChunkKey.replace(key, node: node, index: start / size)
+            try append(.chunks, key.bytes, data.extracting(start..<min(start + size, data.byteCount)))
         }
-        if let failure { throw failure }
     }
 }
 
@@ -60,12 +28,10 @@ extension MetaRow {
     var snapshotDigest: UInt64 { digest.znodes &+ digest.sessions }
 }
 
-/// The sections of a snapshot of the store: rows as they are in the databases.
-enum StoreSection {
-    static let nodes = SnapshotSection(rawValue: 1)
-    static let chunks = SnapshotSection(rawValue: 2)
-    /// The system rows that are part of the replicated state. Rows that are local to one store or engine are left out.
-    static let system = SnapshotSection(rawValue: 3)
+extension Section {
+    init?(_ section: SnapshotSection) { self.init(rawValue: Int(section.rawValue) - 1) }
+
+    var inSnapshot: SnapshotSection { SnapshotSection(rawValue: .init(rawValue + 1)) }
 }
 
 /// The fields of a snapshot header that the store does not know itself.

@@ -36,7 +36,7 @@ struct FamilySearch {
         let start = ByteBuilder(capacity: 8)
         ZnodeKey.append(parent: first, keyName: RawSpan(), to: start)
         var next: NodeID?
-        try view.forEachNode(from: start.bytes) { key, value throws(StorageFault) in
+        try view.forEachRow(.nodes, from: [UInt8](copying: start.bytes)) { key, value throws(StorageFault) in
             guard let parent = ZnodeKey.parent(of: key) else { return true }
             if families.last?.family.parent != parent {
                 guard families.count < Self.familyCountMax else {
@@ -73,7 +73,7 @@ struct FamilySearch {
         _ view: borrowing StoreView, from first: NodeID, to end: NodeID?
     ) throws(StorageFault) -> [StorageFault] {
         var findings: [StorageFault] = []
-        try view.forEachNode(from: RawSpan()) { key, value throws(StorageFault) in
+        try view.forEachRow(.nodes) { key, value throws(StorageFault) in
             try decode(key, value)
             let node = buffer.node
             guard node.id >= first, end.map({ node.id < $0 }) ?? true else { return true }

@@ -1,46 +1,59 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// Verifies rows, and sums them for a comparison with their checkpoint. Only that comparison reveals a lost row, or an
-/// outdated one, whose checksum is valid.
+/// Verifies the rows of a store or a snapshot in order, and sums them for a comparison with their meta row. Only that
+/// comparison reveals a lost row, or an outdated one, whose checksum is valid.
 struct RowTotals {
+    private(set) var meta: MetaRow?
     private var digest = TreeDigest()
     private var nodeCount: UInt64 = 0
-    private let buffer = ZnodeBuffer()
+    /// The rows of ephemerals, containers and TTL znodes, which are not in the digest.
+    private var indexRowCount: UInt64 = 0
+    private var large = LargeDataCheck()
 
-    /// - Returns: the size of the row and its large data.
-    mutating func addNode(_ key: RawSpan, _ value: RawSpan, _ view: borrowing StoreView) throws(StorageFault) -> Int {
-        digest.znodes &+= try Self.checksum(key, value, "nodes", view)
-        nodeCount += 1
-        guard ZnodeRow.hasLargeData(value: value) else { return key.byteCount + value.byteCount }
-        do throws(RowError) {
-            try ZnodeRow.decode(key: key, value: value, into: buffer, verifying: false)
-        } catch {
-            throw StorageFault(error.description, view.path, "nodes", key: key)
-        }
-        try view.readLargeData(key, into: buffer)
-        return key.byteCount + value.byteCount + Int(buffer.node.dataByteCount)
-    }
-
-    mutating func addSystem(_ key: RawSpan, _ value: RawSpan, _ view: borrowing StoreView) throws(StorageFault) {
-        guard StoreMarker.isReplicated(key) else { return }
-        let checksum = try Self.checksum(key, value, "system", view)
-        if SystemKey.isInDigest(key) { digest.sessions &+= checksum }
-    }
-
-    /// - Parameter meta: nil if the store has no checkpoint, and so no rows.
-    func check(against meta: MetaRow?, _ purpose: String, path: String) throws(StoreError) {
-        guard digest == meta?.digest ?? TreeDigest(), nodeCount == meta?.nodeCount ?? 0 else {
-            throw StoreError(.damaged, path, "\(purpose): the rows' digest or count does not match the checkpoint")
-        }
-    }
-
-    private static func checksum(_ key: RawSpan, _ value: RawSpan, _ name: String, _ view: borrowing StoreView)
-        throws(StorageFault) -> UInt64
+    /// Passes a valid row on, and large data once it is complete.
+    ///
+    /// - Returns: what is wrong with the row, or nil.
+    mutating func add(_ section: Section, _ key: RawSpan, _ value: RawSpan, to sink: some RowSink) throws(StoreError)
+        -> String?
     {
-        guard ZnodeRow.verify(key: key, value: value) else {
-            throw StorageFault("the checksum of the row does not match its key and value", view.path, name, key: key)
+        if section == .chunks {
+            return try large.take(key, value, sink) ? nil : "a data chunk does not match its znode"
         }
-        return value.integer(at: 0, UInt64.self)
+        guard ZnodeRow.verify(key: key, value: value) else {
+            return "the checksum of the row does not match its key and value"
+        }
+        do throws(RowError) {
+            if section == .nodes { try addNode(value) } else { try addSystem(key, value) }
+        } catch {
+            return error.description
+        }
+        try sink.append(section, key, value)
+        return nil
+    }
+
+    /// What is wrong with all rows together, or nil.
+    var flaw: String? {
+        guard large.isComplete else { return "chunks of large data are missing" }
+        let meta = meta ?? MetaRow()
+        let matches =
+            digest == meta.digest && nodeCount == meta.nodeCount
+            && indexRowCount == meta.ephemeralCount &+ meta.reapableCount
+        return matches ? nil : "the rows' digest or count does not match the checkpoint"
+    }
+
+    private mutating func addNode(_ value: RawSpan) throws(RowError) {
+        digest.znodes &+= value.integer(at: 0, UInt64.self)
+        nodeCount += 1
+        let (node, data) = try ZnodeRow.peek(value: value)
+        if let data { large.expect(node, data) }
+    }
+
+    private mutating func addSystem(_ key: RawSpan, _ value: RawSpan) throws(RowError) {
+        if SystemKey.isInDigest(key) { digest.sessions &+= value.integer(at: 0, UInt64.self) }
+        let kind = key.byte(at: 0)
+        if kind == SystemKey.ephemeralPrefix[0] || kind == SystemKey.reapablePrefix[0] { indexRowCount += 1 }
+        guard key.byteCount == 1, kind == SystemKey.meta[0] else { return }
+        meta = try MetaRow(payload: value.extracting(droppingFirst: 8))
     }
 }

@@ -6,6 +6,7 @@ internal import ZnodeTree
 final class RowVerifier {
     private let path: String
     private let pace: VerifyPace
+    private let residency: Residency
     private let buffer = ZnodeBuffer()
     private let scratch = ByteBuilder(capacity: 1_024)
     private(set) var report = VerifyReport()
@@ -24,7 +25,8 @@ final class RowVerifier {
 
     private static let rowsPerCall = 1_024
 
-    init(path: String, pace: VerifyPace) {
+    init(path: String, pace: VerifyPace, residency: Residency) {
+        self.residency = residency
         self.path = path
         self.pace = pace
     }
@@ -33,18 +35,13 @@ final class RowVerifier {
     ///
     /// - Throws: `.cancelled`.
     func run(_ view: borrowing StoreView) throws(StoreError) {
-        try scan(view, view.databases.system, "system") { key, value in checkSystemRow(key, value) }
+        try scan(view, .system) { key, value in checkSystemRow(key, value) }
         report.slot = meta?.appliedSlot ?? .none
         progress.rowCountTotal = meta?.nodeCount ?? 0
-        do throws(StorageFault) {
-            try RunVerifier.run(view) { byteCount in
-                progress.byteCount += byteCount
-                return step()
-            }
-        } catch {
-            add(error)
-        }
-        try scan(view, nil, "nodes") { key, value in
+        // A scan does not use the keys of branch pages, and only checksums protect them otherwise.
+        let checksSearches = view.tables.files.contains { $0.geometry.salt == nil }
+        try scan(view, .nodes) { key, value in
+            if checksSearches { checkSearch(key, value, view) }
             report.rowCount += 1
             progress.rowCount += 1
             checkNode(key, value, view)
@@ -62,16 +59,16 @@ final class RowVerifier {
         }
     }
 
-    /// Calls `body` with every row of a database, or for nil of every znode. An LMDB error ends the scan and becomes a finding.
+    /// Calls `body` with every row of a section. A corrupt page ends the scan and becomes a finding.
     private func scan(
-        _ view: borrowing StoreView, _ database: Database?, _ name: String,
+        _ view: borrowing StoreView, _ section: Section,
         _ body: (_ key: RawSpan, _ value: RawSpan) -> Void
     ) throws(StoreError) {
         do throws(StorageFault) {
-            try view.scan(database, name) { key, value throws(StorageFault) in
+            try view.forEachRow(section) { key, value throws(StorageFault) in
                 body(key, value)
                 progress.byteCount += key.byteCount + value.byteCount
-                return step()
+                return step(view.tables)
             }
         } catch {
             add(error)
@@ -80,9 +77,10 @@ final class RowVerifier {
     }
 
     /// Reports progress periodically, and returns whether to continue.
-    private func step() -> Bool {
+    private func step(_ tables: TableSet) -> Bool {
         rowsUntilCall -= 1
-        if rowsUntilCall == 0 {
+        if rowsUntilCall == 0 || progress.byteCount >= 1_048_576 {
+            residency.releaseIfNeeded(tables)
             rowsUntilCall = Self.rowsPerCall
             if let afterStep = pace.afterStep, !afterStep(progress) { isCancelled = true }
             progress.byteCount = 0
@@ -146,6 +144,11 @@ extension RowVerifier {
         if buffer.isDataLeftOut { checkLargeData(key, view) }
     }
 
+    private func checkSearch(_ key: RawSpan, _ value: RawSpan, _ view: borrowing StoreView) {
+        if let found = try? view.value(of: key, in: .nodes), found.equals(value) { return }
+        add("a search does not find the row", "nodes", key)
+    }
+
     private func checkLargeData(_ key: RawSpan, _ view: borrowing StoreView) {
         largeNodes.append(buffer.node.id.rawValue)
         do throws(StorageFault) {
@@ -163,7 +166,7 @@ extension RowVerifier {
     private func checkChunks(_ view: borrowing StoreView) throws(StoreError) {
         largeNodes.sort()
         var last: UInt64 = 0
-        try scan(view, view.databases.chunks, "chunks") { key, _ in
+        try scan(view, .chunks) { key, _ in
             guard let node = ChunkKey.parse(key)?.node.rawValue else {
                 return add("the key is not a valid chunk key", "chunks", key)
             }

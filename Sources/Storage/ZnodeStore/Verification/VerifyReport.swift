@@ -16,8 +16,6 @@ package struct VerifyReport: Equatable, Sendable {
 package struct VerifyPace: Sendable {
     /// The number of findings at which the verification stops.
     package var findingCountMax = 100
-    /// Set to false if the pages were checked when the store was opened, and nothing has written to it since.
-    package var checksPages = true
     /// Called periodically. May block to limit the rate. Returning false cancels the verification.
     package var afterStep: (@Sendable (VerifyProgress) -> Bool)?
 

@@ -1,0 +1,33 @@
+/// Releases the room of the active delta in step with the checkpoint of the frozen one. Writers then slow down to the disk's
+/// pace, instead of using up that room at once and stopping.
+struct WriteThrottle {
+    let frozenByteCount: Int
+    /// The part of the room that writers may have used.
+    private(set) var share: Double
+    /// The shares at the start and the end of the current work.
+    private var shares: ClosedRange<Double>
+
+    static let open = WriteThrottle(frozenByteCount: 0, share: 1)
+
+    init(frozenByteCount: Int, share: Double = 0.25) {
+        self.frozenByteCount = frozenByteCount
+        self.share = share
+        shares = share...share
+    }
+
+    /// Gives a step that precedes the checkpoint its proportion of the remaining room.
+    mutating func beginStep(byteCount: Int, overdueByteCount: Int) {
+        begin(weight: Double(byteCount) / Double(byteCount + overdueByteCount + frozenByteCount))
+    }
+
+    mutating func beginCheckpoint() { begin(weight: 1) }
+
+    mutating func note(fraction: Double) {
+        share = max(share, shares.lowerBound + (shares.upperBound - shares.lowerBound) * fraction)
+    }
+
+    private mutating func begin(weight: Double) {
+        share = min(shares.upperBound, 1)
+        shares = share...share + (1 - share) * weight
+    }
+}

@@ -1,0 +1,108 @@
+#ifndef AVIARY_CLMDB_PAGES_H
+#define AVIARY_CLMDB_PAGES_H
+
+// Reads finished LMDB files, and verifies each page before it is used. The article *LMDB* has the layout.
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/// A mapped file. Threads share it, and change only `verified`.
+typedef struct {
+    const uint8_t *map;
+    size_t page_count, page_size, header_size;
+    /// LMDB 1.0 counts positions from the end of the page header, and pads keys to an even length.
+    bool is_lmdb_1;
+    /// Whether a CRC-32C of each page follows the pages. Without them, a page is only checked to be readable.
+    bool has_checksums;
+    uint32_t salt;
+    /// One bit for each page that was recently verified, and so is probably in the page cache. The pages that hold the
+    /// checksums have bits too.
+    uint64_t *verified;
+    char *path;
+} aviary_file;
+
+/// Maps a file whose geometry the caller has filled in. Keeps no descriptor. Returns 0 or errno, which is ENODATA if the
+/// file is too short.
+int aviary_file_open(aviary_file *file, const char *path);
+void aviary_file_close(aviary_file *file);
+
+/// Computes the checksums of a file that was just written, and marks its pages as verified. Returns false if it is
+/// unreadable.
+bool aviary_file_seal(const aviary_file *file, uint32_t *checksums);
+
+/// Reads and verifies consecutive pages. Returns the first one that is unreadable or corrupt, or `first + count`.
+size_t aviary_file_verify(const aviary_file *file, size_t first, size_t count);
+void aviary_file_forget_verified(const aviary_file *file);
+
+/// Starts to read consecutive pages and their checksums into the page cache, and optionally waits for the last one.
+void aviary_file_request(const aviary_file *file, size_t first, size_t count, bool waits);
+
+/// Removes the pages from this process's page tables. The page cache keeps them.
+void aviary_file_release(const aviary_file *file);
+
+/// Returns 0 if this process may ask which pages are cached, and otherwise errno.
+int aviary_page_cache_error(void);
+size_t aviary_machine_page_size(void);
+
+/// One database of a file. It is empty if `file` is null.
+typedef struct {
+    const aviary_file *file;
+    size_t root;
+} aviary_tree;
+
+typedef struct {
+    const uint8_t *key, *value;
+    size_t key_size, value_size;
+    /// The first page of a value that is outside its leaf, or 0. Such a value needs `aviary_verify_value`.
+    size_t overflow;
+} aviary_row;
+
+/// Returns the first unreadable or corrupt page of a row's value, or 0.
+size_t aviary_verify_value(const aviary_file *file, aviary_row row);
+
+typedef enum __attribute__((enum_extensibility(closed))) {
+    aviary_outcome_absent,
+    aviary_outcome_found,
+    /// The page is not in the page cache.
+    aviary_outcome_cold,
+    aviary_outcome_corrupt,
+} aviary_outcome;
+
+typedef struct {
+    const aviary_file *file;
+    const uint8_t *key;
+    size_t key_size;
+    /// The root before the search, and afterwards the page at which the search ended.
+    size_t page;
+    aviary_outcome outcome;
+    aviary_row row;
+} aviary_search;
+
+/// Runs one search, which may wait for the disk.
+void aviary_find(aviary_search *search);
+
+/// Runs searches in lockstep, and never waits for the disk.
+void aviary_probe(aviary_search *searches, size_t count);
+
+enum { aviary_depth_max = 16 };
+
+typedef struct {
+    aviary_tree tree;
+    aviary_row row;
+    /// The last page that the cursor has entered, or has failed to.
+    size_t page;
+    size_t depth, entered_count;
+    struct {
+        const uint8_t *page;
+        uint32_t index, count;
+    } path[aviary_depth_max];
+} aviary_cursor;
+
+/// Moves to the first row from `key` on, or with `is_backward` to the last row before it.
+aviary_outcome aviary_cursor_seek(aviary_cursor *cursor, const uint8_t *key, size_t key_size, bool is_backward);
+
+/// Moves a cursor that is on a row to the adjacent row.
+aviary_outcome aviary_cursor_step(aviary_cursor *cursor, bool is_backward);
+
+#endif

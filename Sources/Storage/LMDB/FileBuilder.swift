@@ -1,0 +1,59 @@
+internal import CLMDB
+
+/// Writes a new LMDB file from rows in key order. It syncs nothing, and must not be used after an error.
+///
+/// One thread at a time may use it, and nothing may read the file before `finish`.
+@safe package final class FileBuilder {
+    private let path: String
+    private var environment: OpaquePointer?
+    private var transaction: OpaquePointer?
+    @exclusivity(unchecked) private var cursor: OpaquePointer?
+    private var database: MDB_dbi = 0
+    @safe @exclusivity(unchecked) private var uncommittedByteCount = 0
+
+    /// LMDB keeps a transaction's pages in memory, and reuses that memory after a commit.
+    private static let transactionByteCount = 2 * 1_048_576
+
+    /// - Parameter byteCountMax: the address space to reserve, which limits the file's size.
+    package init(_ path: String, databaseCount: Int, byteCountMax: Int) throws(LMDBError) {
+        _ = try FileFormat.linked(for: path)
+        self.path = path
+        let flags = UInt32(MDB_NOSUBDIR | MDB_NOLOCK | MDB_NOSYNC | MDB_NORDAHEAD)
+        try check(unsafe mdb_env_create(&environment), "create", path)
+        try check(unsafe mdb_env_set_mapsize(environment, (byteCountMax / 65_536 + 1) * 65_536), "create", path)
+        try check(unsafe mdb_env_set_maxdbs(environment, UInt32(databaseCount)), "create", path)
+        try check(unsafe mdb_env_open(environment, path, flags, 0o600), "create", path)
+        try check(unsafe mdb_txn_begin(environment, nil, 0, &transaction), "write", path)
+    }
+
+    deinit {
+        unsafe mdb_txn_abort(transaction)
+        unsafe mdb_env_close(environment)
+    }
+
+    /// Creates the database that receives the next rows.
+    package func beginDatabase(named name: String) throws(LMDBError) {
+        try check(unsafe mdb_dbi_open(transaction, name, UInt32(MDB_CREATE), &database), "write", path)
+        try check(unsafe mdb_cursor_open(transaction, database, &cursor), "write", path)
+    }
+
+    package func append(_ key: RawSpan, _ value: RawSpan) throws(LMDBError) {
+        if uncommittedByteCount >= Self.transactionByteCount {
+            try finish()
+            try check(unsafe mdb_txn_begin(environment, nil, 0, &transaction), "write", path)
+            try check(unsafe mdb_cursor_open(transaction, database, &cursor), "write", path)
+        }
+        uncommittedByteCount += key.byteCount + value.byteCount
+        var key = unsafe MDB_val(mv_size: key.byteCount, mv_data: .init(mutating: key.start))
+        var value = unsafe MDB_val(mv_size: value.byteCount, mv_data: .init(mutating: value.start))
+        let code = unsafe mdb_cursor_put(cursor, &key, &value, UInt32(MDB_APPEND))
+        if code != 0 { try check(code, "write", path) }
+    }
+
+    /// Writes the remaining rows to the page cache.
+    package func finish() throws(LMDBError) {
+        uncommittedByteCount = 0
+        unsafe cursor = nil
+        try check(unsafe mdb_txn_commit(transaction.take()), "commit", path)
+    }
+}

@@ -1,0 +1,244 @@
+internal import CoreTypes
+internal import LMDB
+internal import ZnodeTree
+
+/// The read operations on one state of a store. Used by one thread at a time.
+struct StoreView: ~Copyable {
+    var tables: TableSet
+    private let key = ByteBuilder(capacity: ZnodeKey.byteCountMax + 8)
+    private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
+
+    init(_ tables: TableSet) { self.tables = tables }
+
+    var path: String { tables.path }
+
+    /// Reads one znode, and returns false if it does not exist. Verifies the row's checksum. Large data, which is
+    /// stored in chunks outside the row, is verified against the hash in the row. O(log n), no allocation.
+    func read(
+        parent: NodeID, keyName: RawSpan, includingLargeData: Bool, into buffer: ZnodeBuffer
+    ) throws(StorageFault) -> Bool {
+        let key = key
+        key.removeAll()
+        ZnodeKey.append(parent: parent, keyName: keyName, to: key)
+        let wanted = key.bytes
+        guard let value = try value(of: wanted, in: .nodes) else {
+            buffer.removeAll()
+            return false
+        }
+        do throws(RowError) {
+            try ZnodeRow.decode(key: wanted, value: value, into: buffer)
+        } catch {
+            throw StorageFault(error.description, path, "nodes", key: wanted)
+        }
+        if buffer.isDataLeftOut, includingLargeData { try readLargeData(wanted, into: buffer) }
+        return true
+    }
+
+    /// Verifies the pages, but not the row's own checksum.
+    @_lifetime(borrow self)
+    func value(of key: RawSpan, in section: Section) throws(StorageFault) -> RawSpan? {
+        do throws(LMDBError) {
+            guard let value = try tables.find(key, in: section) else { return nil }
+            return try value.verified()
+        } catch {
+            throw StorageFault(error, section.name, key: key)
+        }
+    }
+
+    /// Nil if the store has no checkpoint yet.
+    func meta() throws(StoreError) -> MetaRow? {
+        let key = SystemKey.meta
+        do throws(StorageFault) {
+            guard let value = unsafe try value(of: key.span.bytes, in: .system) else { return nil }
+            guard let payload = unsafe SystemRow.payload(key: key.span.bytes, value: value) else {
+                throw unsafe StorageFault("the checksum does not match", path, "system", key: key.span.bytes)
+            }
+            do throws(RowError) {
+                return try MetaRow(payload: payload)
+            } catch {
+                throw unsafe StorageFault(error.description, path, "system", key: key.span.bytes)
+            }
+        } catch {
+            throw StoreError(error, path: path)
+        }
+    }
+
+    /// Appends a znode's chunks to `buffer`, which must hold the decoded row, and verifies their hash.
+    func readLargeData(_ row: RawSpan, into buffer: ZnodeBuffer) throws(StorageFault) {
+        buffer.beginData()
+        let key = chunkKey
+        let byteCount = Int(buffer.node.dataByteCount)
+        var index = 0
+        while buffer.data.byteCount < byteCount {
+            ChunkKey.replace(key, node: buffer.node.id, index: index)
+            guard let chunk = try value(of: key.bytes, in: .chunks), chunk.byteCount <= byteCount else { break }
+            buffer.appendData(chunk)
+            index += 1
+        }
+        let data = buffer.data
+        guard data.byteCount == byteCount, hash64(data) == buffer.dataHash else {
+            throw StorageFault(
+                "the data in \(index) chunks does not match the hash in its row", path, "chunks", key: row)
+        }
+    }
+
+    /// Calls `body` with the row of each child after `keyName`, in key order, until it returns false.
+    ///
+    /// - Returns: the number of tombstones that it has skipped.
+    func forEachChild(
+        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+        _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) -> Int {
+        let start = Self.key(parent, keyName)
+        let first = start.bytes
+        let bound = end ?? []
+        var skippedCount = 0
+        try scan(.nodes, from: first, within: first.extracting(first: 8), runs: runs(withChildrenOf: first)) {
+            key, value throws(StorageFault) in
+            if key.equals(first) { return true }
+            let name = key.extracting(droppingFirst: 8)
+            guard Section.nodes.isTombstone(byteCount: value.byteCount) else { return try body(name, value) }
+            if end != nil, unsafe !name.precedes(bound.span.bytes) { return false }
+            skippedCount += 1
+            return true
+        }
+        return skippedCount
+    }
+
+    /// Ignores read faults, which the list itself reports.
+    func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int {
+        guard !tables.manifest.runs.isEmpty else { return 0 }
+        let start = Self.key(parent, RawSpan())
+        var count = 0
+        for run in tables.databases(.nodes, runs: runs(withChildrenOf: start.bytes), partition: nil) {
+            guard count < countMax, var rows = try? Cursor(run, at: start.bytes) else { break }
+            while count < countMax, rows.isAtRow, rows.key.begins(with: start.bytes) {
+                count += 1
+                try? rows.advance()
+            }
+        }
+        return count
+    }
+
+    /// Ignores read faults, which the list itself reports.
+    func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool) -> Int {
+        let start = Self.key(parent, after)
+        let runs = runs(withChildrenOf: start.bytes)
+        guard runs != 0 else { return 0 }
+        var count = 0
+        try? scan(.nodes, from: start.bytes, within: start.bytes.extracting(first: 8), runs: runs) { key, value in
+            guard Section.nodes.isTombstone(byteCount: value.byteCount) else {
+                return key.equals(start.bytes) || continues(key.extracting(droppingFirst: 8))
+            }
+            count += 1
+            return count < countMax
+        }
+        return count
+    }
+
+    /// The last `count` keys before `keyName` in the partitions, and in each run that has children of `parent`.
+    func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]] {
+        let name = keyName ?? []
+        let start = Self.key(parent, RawSpan())
+        let end = unsafe Self.key(keyName == nil ? NodeID(rawValue: parent.rawValue + 1) : parent, name.span.bytes)
+        var names: [[UInt8]] = []
+        func collect(_ database: Database, from lowest: RowPosition, countMax: Int) throws(LMDBError) {
+            var rows = try Cursor(database, at: end.bytes, isBackward: true)
+            while rows.isAtRow, names.count < countMax, rows.key.begins(with: start.bytes),
+                !lowest.isAfter(.nodes, rows.key)
+            {
+                names.append([UInt8](copying: rows.key.extracting(droppingFirst: 8)))
+                try rows.advance()
+            }
+        }
+        do throws(LMDBError) {
+            let partitions = tables.partition(of: start.bytes, in: .nodes)...tables.partition(of: end.bytes, in: .nodes)
+            for index in partitions.reversed() where names.count < count {
+                let database = tables.newest(.nodes, runs: 0, partition: index)
+                try collect(database, from: tables.manifest.partitions[index].start, countMax: count)
+            }
+            for run in tables.databases(.nodes, runs: runs(withChildrenOf: start.bytes), partition: nil) {
+                try collect(run, from: RowPosition(), countMax: names.count + count)
+            }
+        } catch {
+            throw StorageFault(error, "nodes", key: end.bytes)
+        }
+        return names
+    }
+
+    /// Calls `body` with the current rows of a section from a key on, until it returns false.
+    func forEachRow(
+        _ section: Section, from start: [UInt8] = [],
+        _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) {
+        unsafe try scan(section, from: start.span.bytes, within: RawSpan(), runs: .max) {
+            key, value throws(StorageFault) in
+            section.isTombstone(byteCount: value.byteCount) ? true : try body(key, value)
+        }
+    }
+
+    /// A buffer of its own, because the body of a scan may read through this view.
+    private static func key(_ parent: NodeID, _ keyName: RawSpan) -> ByteBuilder {
+        let key = ByteBuilder(capacity: 8 + keyName.byteCount)
+        ZnodeKey.append(parent: parent, keyName: keyName, to: key)
+        return key
+    }
+
+    /// The unmerged runs that may hold this key or later siblings.
+    private func runs(withChildrenOf key: RawSpan) -> UInt64 {
+        let parent = key.extracting(first: 8)
+        var index = tables.partition(of: key, in: .nodes)
+        var runs = tables.unmergedRuns(ofPartition: index)
+        while let end = tables.end(ofPartition: index, in: .nodes), unsafe end.span.bytes.begins(with: parent) {
+            index += 1
+            runs |= tables.unmergedRuns(ofPartition: index)
+        }
+        return runs == 0 ? 0 : tables.candidates(among: runs, hash: hash64(parent))
+    }
+
+    /// Calls `body` with the newest row or tombstone of each key that has `prefix`, until it returns false.
+    private func scan(
+        _ section: Section, from start: RawSpan, within prefix: RawSpan, runs: UInt64,
+        _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) {
+        var index = tables.partition(of: start, in: section)
+        var continues = try scan(section, partition: index, from: start, within: prefix, runs: runs, body)
+        while continues, let next = tables.end(ofPartition: index, in: section),
+            unsafe next.span.bytes.begins(with: prefix)
+        {
+            index += 1
+            continues = unsafe try scan(
+                section, partition: index, from: next.span.bytes, within: prefix, runs: runs, body)
+        }
+    }
+
+    /// - Returns: whether the scan has reached the end of the partition.
+    private func scan(
+        _ section: Section, partition: Int, from start: RawSpan, within prefix: RawSpan, runs: UInt64,
+        _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) -> Bool {
+        let runs = runs & tables.unmergedRuns(ofPartition: partition)
+        // Only runs have rows beyond the partition.
+        let end = runs == 0 ? [] : tables.end(ofPartition: partition, in: section) ?? []
+        var fault: StorageFault?
+        func visit(_ key: RawSpan, _ value: RawSpan) -> Bool {
+            do throws(StorageFault) { return try body(key, value) } catch { fault = error }
+            return false
+        }
+        do throws(LMDBError) {
+            var rows = try MergedCursor(tables.databases(section, runs: runs, partition: partition), at: start)
+            while true {
+                guard rows.isAtRow else { return true }
+                let key = rows.key
+                if !end.isEmpty, unsafe !key.precedes(end.span.bytes) { return true }
+                guard key.begins(with: prefix) else { break }
+                if !rows.isDuplicate, !visit(key, try rows.value.verified()) { break }
+                try rows.advance()
+            }
+        } catch {
+            throw StorageFault(error, section.name, key: start)
+        }
+        if let fault { throw fault }
+        return false
+    }
+}

@@ -1,0 +1,56 @@
+internal import LMDB
+internal import PosixIO
+internal import Synchronization
+
+/// Reads a store into the page cache in file order, and verifies it, while the store serves. A volume that limits operations
+/// delivers ten times more that way than through the single pages that requests ask for.
+package final class WarmUp: Sendable {
+    private let thread = Mutex<DedicatedThread?>(nil)
+    private let hasEnded = Atomic(false)
+    private let finding = Mutex<StoreError?>(nil)
+
+    private static let readByteCounts = 1_048_576...8 * 1_048_576
+    /// The disk serves its queue in order. Each page that requests have added to it extends the next read by about the bytes
+    /// that the disk could have delivered instead.
+    private static let byteCountPerLoadedPage = 65_536
+
+    /// Returns nil if the store was read when it was opened, or does not fit in memory.
+    package init?(_ store: ZnodeStore) {
+        guard store.usedByteCount > store.options.pagesCheckedByteCountMax, store.options.fitsInMemory(store.tables)
+        else {
+            return nil
+        }
+        thread.withLock { $0 = DedicatedThread(name: "aviary-warm", niceness: 5) { [self] in run(store) } }
+    }
+
+    package var isRunning: Bool { !hasEnded.load(ordering: .relaxed) }
+
+    /// Returns the corruption that was found, once.
+    package func takeFinding() -> StoreError? { finding.withLock { $0.take() } }
+
+    package func stop() {
+        hasEnded.store(true, ordering: .relaxed)
+        thread.withLock { $0.take()?.join() }
+    }
+
+    private func run(_ store: ZnodeStore) {
+        defer { hasEnded.store(true, ordering: .relaxed) }
+        var byteCount = Self.readByteCounts.lowerBound
+        for number in store.tables.manifest.tables.map(\.number) {
+            // A table that has replaced this one is in the page cache already.
+            guard let table = store.tables.tables[number] else { continue }
+            do throws(StoreError) {
+                try table.file.verifyAll { lastByteCount in
+                    if lastByteCount > 0 {
+                        let wanted = store.loadedPageCount.exchange(0, ordering: .relaxed) * Self.byteCountPerLoadedPage
+                        byteCount = min(max(wanted, Self.readByteCounts.lowerBound), Self.readByteCounts.upperBound)
+                    }
+                    return hasEnded.load(ordering: .relaxed) ? nil : byteCount
+                }
+            } catch {
+                if error.provesCorruption { finding.withLock { $0 = error } }
+                return
+            }
+        }
+    }
+}

@@ -1,0 +1,138 @@
+internal import CoreTypes
+internal import LMDB
+internal import ZnodeTree
+
+/// Makes all changes to an open store. Each one writes at most one table, and then replaces the manifest.
+// Safe to share: the store's Mutex guards it.
+final class StoreWriter: @unchecked Sendable {
+    private(set) var tables: TableSet
+    private(set) var lastCheckpoint: CheckpointCounts?
+    var folder: TableFolder
+    private let options: ZnodeStoreOptions
+    private var plan: MergePlan
+    private var meta: MetaRow?
+    private var nextNumber: Int
+    /// A compaction merges the runs that existed when it began.
+    private var compaction: (lastRun: Int, formerByteCount: Int)?
+    /// Tables without a name that readers may still use. Freeing a file takes time, so the writer keeps the last reference.
+    private var retired: [OpenTable] = []
+    /// The tables of failed commits, whose manifests may be on the disk until the next commit.
+    private var doubtful: [Int] = []
+
+    init(_ tables: TableSet, in folder: TableFolder, _ options: ZnodeStoreOptions) throws(StoreError) {
+        self.tables = tables
+        self.folder = folder
+        self.options = options
+        plan = MergePlan(tables.manifest, options.tuning)
+        meta = try StoreView(tables).meta()
+        nextNumber = tables.manifest.nextNumber
+    }
+
+    var shape: StoreShape {
+        var shape = StoreShape()
+        shape.usedByteCount = tables.byteCount
+        shape.packedByteCount = tables.manifest.packedByteCount(meta)
+        shape.backlog = plan.backlog
+        shape.retiredByteCount = retired.reduce(0) { $0 + $1.file.geometry.byteCount }
+        return shape
+    }
+
+    func write(_ delta: Delta, progress: WriteProgress) throws(StoreError) -> StoreWork {
+        // Only a caller that never merges gets here.
+        while tables.manifest.runs.count == TableSet.runCountMax { _ = try merge(plan.oldest) { _ in true } }
+        var counts = CheckpointCounts()
+        let work = try commit { number throws(StoreError) in
+            var writer = try CheckpointWriter(delta, after: tables, options.tuning, number: number, in: folder)
+            try writer.write(delta, progress: progress)
+            let (table, open) = try writer.output.finish(progress: progress)
+            var manifest = writer.manifest
+            manifest.runs.insert(table, at: 0)
+            guard
+                manifest.packedByteCount(delta.meta) <= options.byteCountMax
+                    || delta.meta.approximateByteCount <= meta?.approximateByteCount ?? 0
+            else {
+                throw StoreError(
+                    .mapFull, tables.path, "checkpoint: the store would exceed \(options.byteCountMax) bytes")
+            }
+            counts = writer.counts
+            return (manifest, open)
+        }
+        meta = delta.meta
+        lastCheckpoint = counts
+        return work
+    }
+
+    func perform(_ step: StoreStep, progress: WriteProgress) throws(StoreError) -> StoreWork {
+        switch step {
+        case .merge: return try merge(plan.next, progress)
+        case .compact: return try compact(progress)
+        case .abandonCompaction:
+            compaction = nil
+            return StoreWork(byteCount: 0)
+        case .release: return StoreWork(byteCount: release())
+        }
+    }
+
+    /// Any error ends the compaction.
+    private func compact(_ progress: WriteProgress) throws(StoreError) -> StoreWork {
+        let running = compaction.take() ?? (tables.manifest.runs.first?.number ?? 0, tables.byteCount)
+        if let oldest = plan.oldest, tables.manifest.partitions[oldest].mergedThrough < running.lastRun {
+            let work = try merge(oldest, progress)
+            compaction = running
+            return work
+        }
+        release()
+        return StoreWork(
+            byteCount: 0,
+            compaction: CompactionReport(formerByteCount: running.formerByteCount, byteCount: tables.byteCount))
+    }
+
+    private func merge(_ partition: Int?, _ progress: WriteProgress) throws(StoreError) -> StoreWork {
+        guard let partition else { return StoreWork(byteCount: 0) }
+        return try commit { number throws(StoreError) in
+            var merge = try PartitionMerge(partition, of: tables, options.tuning, number: number, in: folder)
+            try merge.write(progress: progress)
+            guard merge.output.rowByteCount > 0 else { return (merge.manifest(with: Manifest.Table()), nil) }
+            let (table, open) = try merge.output.finish(progress: progress)
+            return (merge.manifest(with: table), open)
+        }
+    }
+
+    /// - Parameter change: writes the table with this number, and returns the next manifest.
+    private func commit(_ change: (_ number: Int) throws(StoreError) -> (Manifest, OpenTable?)) throws(StoreError)
+        -> StoreWork
+    {
+        release()
+        let number = exchange(&nextNumber, with: nextNumber + 1)
+        defer { if tables.tables[number] == nil, !doubtful.contains(number) { folder.remove(table: number) } }
+        var (manifest, added) = try change(number)
+        manifest.dropMergedRuns()
+        do throws(StoreError) { try folder.commit(manifest) } catch {
+            if !folder.lacks(manifest) { doubtful.append(number) }
+            throw error
+        }
+        var open = tables.tables
+        open[number] = added
+        let listed = Set(manifest.tables.map(\.number))
+        for obsolete in open.keys.filter({ !listed.contains($0) }) + exchange(&doubtful, with: []) {
+            folder.remove(table: obsolete)
+            if let table = open.removeValue(forKey: obsolete) { retired.append(table) }
+        }
+        tables = TableSet(manifest, open, path: tables.path)
+        plan = MergePlan(manifest, options.tuning)
+        // Under memory pressure, the kernel evicts new pages first.
+        if !options.fitsInMemory(tables) { added?.file.forgetVerifiedPages() }
+        return StoreWork(byteCount: added?.file.geometry.byteCount ?? 0)
+    }
+
+    /// Frees a few retired tables that no reader uses, and returns their size. Freeing many at once would stall the disk.
+    @discardableResult
+    private func release() -> Int {
+        var byteCount = 0
+        for index in retired.indices.reversed() where byteCount < 64 * 1_048_576 {
+            guard isKnownUniquelyReferenced(&retired[index]) else { continue }
+            byteCount += retired.remove(at: index).file.geometry.byteCount
+        }
+        return byteCount
+    }
+}
