@@ -29,7 +29,7 @@ extension LoadedTree {
         let hot = try plan(Self.hotClient, on: hotKeys, round: round)
         try restartCold {
             let rate = try RandomReadBaseline.measure(
-                storeFile, nanoseconds: min(options.roundNanoseconds, 5_000_000_000))
+                storePath, nanoseconds: min(options.roundNanoseconds, 5_000_000_000))
             ProgressReporter.step("direct reads of the store: \(Format.rate(rate))")
             add("direct reads of the store", "rate", .perSecond, rate)
         }
@@ -41,7 +41,7 @@ extension LoadedTree {
                 add("hot client next to \(others)", client: try server.run(hot))
             }
             let readBytes = Double(server.usage().since(before).readBytes)
-            let storeBytes = Double(ScratchDirectory.byteCount(storeFile))
+            let storeBytes = Double(ScratchDirectory.byteCount(storePath))
             add(others, client: cold)
             add(others, "read each", .bytes, readBytes / Double(max(1, cold.completedCount)))
             add(others, "store read", .share, readBytes / max(1, storeBytes))

@@ -35,7 +35,7 @@ extension LoadedTree {
         var steady = try plan(Self.steadyClient, on: hotKeys, round: round)
         steady.addresses = Array(place.prefix(2))
         add("steady client alone", client: try server.run(steady))
-        let storeBytes = Double(ScratchDirectory.byteCount(Self.storeFile(in: server.dataDirectory(leader))))
+        let storeBytes = Double(ScratchDirectory.byteCount(Self.storePath(in: server.dataDirectory(leader))))
         ProgressReporter.step("wiping a follower of \(server.name), whose store has \(Format.bytes(storeBytes))")
         try server.wipe(wiped)
         var nanoseconds = 0.0

@@ -2,7 +2,7 @@ import Glibc
 import ToolOutput
 
 extension Experiment {
-    /// Measures the size of the store file under a steady load with scrubs and snapshots, and after nine tenths of the
+    /// Measures the size of the store under a steady load with scrubs and snapshots, and after nine tenths of the
     /// znodes are deleted.
     ///
     /// - Parameter quietSeconds: how long the store must keep its size before it counts as no longer shrinking.
@@ -21,7 +21,7 @@ extension LoadedTree {
     /// Each round begins with a crash, because the server scrubs its files 30 seconds after one.
     fileprivate func churn(_ workload: Workload) throws {
         let phase = "scrubs and snapshots"
-        let (path, directory) = (storeFile, server.directory)
+        let (path, directory) = (storePath, server.directory)
         let (file, disk) = (Peak(), Peak())
         var (scrubCount, snapshotCount) = (0.0, 0.0)
         for round in 0..<options.roundCount {
@@ -57,14 +57,14 @@ extension LoadedTree {
         repeat {
             usleep(UInt32(clamping: options.roundNanoseconds / 12_000))
             try server.takeSnapshot()
-            let size = Format.bytes(Double(ScratchDirectory.byteCount(storeFile)))
-            ProgressReporter.step("\(server.name) took a snapshot; its store file has \(size)")
+            let size = Format.bytes(Double(ScratchDirectory.byteCount(storePath)))
+            ProgressReporter.step("\(server.name) took a snapshot; its store has \(size)")
         } while monotonicNanoseconds() < end
     }
 
     fileprivate func shrink(quietNanoseconds: UInt64) throws {
         let phase = "90 % deleted"
-        let path = storeFile
+        let path = storePath
         var steady = try plan(Self.steadyClient, on: hotKeys)
         steady.durationNanoseconds = min(options.roundNanoseconds, 10_000_000_000)
         _ = server.waitUntilIdle(seconds: 60)
@@ -88,9 +88,11 @@ extension LoadedTree {
             to: [Double(usual.latencies.percentile(0.99))], .atMost(10))
     }
 
-    /// Waits until the store file has stopped shrinking, and no file that could replace it is growing.
+    /// Waits until the store has stopped shrinking, and no file that could replace it is growing.
+    ///
+    /// Metrics cannot show the end: the steady client causes further merges, and runs can stay unmerged for an hour.
     private func waitUntilShrunk(quietNanoseconds: UInt64) {
-        let (path, folder) = (storeFile, "\(server.dataDirectory())/store")
+        let (path, folder) = (storePath, "\(server.dataDirectory())/store")
         var (smallest, othersMax) = (Int.max, 0)
         var changedAt = monotonicNanoseconds()
         while monotonicNanoseconds() - changedAt < quietNanoseconds, server.isRunning {
@@ -98,7 +100,7 @@ extension LoadedTree {
             let others = ScratchDirectory.byteCount(folder) - size
             if size < smallest || others > othersMax { changedAt = monotonicNanoseconds() }
             if size < smallest {
-                ProgressReporter.step("the store file of \(server.name) has \(Format.bytes(Double(size)))")
+                ProgressReporter.step("the store of \(server.name) has \(Format.bytes(Double(size)))")
                 (smallest, othersMax) = (size, 0)
             }
             othersMax = max(othersMax, others)
@@ -106,7 +108,7 @@ extension LoadedTree {
         }
     }
 
-    /// Returns the size of a store file that is restored from a new snapshot. The server's own store is not affected.
+    /// Returns the size of a store that is restored from a new snapshot. The server's own store is not affected.
     ///
     /// The files stay until the server's directory is removed, because deleting them would delay its syncs.
     private func compactedByteCount(label: String) throws -> Double {
@@ -114,6 +116,6 @@ extension LoadedTree {
         let (copy, restored) = ("\(server.directory)/snapshot-\(label)", "\(server.directory)/restored-\(label)")
         try server.runControlTool(["snapshot", server.dataDirectory(), "--to", copy])
         try server.runControlTool(["restore", copy, restored])
-        return Double(ScratchDirectory.byteCount(Self.storeFile(in: restored)))
+        return Double(ScratchDirectory.byteCount(Self.storePath(in: restored)))
     }
 }

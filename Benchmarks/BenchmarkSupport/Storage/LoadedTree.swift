@@ -1,3 +1,4 @@
+import Glibc
 import ToolOutput
 
 /// An aviaryd with a large tree, and with a thousand other znodes for a steady client. Each measurement of the storage
@@ -52,10 +53,13 @@ final class LoadedTree {
         return plan
     }
 
-    /// The file of the store, in a replica's data directory.
-    static func storeFile(in dataDirectory: String) -> String { "\(dataDirectory)/store/znodes.mdb" }
+    /// The store in a replica's data directory: one file up to release 0.4, and a directory of files since.
+    static func storePath(in dataDirectory: String) -> String {
+        let file = "\(dataDirectory)/store/znodes.mdb"
+        return access(file, F_OK) == 0 ? file : "\(dataDirectory)/store/znodes"
+    }
 
-    var storeFile: String { Self.storeFile(in: server.dataDirectory()) }
+    var storePath: String { Self.storePath(in: server.dataDirectory()) }
 
     func add(_ phase: String, _ name: String, _ unit: Figure.Unit, _ value: Double) {
         findings.add(subject(phase), server.name, name, unit, [value])
