@@ -21,6 +21,8 @@ struct LoadConnection {
     var oldestXid: UInt32 = 1
     /// The xid of the last read whose sync has been answered.
     var syncedXid: UInt32 = 0
+    /// The value of `oldestXid` at the last check for a stall.
+    var checkedXid: UInt32 = 0
     /// The highest zxid that this session has seen. It must never decrease.
     var lastZxid: Int64 = 0
     /// The next key, for plans that visit keys sequentially.

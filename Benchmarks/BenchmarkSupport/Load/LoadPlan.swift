@@ -25,6 +25,8 @@ package struct LoadPlan: Sendable {
     /// A workload file, which replaces `choice`.
     var mix: Mix?
     package var valueByteCount = 100
+    /// If true, each set or create writes new random bytes, and a get checks only the length of its value.
+    var isIncompressible = false
     package var connectionCount = 1
     /// Requests that each connection keeps in flight.
     package var outstandingCount = 1
@@ -40,6 +42,8 @@ package struct LoadPlan: Sendable {
     package var seed: UInt64 = 1
     /// The run fails with a stall if no reply arrives for this long.
     package var stallSeconds: UInt64 = 30
+    /// If true, a connection that has had no reply for a second sends a ping, which ends a stall of ZooKeeper.
+    var pingsWhenStalled = false
     /// False for a server that returns constants. Only the order, length and error code of replies are then checked.
     package var checksContent = true
     /// If true, a `sync` precedes each read, and the pair counts as one request.

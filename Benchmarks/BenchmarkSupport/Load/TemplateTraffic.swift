@@ -64,6 +64,17 @@ final class TemplateTraffic: Traffic {
         result.createdCounts = descriptors.indices.map { Int(connections[$0].oldestXid) - 1 }
     }
 
+    func ping(at now: UInt64) -> [Int] {
+        guard plan.pingsWhenStalled else { return [] }
+        let frame = SessionFrames.ping
+        let stalled = descriptors.indices.filter {
+            connections[$0].inFlightCount > 0 && connections[$0].oldestXid == connections[$0].checkedXid
+        }
+        for index in descriptors.indices { connections[index].checkedXid = connections[index].oldestXid }
+        for index in stalled { connections[index].unsent.append(frame, frame.count) }
+        return stalled
+    }
+
     /// Sends all requests with one system call.
     func send(_ wanted: Int, on index: Int, dueAt: (Int) -> UInt64?) throws -> (count: Int, isFlushed: Bool) {
         let connection = connections + index
@@ -125,6 +136,7 @@ final class TemplateTraffic: Traffic {
             sentAt: 0, key: key, directory: directory, template: template)
         let start = plan.syncsBeforeReads && isRead(template) ? composeSync(before: xid, at: target) : 0
         templates[template].write(xid: Int32(bitPattern: xid), directory: directory, key: key, to: target + start)
+        if plan.isIncompressible { templates[template].randomizeValue(at: target + start, using: &generator) }
         if templates[template].partByteCount > 0 { aimFurtherParts(of: templates[template], at: target, &generator) }
         return start + templates[template].byteCount
     }

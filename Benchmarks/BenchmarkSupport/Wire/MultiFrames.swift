@@ -5,8 +5,7 @@ final class MultiFrames {
     private let operation: Operation
     private let keys: KeySpace
     private let template: RequestTemplate
-    /// The number of bytes of each value that are replaced with random ones.
-    private let randomByteCount: Int
+    private let isIncompressible: Bool
     private var random = SplitMix64(seed: 1)
 
     /// The size of the operation on one key.
@@ -17,7 +16,7 @@ final class MultiFrames {
         self.operation = operation
         self.keys = keys
         template = RequestTemplate(operation, keySpace: keys, value: value)
-        randomByteCount = isIncompressible ? value.count : 0
+        self.isIncompressible = isIncompressible
     }
 
     deinit { template.deallocate() }
@@ -35,9 +34,7 @@ final class MultiFrames {
                 frame.appendBody(.create, path: ArraySlice(keys.directoryPath(directory).utf8), value: [])
             }
             template.aim(directory: UInt32(directory), key: UInt32(key), at: template.start)
-            for offset in stride(from: 0, through: randomByteCount - 8, by: 8) {
-                (template.start + template.valueOffset + offset).storeBytes(of: random.next(), as: UInt64.self)
-            }
+            if isIncompressible { template.randomizeValue(at: template.start, using: &random) }
             frame.append(raw: header.body)
             frame.append(raw: UnsafeRawBufferPointer(rebasing: request[RequestTemplate.headerByteCount...]))
         }

@@ -1,3 +1,5 @@
+import CoreTypes
+
 /// A prebuilt request frame, with the offsets of the numbers that vary between requests.
 ///
 /// Frames are ZooKeeper's: a length, the header (xid, operation) and the body, all integers big-endian. The frame is in
@@ -21,6 +23,7 @@ struct RequestTemplate {
     private let keyOffset: Int
     /// The offset of the key's eight digits at the start of the value, or -1 if the value is absent or too short.
     let valueOffset: Int
+    private let valueByteCount: Int
 
     /// - Parameter value: the value that create and set write, and that get must return.
     init(_ operation: Operation, keySpace: KeySpace, value: [UInt8]) {
@@ -44,6 +47,7 @@ struct RequestTemplate {
         keyOffset = droppedCount == 0 ? pathEnd - 8 : -1
         directoryOffset = keySpace.hasDirectories ? pathEnd - nameByteCount - 6 : -1
         valueOffset = operation.isWrite && operation != .delete && value.count >= 8 ? pathEnd - droppedCount + 4 : -1
+        valueByteCount = value.count
         let replyBodyByteCount =
             switch operation {
             case .create: 4 + path.count
@@ -64,6 +68,15 @@ struct RequestTemplate {
         target.copyMemory(from: start, byteCount: byteCount)
         target.storeBytes(of: xid.bigEndian, toByteOffset: Self.xidOffset, as: Int32.self)
         aim(directory: directory, key: key, at: target)
+    }
+
+    /// Fills the value of the request at `target` with random bytes, unless it is shorter than eight bytes.
+    func randomizeValue(at target: UnsafeMutableRawPointer, using generator: inout SplitMix64) {
+        guard valueOffset >= 0 else { return }
+        for offset in stride(from: 0, to: valueByteCount, by: 8) {
+            let start = valueOffset + min(offset, valueByteCount - 8)
+            target.storeBytes(of: generator.next(), toByteOffset: start, as: UInt64.self)
+        }
     }
 
     /// Patches the digits of a key into a request that was already copied to `target`.
