@@ -28,7 +28,7 @@ struct AviaryBench: AsyncParsableCommand {
             CoresCommand.self, CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self,
             BystanderCommand.self, CoordinationCommand.self, DiskCommand.self,
             LMDBCommand.self, WorkloadCommand.self, ReplayCommand.self, SoakCommand.self, SpeedCommand.self,
-            ResultsCommand.self,
+            ResultsCommand.self, VolumeCommand.self,
         ],
         defaultSubcommand: ServerCommand.self)
 }

@@ -7,6 +7,9 @@ struct DelayOptions: ParsableArguments {
     var linkDelayMicroseconds = 0
     @Option(help: "Time to add to each sync. Not supported for etcd.")
     var syncDelayMicroseconds = 0
+    @Flag(help: "Give each server a model of a cloud volume; see 'help volume'. Any --volume-* option implies it.")
+    var volume = false
+    @OptionGroup var limits: VolumeOptions
 
     func validate() throws {
         try check(linkDelayMicroseconds, in: 0...200_000, "--link-delay-microseconds")
@@ -16,6 +19,10 @@ struct DelayOptions: ParsableArguments {
     /// Returns the recipes with these delays. Throws if a server cannot have them, because it would have an advantage.
     func added(to recipes: [ServerRecipe]) throws -> [ServerRecipe] {
         let delays = AddedDelays(linkMicroseconds: linkDelayMicroseconds, syncMicroseconds: syncDelayMicroseconds)
+        let model =
+            volume || limits.isAnyGiven ? limits.model(replicaCount: recipes.reduce(0) { $0 + $1.replicaCount }) : nil
+        try recipes.require(
+            { model == nil || $0.isManagedZnodeServer || $0.isEtcd }, "on a volume model; remove it from --servers")
         return try recipes.map { recipe in
             guard !recipe.isExternal || delays == AddedDelays() else {
                 throw BenchmarkError(
@@ -33,6 +40,7 @@ struct DelayOptions: ParsableArguments {
             }
             var delayed = recipe
             delayed.delays = delays
+            delayed.volume = model
             return delayed
         }
     }

@@ -27,15 +27,7 @@ struct StorageOptions: ParsableArguments {
         _ = try treeRows()
     }
 
-    private func treeRows() throws -> [TreeRow] {
-        guard let words = rows?.split(separator: ",", omittingEmptySubsequences: false) else { return TreeRow.allCases }
-        let chosen = words.compactMap { TreeRow(rawValue: String($0)) }
-        guard Set(chosen).count == words.count else {
-            let names = TreeRow.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ValidationError("--rows must list some of \(names), without duplicates")
-        }
-        return chosen
-    }
+    private func treeRows() throws -> [TreeRow] { try parseRows(rows) }
 
     /// Runs one part on every server of `experiment`.
     ///

@@ -11,6 +11,8 @@ package final class MeasuredServer {
     private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
     private var links: [DelayedLink] = []
+    /// The volume of each replica, if the recipe has a model.
+    private(set) var volumes: [MountedVolume] = []
     let directory: String
 
     package var name: String { recipe.name }
@@ -35,6 +37,7 @@ package final class MeasuredServer {
             for replica in 1...recipe.replicaCount {
                 let own = "\(directory)/\(replica)"
                 try ScratchDirectory.make("\(own)/data")
+                if let model = recipe.volume { volumes.append(try MountedVolume(model, at: "\(own)/data")) }
                 if recipe.replicaCount > 1, !recipe.isEtcd {
                     try TextFile.write("\(replica)\n", to: "\(own)/data/myid")
                 }
@@ -82,10 +85,13 @@ package final class MeasuredServer {
         return links.map(\.port)
     }
 
-    /// The version of a peer, the TLS parameters, and any added delays.
+    /// The version of a peer, the TLS parameters, any added delays, and the volume model.
     var notes: [String] {
-        [version.map { "\(name): version \($0)" }, negotiatedTLS.map { "\(name): \($0)" }, recipe.delays.note]
-            .compactMap { $0 }
+        [
+            version.map { "\(name): version \($0)" }, negotiatedTLS.map { "\(name): \($0)" }, recipe.delays.note,
+            recipe.volume?.note,
+        ]
+        .compactMap { $0 }
     }
 
     private var version: Substring? {
@@ -408,6 +414,7 @@ package final class MeasuredServer {
         if recipe.isEtcd || removingData { kill() }
         for child in children { child.terminate() }
         links = []
+        if removingData { volumes = [] }
         if removingData && !recipe.isExternal { ScratchDirectory.remove(directory) }
     }
 }

@@ -36,6 +36,8 @@ package struct ServerRecipe: Sendable {
     /// ZooKeeper's maximum heap size, or nil to keep the default.
     var heapMebibytes: Int?
     package var delays = AddedDelays()
+    /// The volume that each replica gets for its data directory, or nil to use the local disk.
+    package var volume: VolumeModel?
 
     package init(name: String, program: Program) {
         self.name = name
@@ -126,6 +128,7 @@ extension ServerRecipe {
 
     /// Throws if the server's program is missing, so that a long run does not fail halfway.
     package func checkInstalled() throws {
+        try volume?.checkInstalled()
         switch program {
         case .zooKeeper where access(Self.java, X_OK) != 0 || classPath == nil && access(Self.jar, R_OK) != 0:
             throw BenchmarkError(
