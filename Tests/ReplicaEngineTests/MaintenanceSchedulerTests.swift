@@ -111,7 +111,7 @@ struct MaintenanceSchedulerTests {
             scheduler.throttle.note(fraction: fraction)
             while !scheduler.mustWait {
                 percent += 1
-                let byteCount = frozen + (options.deltaByteCountMax - frozen) * percent / 100
+                let byteCount = frozen + options.deltaByteCountMax / 2 * percent / 100
                 scheduler.apply(delta: bySize ? byteCount : frozen, nanoseconds: bySize ? 0 : 1_000_000)
             }
             return percent

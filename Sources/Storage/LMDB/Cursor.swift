@@ -20,6 +20,9 @@ internal import CLMDBPages
         get { unsafe RawSpan(mapped: state.row.key, byteCount: state.row.key_size) }
     }
 
+    /// The number of the row's leaf page.
+    package var page: Int { unsafe state.page }
+
     package var value: StoredValue { unsafe StoredValue(file: state.tree.file, row: state.row) }
 
     package mutating func advance() throws(LMDBError) { try arrive(unsafe aviary_cursor_step(&state, isBackward)) }

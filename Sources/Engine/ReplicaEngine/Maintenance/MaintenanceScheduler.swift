@@ -201,7 +201,7 @@ final class MaintenanceScheduler {
         switch job {
         case .merge: return shape.backlog.overdueByteCount > 0 ? 2 : shape.backlog.isOwed ? 0.5 : 0
         case .compaction where self[job].isRunning: paid = done / 2
-        case .snapshot where self[job].isRunning && self[job].pinsStore: paid = done * 2 / 5
+        case .snapshot where self[job].isRunning && self[job].pinsStore: paid = done
         // A scrub reads the store twice.
         case .scrub where self[job].isRunning && self[job].pinsStore: paid = done / 5
         default: return -.infinity
@@ -341,8 +341,7 @@ final class MaintenanceScheduler {
             return load.deltaByteCount >= options.deltaByteCountMax
                 && (isCheckpointDeferred || checkpoint.lastFailure?.isCancellation == true)
         }
-        let room = max(options.deltaByteCountMax - throttle.frozenByteCount, 0)
-        return Double(options.deltaByteCountMax - load.deltaByteCount) <= Double(room) * (1 - throttle.share)
+        return load.deltaByteCount >= throttle.limit(deltaByteCountMax: options.deltaByteCountMax)
             || Double(load.activeReplayNanoseconds) >= Double(options.replayMillisecondsWaiting) * 1e6 * throttle.share
     }
 

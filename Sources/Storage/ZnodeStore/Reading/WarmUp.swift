@@ -40,17 +40,46 @@ package final class WarmUp: Sendable {
             // A table that has replaced this one is in the page cache already.
             guard let table = store.tables.tables[number] else { continue }
             do throws(StoreError) {
-                try table.file.verifyAll { lastByteCount in
-                    if lastByteCount > 0 {
-                        let wanted = store.loadedPageCount.exchange(0, ordering: .relaxed) * Self.byteCountPerLoadedPage
-                        byteCount = min(max(wanted, Self.readByteCounts.lowerBound), Self.readByteCounts.upperBound)
+                for pages in try store.tables.neededPages(ofTable: number) {
+                    try table.file.verifyAll(in: pages) { lastByteCount in
+                        if lastByteCount > 0 {
+                            let wanted =
+                                store.loadedPageCount.exchange(0, ordering: .relaxed) * Self.byteCountPerLoadedPage
+                            byteCount = min(max(wanted, Self.readByteCounts.lowerBound), Self.readByteCounts.upperBound)
+                        }
+                        return hasEnded.load(ordering: .relaxed) ? nil : byteCount
                     }
-                    return hasEnded.load(ordering: .relaxed) ? nil : byteCount
                 }
             } catch {
                 if error.provesCorruption { finding.withLock { $0 = error } }
                 return
             }
         }
+    }
+}
+
+extension TableSet {
+    /// The pages that reads can reach, approximately. On average, half of a run is merged already.
+    fileprivate func neededPages(ofTable number: Int) throws(StoreError) -> [Range<Int>] {
+        guard let pageCount = tables[number]?.file.geometry.pageCount else { return [] }
+        guard let run = manifest.runs.firstIndex(where: { $0.number == number }) else { return [0..<pageCount] }
+        // The pages at which the run alternates between unmerged and merged rows.
+        var edges: [Int] = []
+        for partition in manifest.partitions where (partition.mergedThrough < number) == edges.count.isMultiple(of: 2) {
+            do throws(LMDBError) { edges.append(try page(at: partition.start, ofRun: run) ?? pageCount) } catch {
+                throw StoreError(error)
+            }
+        }
+        edges.append(pageCount)
+        return stride(from: 1, to: edges.count, by: 2).map { min(edges[$0 - 1], edges[$0])..<edges[$0] }
+    }
+
+    private func page(at position: RowPosition, ofRun run: Int) throws(LMDBError) -> Int? {
+        for section in Section.allCases where section >= position.section {
+            let key = section == position.section ? position.key : []
+            let rows = unsafe try Cursor(newest(section, runs: 1 << run, partition: 0), at: key.span.bytes)
+            if rows.isAtRow { return rows.page }
+        }
+        return nil
     }
 }

@@ -141,10 +141,11 @@ final class TableSet: @unchecked Sendable {
 
 extension MappedFile {
     /// See `TableSet.verifyPages`.
-    func verifyAll(next: (_ byteCount: Int) -> Int?) throws(StoreError) {
-        var pages = 0..<0
+    func verifyAll(in range: Range<Int>? = nil, next: (_ byteCount: Int) -> Int?) throws(StoreError) {
+        let all = range ?? 0..<geometry.pageCount
+        var pages = all.prefix(0)
         while let byteCount = next(pages.count * geometry.pageByteCount) {
-            pages = pages.upperBound..<min(pages.upperBound + byteCount / geometry.pageByteCount, geometry.pageCount)
+            pages = pages.upperBound..<min(pages.upperBound + byteCount / geometry.pageByteCount, all.upperBound)
             if pages.isEmpty { return }
             load(pages: pages)
             do throws(LMDBError) { try verify(pages: pages) } catch { throw StoreError(error) }
