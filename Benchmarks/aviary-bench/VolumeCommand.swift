@@ -15,8 +15,9 @@ struct VolumeCommand: ParsableCommand {
               set-128       128 sets in flight (the same tree; 180)
               single        one set in flight (the same tree; 20)
               paced         5,000 sets per second (the same tree; 420)
-              restart       kill -9 and an empty page cache, until 10,000 requests
+              crash         kill -9 and an empty page cache, until 10,000 requests
                             per second, of which 90 % are gets (the same tree)
+              restart       the same after a clean stop
               large-values  128 sets in flight (100000; 4096; 180)
               small-values  128 sets in flight (3000000; 100; 180)
               overload      elections and lost sessions of three servers, each with
@@ -33,11 +34,11 @@ struct VolumeCommand: ParsableCommand {
     var servers = "aviaryd,zookeeper-tuned"
     @Option(help: "Comma-separated rows, in the order in which to run them. (default: all)")
     var rows: String?
-    @Option(help: "Duration of each row other than restart and overload. (default: see above)")
+    @Option(help: "Duration of each row other than crash, restart and overload. (default: see above)")
     var seconds: Double?
     @Option(help: "Duration of the overload row. (default: 600)")
     var overloadSeconds: Double?
-    @Option(help: "Timeout of the restart row. (default: 300)")
+    @Option(help: "Timeout of the crash and restart rows. (default: 300)")
     var restartSeconds: Double?
     @Option(help: "Number of znodes in every row. (default: see above)")
     var keys: Int?
@@ -69,7 +70,7 @@ struct VolumeCommand: ParsableCommand {
     private func duration(of row: VolumeRow) -> Double? {
         switch row {
         case .overload: overloadSeconds
-        case .restart: restartSeconds
+        case .crash, .restart: restartSeconds
         default: seconds
         }
     }

@@ -94,12 +94,12 @@ struct StoreDoubtTests {
         let scratch = try ScratchDirectory("doubt")
         let store = try DiskStore(try filledDirectory(scratch), byteCountMax: 1 << 30)
         try flipBit(scratch)
-        let isReadable = try [0, 29_999, 30_000].map { milliseconds in
-            _ = store.tick(now: Tick(rawValue: milliseconds))
+        let isReadable = try [0, 30_000].map { (milliseconds: UInt64) in
+            _ = store.tick(now: MonotonicClock.tick.adding(milliseconds: milliseconds))
             let reader = try store.makeReader()
             return (try? reader.forEachChild(of: .root, after: RawSpan()) { _, _ in true }) != nil
         }
-        #expect(isReadable == [true, true, false])
+        #expect(isReadable == [true, false])
         store.close()
     }
 

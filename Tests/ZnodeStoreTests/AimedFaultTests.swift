@@ -106,12 +106,15 @@ final class AimedFaultTests {
         #expect(counts.refusedReads > 30 || fault == .truncation)
     }
 
-    @Test("get no valid checksum from a merge, and a verified page is checked again once that has expired")
-    func merge() throws {
+    @Test(
+        "get no valid checksum from a merge, and a verified page is checked again once that has expired",
+        arguments: [false, true])
+    func merge(isRun: Bool) throws {
         let driver = try open(isReadOnly: false)
         #expect(answers(driver, looksAhead: true).allSatisfy { $0 != nil })
         let tables = driver.store.tables
-        let table = try #require(tables.manifest.partitions.last { $0.pendingByteCount > 0 }).table
+        let table = try #require(
+            isRun ? tables.manifest.runs.first : tables.manifest.partitions.last { $0.pendingByteCount > 0 }?.table)
         let path = try #require(tables.tables[table.number]).file.path
         // This shortens the root's list of entries, and leaves every row valid.
         let offset = UInt64(
@@ -120,7 +123,7 @@ final class AimedFaultTests {
         let byte = try file.read(byteCountMax: 1, at: offset).map { $0 - 2 }
         try file.write(byte.span.bytes, at: offset)
         #expect(#expect(throws: StoreError.self) { try driver.store.compact() }?.kind == .damaged)
-        driver.store.forgetVerifiedPages()
+        driver.store.expireVerification(now: MonotonicClock.tick.adding(milliseconds: 30_000))
         #expect(answers(driver, looksAhead: true).contains(nil))
     }
 }

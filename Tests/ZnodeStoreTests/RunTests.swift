@@ -251,6 +251,19 @@ struct RunTests {
         #expect(isFound == true && store.shape.retiredByteCount == 0)
     }
 
+    @Test("are merged when values have shrunk")
+    func shrinkage() throws {
+        let directory = try ScratchDirectory("runs-shrinkage")
+        let driver = try StoreDriver(directory.path)
+        try driver.open()
+        for number in 0..<900 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: 1_000)) }
+        try driver.checkpoint()
+        let before = try driver.store.compact().byteCount
+        for number in 0..<300 { try driver.set("/\(3 * number)", []) }
+        try driver.checkpoint()
+        #expect(driver.store.shape.backlog.isDue && driver.store.shape.packedByteCount < before * 3 / 4)
+    }
+
     @Test("count their tombstones towards the cost of a list, and towards the limit of a merge step")
     func tombstoneCost() throws {
         let directory = try ScratchDirectory("runs-tombstone-cost")

@@ -25,7 +25,7 @@ extension VolumeRow {
             absolute("max", .atMost(0.3), in: seconds)
         case .single: absolute("p50", .atMost(2), in: ("ms", 1e6))
         case .paced: relative("p99.9", .atMost(0.5))
-        case .restart:
+        case .crash, .restart:
             absolute("first read", .atMost(1), in: seconds)
             absolute(VolumeTrial.warmFigure, .atMost(20), in: seconds)
         case .largeValues: absolute("rate", .atLeast(5000))

@@ -26,7 +26,7 @@ final class VolumeTrial {
         ProgressReporter.step("\(row.rawValue), \(server.name): \(tree)")
         let nanoseconds = UInt64(seconds * 1e9)
         switch row {
-        case .restart: try restartCold(timeoutNanoseconds: nanoseconds)
+        case .crash, .restart: try restartCold(row, timeoutNanoseconds: nanoseconds)
         case .overload: try measureSets(row) { try overload(nanoseconds: nanoseconds) }
         default: try measureSets(row) { try server.run(plan(row, nanoseconds: nanoseconds)) }
         }

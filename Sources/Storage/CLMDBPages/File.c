@@ -25,7 +25,7 @@ static size_t checksum_offset(const aviary_file *file, size_t page) {
 
 static size_t map_size(const aviary_file *file) { return checksum_offset(file, file->page_count); }
 
-static size_t word_count(const aviary_file *file) { return map_size(file) / file->page_size / 64 + 1; }
+size_t aviary_file_word_count(const aviary_file *file) { return map_size(file) / file->page_size / 64 + 1; }
 
 /// System calls need an address at the start of one of the machine's pages, which may be larger than the file's.
 static void *machine_page_of(const void *address) { return (void *)((uintptr_t)address & -aviary_machine_page_size()); }
@@ -45,16 +45,14 @@ int aviary_file_open(aviary_file *file, const char *path) {
     close(descriptor);
     if (error) return error;
     file->map = map;
-    file->verified = calloc(word_count(file), 8);
     file->path = strdup(path);
     // Callers request exactly the pages that they need.
     advise(file, 0, map_size(file), MADV_RANDOM);
-    return file->verified && file->path ? 0 : ENOMEM;
+    return file->path ? 0 : ENOMEM;
 }
 
 void aviary_file_close(aviary_file *file) {
     if (file->map) munmap((void *)file->map, map_size(file));
-    free(file->verified);
     free(file->path);
 }
 
@@ -155,7 +153,7 @@ int aviary_page_cache_error(void) {
 }
 
 void aviary_file_forget_verified(const aviary_file *file) {
-    for (size_t word = 0, count = word_count(file); word < count; word++) {
+    for (size_t word = 0, count = aviary_file_word_count(file); word < count; word++) {
         __atomic_store_n(&file->verified[word], 0, __ATOMIC_RELAXED);
     }
 }

@@ -25,6 +25,8 @@ internal import SystemPackage
     package let path: String
     package let geometry: Geometry
     private let file: UnsafeMutablePointer<aviary_file>
+    /// The instance that owns the map; nil for this one.
+    private let owner: MappedFile?
 
     package static var machinePageByteCount: Int { aviary_machine_page_size() }
 
@@ -47,11 +49,29 @@ internal import SystemPackage
                 map: nil, page_count: geometry.pageCount, page_size: geometry.pageByteCount,
                 header_size: geometry.format.pageHeaderByteCount, is_lmdb_1: geometry.format == .lmdb10,
                 has_checksums: geometry.salt != nil, salt: geometry.salt ?? 0, verified: nil, path: nil))
+        owner = nil
+        allocateBits()
         try check(unsafe aviary_file_open(file, path), "open", path)
     }
 
+    /// Shares a file's map, but none of its verifications.
+    package init(unverified owner: MappedFile) {
+        self.owner = owner
+        path = owner.path
+        geometry = owner.geometry
+        unsafe file = .allocate(capacity: 1)
+        unsafe file.initialize(to: owner.file.pointee)
+        allocateBits()
+    }
+
+    private func allocateBits() {
+        unsafe file.pointee.verified = .allocate(capacity: aviary_file_word_count(file))
+        forgetVerifiedPages()
+    }
+
     deinit {
-        unsafe aviary_file_close(file)
+        if owner == nil { unsafe aviary_file_close(file) }
+        unsafe file.pointee.verified.deallocate()
         unsafe file.deallocate()
     }
 

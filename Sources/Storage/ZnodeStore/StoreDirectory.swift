@@ -21,7 +21,8 @@ package struct StoreDirectory: Sendable {
     var legacy: FilePath { path.appending(Self.prefix + ".mdb") }
 
     /// Whether there is a store, intact or not. Also true if the check fails.
-    package var hasStore: Bool { exists(current.path) || exists(legacy) }
+    package var hasStore: Bool { exists(current.path) || hasLegacyFile }
+    package var hasLegacyFile: Bool { exists(legacy) }
 
     func exists(_ path: FilePath) -> Bool { (try? fileSystem.exists(path)) ?? true }
 

@@ -1,4 +1,4 @@
-internal import CoreTypes
+package import CoreTypes
 internal import LMDB
 internal import PosixIO
 internal import Synchronization
@@ -19,9 +19,14 @@ package final class ZnodeStore: ZnodeBase {
     let residency: Residency
     /// The pages that requests have waited for, which `WarmUp` resets.
     let loadedPageCount = Atomic(0)
+    /// The tick at which all pages must be verified again. Readers notice its changes.
+    let verificationExpiry = Atomic(MonotonicClock.tick.rawValue + ZnodeStore.verificationMilliseconds)
     /// Locked during each change.
     let writer: Mutex<StoreWriter>
     let state: Mutex<State>
+
+    /// How long a verified page is trusted. The kernel may evict and reread it at any time.
+    private static let verificationMilliseconds: UInt64 = 30_000
 
     struct State: Sendable {
         var tables: TableSet
@@ -125,8 +130,12 @@ package final class ZnodeStore: ZnodeBase {
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { ZnodeStoreReader(self) }
 
-    /// Makes the next use of each page verify it again.
-    package func forgetVerifiedPages() { tables.forgetVerifiedPages() }
+    /// Ends the trust in verified pages if that is due. Readers call this now and then, and a server also at each tick.
+    package func expireVerification(now: Tick) {
+        guard now.rawValue >= verificationExpiry.load(ordering: .relaxed) else { return }
+        tables.forgetVerifiedPages()
+        verificationExpiry.store(now.rawValue + Self.verificationMilliseconds, ordering: .relaxed)
+    }
 
     /// Takes the store's pages out of this process's page tables.
     package func trimResidentPages() { residency.release(tables) }

@@ -394,17 +394,7 @@ package struct DirectoryRepair {
         let directory = try open()
         let snapshots = SnapshotDirectory(directory.directory.snapshotPath, fileSystem: fileSystem)
         let newest = (try? snapshots.slots().first) ?? .none
-        if newest < first.previous, case .founded(let identity) = directory.state {
-            // Use only the store, because the log may be unreadable until the segments are gone.
-            let store = try StoppedTree.openStore(
-                in: directory.directory.storePath, isReadOnly: true)
-            let tree = try StoppedTree(nil, store, isScratch: false)
-            let target = snapshots.path(of: tree.checkpointSlot)
-            let origin = SnapshotOrigin(
-                cluster: identity.cluster, incarnation: identity.incarnation, time: tree.tree.lastTime,
-                stateMachineVersion: UInt32(tree.tree.commandVersion))
-            _ = try store.writeVerifiedSnapshot(to: target, origin: origin)
-        }
+        if newest < first.previous { try directory.snapshotStore() }
         return try setAside(files, in: directory.directory.logPath)
             + "; all znodes and sessions are kept, but the log no longer has the history before slot \(first.rawValue)"
     }

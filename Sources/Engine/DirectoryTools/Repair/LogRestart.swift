@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
 internal import ReplicaEngine
+internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeStore
 internal import ZnodeTree
@@ -37,6 +38,8 @@ struct LogRestart {
     /// - Returns: the segments that are now obsolete, oldest first.
     func run() throws(EngineError) -> [FilePath] {
         let (logPath, fileSystem) = (directory.directory.logPath, directory.directory.fileSystem)
+        // A checkpoint replaces that file, and its release could not rebuild it from the corrupt log.
+        if StoreDirectory(directory.directory.storePath).hasLegacyFile { try directory.snapshotStore() }
         let store = try directory.openStoreForCheckpoints()
         let tree = try StoppedTree(directory, store, isScratch: true)
         try tree.advance()
@@ -57,6 +60,19 @@ extension StoppedDirectory {
             }
         }
         return try StoppedTree.openStore(in: directory.storePath, isReadOnly: false)
+    }
+
+    /// Writes a snapshot of the last checkpoint. It uses only the store, because the log may be unreadable.
+    func snapshotStore() throws(EngineError) {
+        guard case .founded(let identity) = state else { return }
+        let store = try StoppedTree.openStore(in: directory.storePath, isReadOnly: true)
+        let tree = try StoppedTree(nil, store, isScratch: false)
+        guard tree.checkpointSlot > .none else { return }
+        let snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: directory.fileSystem)
+        let origin = SnapshotOrigin(
+            cluster: identity.cluster, incarnation: identity.incarnation, time: tree.tree.lastTime,
+            stateMachineVersion: UInt32(tree.tree.commandVersion))
+        _ = try store.writeVerifiedSnapshot(to: snapshots.path(of: tree.checkpointSlot), origin: origin)
     }
 
     /// The files of the log that precede a segment, oldest first.

@@ -245,7 +245,7 @@ final class BackgroundJobs {
         }
         let (shape, free) = (scheduler.shape, freeByteCount(directory.path))
         var space = DiskSpace(
-            freeByteCount: free + (scheduler.isPinnedBySnapshot ? 0 : shape.retiredByteCount),
+            freeByteCount: free + (scheduler.isStorePinned ? 0 : shape.retiredByteCount),
             segmentByteCount: log.segmentByteCount, copyByteCount: shape.copyByteCountMax,
             deltaByteCount: scheduler.load.deltaByteCount,
             releasableByteCount: log.byteCount(releasedBy: slots.applied, after: scheduler.snapshotSlot),

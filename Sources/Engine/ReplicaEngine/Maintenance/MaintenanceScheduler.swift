@@ -163,10 +163,9 @@ final class MaintenanceScheduler {
     }
 
     func stepDone(_ step: StoreStep, _ work: StoreWork, now: Tick) {
+        for job in [Job.snapshot, .scrub] where step != .release { self[job].byteCounts.written += work.byteCount }
         switch step {
-        case .merge:
-            ended(.merge, now: now)
-            for job in [Job.snapshot, .scrub] { self[job].byteCounts.written += work.byteCount }
+        case .merge: ended(.merge, now: now)
         case .compact:
             others.compaction.byteCounts.done += work.byteCount
             guard work.compaction != nil else { return }
@@ -239,7 +238,7 @@ final class MaintenanceScheduler {
     }
 
     /// Whether the tables that merges replace will keep their space for a while.
-    var isPinnedBySnapshot: Bool { others.snapshot.isRunning && others.snapshot.pinsStore }
+    var isStorePinned: Bool { [others.snapshot, others.scrub].contains { $0.isRunning && $0.pinsStore } }
 
     // MARK: Triggers
 

@@ -1,8 +1,8 @@
-/// Releases the room of the active delta in step with the checkpoint of the frozen one. Writers then slow down to the disk's
-/// pace, instead of using up that room at once and stopping.
+/// Releases the capacity of the active delta in step with the checkpoint of the frozen one. Writers then slow down to the disk's
+/// pace, instead of using up that capacity at once and stopping.
 struct WriteThrottle {
     private let frozenByteCount: Int
-    /// The part of the room that writers may have used.
+    /// The part of the capacity that writers may have used.
     private(set) var share: Double
     /// The shares at the start and the end of the current work.
     private var shares: ClosedRange<Double>
@@ -15,13 +15,13 @@ struct WriteThrottle {
         shares = share...share
     }
 
-    /// The size that both deltas may have now. An active delta of more than half would leave the next one too little room.
+    /// The size that both deltas may have now. An active delta of more than half would leave the next one too little capacity.
     func limit(deltaByteCountMax total: Int) -> Int {
         guard frozenByteCount > 0 else { return total }
         return min(frozenByteCount + Int(Double(min(total - frozenByteCount, total / 2)) * share), total)
     }
 
-    /// Gives a step that precedes the checkpoint its proportion of the remaining room.
+    /// Gives a step that precedes the checkpoint its proportion of the remaining capacity.
     mutating func beginStep(byteCount: Int, overdueByteCount: Int) {
         begin(weight: Double(byteCount) / Double(byteCount + overdueByteCount + frozenByteCount))
     }

@@ -4,7 +4,7 @@ internal import ZnodeTree
 
 /// The cold lookups that one thread loads together. More can join until that thread starts.
 ///
-/// Batches therefore form only under load. Their members share the cost of a wake-up and a read transaction, and keep the
+/// Batches therefore form only under load. Their members share the cost of a wake-up and a reader, and keep the
 /// disk's queue full, which saves notifications and interrupts.
 final class LoadBatch {
     private final class Lookups: Sendable {

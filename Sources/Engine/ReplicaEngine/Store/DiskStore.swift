@@ -17,11 +17,7 @@ package final class DiskStore: EngineStore {
     /// Writes in a row that failed with an I/O error.
     private let ioErrorCount = Atomic(0)
     private let warmUp = Mutex<WarmUp?>(nil)
-    /// When the store's pages must next be verified again; nil before the first tick.
-    private let verificationExpiry = Mutex<Tick?>(nil)
 
-    /// How long a verified page is trusted. The kernel may evict and reread it at any time.
-    private static let verificationMilliseconds: UInt64 = 30_000
     /// The number of consecutive I/O errors after which the store counts as permanently failed. That is about 20
     /// seconds of checkpoint retries, which outlasts a brief outage of network storage.
     private static let ioErrorCountMax = 10
@@ -73,13 +69,7 @@ package final class DiskStore: EngineStore {
     package var isWarmingUp: Bool { warmUp.withLock { $0?.isRunning == true } }
 
     package func tick(now: Tick) -> String? {
-        verificationExpiry.withLock { expiry in
-            if let expiry {
-                guard now >= expiry else { return }
-                opened.withLock { $0 }?.forgetVerifiedPages()
-            }
-            expiry = now.adding(milliseconds: Self.verificationMilliseconds)
-        }
+        opened.withLock { $0 }?.expireVerification(now: max(now, MonotonicClock.tick))
         return warmUp.withLock { $0?.takeFinding()?.description }
     }
 
@@ -112,7 +102,7 @@ package final class DiskStore: EngineStore {
     private func change(_ body: () throws(StoreError) -> StoreWork) throws(MaintenanceFailure) -> StoreWork {
         do throws(StoreError) {
             let result = try body()
-            ioErrorCount.store(0, ordering: .relaxed)
+            if result.byteCount > 0 { ioErrorCount.store(0, ordering: .relaxed) }
             return result
         } catch {
             let count = error.kind == .ioError ? ioErrorCount.load(ordering: .relaxed) + 1 : 0

@@ -27,6 +27,9 @@ typedef struct {
 int aviary_file_open(aviary_file *file, const char *path);
 void aviary_file_close(aviary_file *file);
 
+/// The length of `verified`, which the caller allocates.
+size_t aviary_file_word_count(const aviary_file *file);
+
 /// Computes the checksums of a file that was just written, and marks its pages as verified. Returns false if it is
 /// unreadable.
 bool aviary_file_seal(const aviary_file *file, uint32_t *checksums);

@@ -11,6 +11,8 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     // Only one thread uses a reader at a time, so run-time exclusivity checks (4% of a read) are unnecessary.
     @exclusivity(unchecked) var view: StoreView
     @safe @exclusivity(unchecked) private var rows = RowProbe()
+    /// The last value of `ZnodeStore.verificationExpiry` that this reader has seen.
+    @safe @exclusivity(unchecked) private var verificationExpiry: UInt64
     private let store: ZnodeStore
     /// The reader's number in the store's `ReaderRegistry`.
     private let number: Int
@@ -23,6 +25,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
 
     init(_ store: ZnodeStore) {
         self.store = store
+        verificationExpiry = store.verificationExpiry.load(ordering: .relaxed)
         unsafe view = StoreView(store.tables)
         number = store.readers.enter()
     }
@@ -33,7 +36,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         parent: NodeID, keyName: RawSpan, includingLargeData: Bool, into buffer: ZnodeBuffer
     ) throws(StorageFault) -> Bool {
         unsafe readsLeft -= 1
-        if unsafe readsLeft == 0 { look() }
+        if unsafe readsLeft == 0 || verificationExpiry != store.verificationExpiry.load(ordering: .relaxed) { look() }
         if rows.read(parent: parent, keyName: keyName, into: buffer),
             !(includingLargeData && buffer.isDataLeftOut)
         {
@@ -54,7 +57,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) -> Int {
-        defer { look() }
+        look()
         return unsafe try view.forEachChild(of: parent, after: keyName, end: end, body)
     }
 
@@ -101,6 +104,12 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     private func look() {
         unsafe store.residency.releaseIfNeeded(view.tables)
         unsafe readsLeft = ZnodeStoreReader.readsPerResidencyCheck
+        store.expireVerification(now: MonotonicClock.tick)
+        let expiry = store.verificationExpiry.load(ordering: .relaxed)
+        guard exchange(&verificationExpiry, with: expiry) != expiry else { return }
+        // The store knows neither the rows that a probe has found, nor the tables that only this reader still has.
+        rows.viewChanged()
+        unsafe view.tables.forgetVerifiedPages()
     }
 }
 

@@ -60,6 +60,12 @@ final class TableSet: @unchecked Sendable {
         self.path = path
     }
 
+    /// The same tables, but each page is verified again at its first use through the result.
+    func unverified() -> TableSet {
+        TableSet(
+            manifest, tables.mapValues { OpenTable(MappedFile(unverified: $0.file), filter: $0.filter) }, path: path)
+    }
+
     static func newestRuns(_ count: Int) -> UInt64 { ~(UInt64.max << count) }
 
     /// The index of the partition that covers a key.

@@ -59,6 +59,19 @@ internal import ZnodeTree
         try copyOlderRows(before: nil)
     }
 
+    /// Accounts for rows that were replaced by shorter ones, which `add` does not notice.
+    ///
+    /// - Parameter byteCount: how much the tree's paths and data have shrunk.
+    mutating func noteShrinkage(byteCount: Int) {
+        let pairs = zip(manifest.partitions, former.manifest.partitions)
+        let explained = pairs.reduce(0) { $0 + $1.0.removedByteCount - $1.1.removedByteCount }
+        let rest = min(byteCount - explained, counts.rowCount * Limits.inlineDataByteCountMax)
+        guard rest > 0 else { return }
+        let added = pairs.map { $0.pendingByteCount - $1.pendingByteCount }
+        let factor = Double(rest) / Double(added.reduce(1, +))
+        for index in added.indices { manifest.partitions[index].removedByteCount += Int(Double(added[index]) * factor) }
+    }
+
     private mutating func begin(_ next: Section) throws(StoreError) {
         try copyOlderRows(before: nil)
         section = next

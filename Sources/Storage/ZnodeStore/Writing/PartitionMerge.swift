@@ -50,8 +50,6 @@ struct PartitionMerge {
         let partitions = former.manifest.partitions
         for index in range {
             var left = partitions[index]
-            // The new table gets new checksums, so an earlier verification does not suffice. This also reads in large pieces.
-            try former.tables[left.table.number]?.file.verifyAll { _ in 1_048_576 }
             let last = index + 1 < partitions.count ? partitions[index + 1].start.section : .system
             for section in Section.allCases where (left.start.section...last).contains(section) {
                 if try copy(section, of: index, &left, progress) { continue }

@@ -2,7 +2,8 @@ internal import CoreTypes
 internal import LMDB
 internal import ZnodeTree
 
-/// Makes all changes to an open store. Each one writes at most one table, and then replaces the manifest.
+/// Makes all changes to an open store. Each one writes at most one table, and then replaces the manifest. The table gets new
+/// checksums, so its sources are verified again, however recently a reader did that.
 // Safe to share: the store's Mutex guards it.
 final class StoreWriter: @unchecked Sendable {
     private(set) var tables: TableSet
@@ -38,13 +39,17 @@ final class StoreWriter: @unchecked Sendable {
     }
 
     func write(_ delta: Delta, progress: WriteProgress) throws(StoreError) -> StoreWork {
-        // Only a caller that never merges gets here.
-        while tables.manifest.runs.count == TableSet.runCountMax { _ = try merge(plan.oldest) { _ in true } }
+        // This happens only if the merge has failed, or was cancelled, for many checkpoints.
+        while tables.manifest.runs.count == TableSet.runCountMax { _ = try merge(plan.oldest) { _ in progress(0) } }
         var counts = CheckpointCounts()
         let work = try commit { number throws(StoreError) in
-            var writer = try CheckpointWriter(delta, after: tables, options.tuning, number: number, in: folder)
+            var writer = try CheckpointWriter(
+                delta, after: tables.unverified(), options.tuning, number: number, in: folder)
             try writer.write(delta, progress: progress)
             let (table, open) = try writer.output.finish(progress: progress)
+            writer.noteShrinkage(
+                byteCount: Int(clamping: meta?.approximateByteCount ?? 0)
+                    - Int(clamping: delta.meta.approximateByteCount))
             var manifest = writer.manifest
             manifest.runs.insert(table, at: 0)
             guard
@@ -90,7 +95,8 @@ final class StoreWriter: @unchecked Sendable {
     private func merge(_ partition: Int?, _ progress: WriteProgress) throws(StoreError) -> StoreWork {
         guard let partition else { return StoreWork(byteCount: 0) }
         return try commit { number throws(StoreError) in
-            var merge = try PartitionMerge(partition, of: tables, options.tuning, number: number, in: folder)
+            var merge = try PartitionMerge(
+                partition, of: tables.unverified(), options.tuning, number: number, in: folder)
             try merge.write(progress: progress)
             guard merge.output.rowByteCount > 0 else { return (merge.manifest(with: Manifest.Table()), nil) }
             let (table, open) = try merge.output.finish(progress: progress)
