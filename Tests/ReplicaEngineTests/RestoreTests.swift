@@ -59,7 +59,7 @@ struct RestoreTests {
         #expect(try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.allSatisfy(\.isWhole))
         // Its store can now be rebuilt from its snapshot and log, like any other.
         for name in try RealFileSystem().list(FilePath(path("new/store"))) {
-            try RealFileSystem().remove(FilePath(path("new/store")).appending(name))
+            try RealFileSystem().removeAll(FilePath(path("new/store")).appending(name))
         }
         let client = try RealClient(path("new"))
         #expect(client.byteCount("/n0") == 2_000 && client.byteCount("/life-2") == 1)
@@ -72,7 +72,9 @@ struct RestoreTests {
         try RealClient(path("new")).engine.close()
         for folder in ["store", "snapshots"] {
             let directory = FilePath(path("new")).appending(folder)
-            for name in try RealFileSystem().list(directory) { try RealFileSystem().remove(directory.appending(name)) }
+            for name in try RealFileSystem().list(directory) {
+                try RealFileSystem().removeAll(directory.appending(name))
+            }
         }
         let error = #expect(throws: EngineError.self) { try RealClient(path("new")) }
         #expect(error?.kind == .damagedStore && error?.description.contains("aviaryctl restore") == true)

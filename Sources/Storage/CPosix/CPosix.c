@@ -171,13 +171,6 @@ int aviary_remove_gradually(const char *path, const char *directory) {
     return outcome;
 }
 
-int aviary_shrink_unreachable(int descriptor, const char *directory) {
-    struct stat status;
-    if (!is_unseen(descriptor, directory, &status)) return 0;
-    // A disk that discards freed blocks serves no sync meanwhile, for about 1 ms per MiB.
-    return status.st_size > 1 << 20 && ftruncate(descriptor, status.st_size - (1 << 20)) == 0;
-}
-
 int aviary_remove(const char *path) { return remove(path) == 0 ? 0 : -errno; }
 
 // Works through descriptors, because another user may replace a directory with a symbolic link at any time.

@@ -61,14 +61,6 @@ package final class RealFile: File {
         return UInt64(count)
     }
 
-    /// Frees the end of a file that was removed, unless a hard link or another descriptor can still reach it. Freeing a
-    /// large file at once would stall the disk.
-    ///
-    /// - Returns: false if there is nothing more to free this way.
-    package func shrinkIfUnreachable() -> Bool {
-        unsafe aviary_shrink_unreachable(descriptor.rawValue, path.removingLastComponent().string) != 0
-    }
-
     package func resize(to byteCount: UInt64) throws(FileError) {
         try refuseAfterFailure(.resize, nil)
         try finish(.resize, aviary_resize(descriptor.rawValue, byteCount), nil)

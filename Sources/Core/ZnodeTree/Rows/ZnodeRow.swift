@@ -50,11 +50,6 @@ package enum ZnodeRow {
         return stored == checksum(key: key, valueAfterChecksum: value.extracting(8..<value.byteCount))
     }
 
-    /// By how many bytes a row grows when its znode's data is first replaced by data of the same size.
-    package static func growthByteCount(value: RawSpan) -> Int {
-        value.byteCount > 9 && !Flags(rawValue: value.byte(at: 9)).contains(.modified) ? 14 : 0
-    }
-
     /// Encodes a row.
     ///
     /// - Parameters:

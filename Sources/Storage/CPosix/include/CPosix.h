@@ -43,8 +43,6 @@ int aviary_remove(const char *path);
 // Removes a file or a whole directory, or only its contents. Follows no symbolic link at or below `path`.
 int aviary_remove_tree(const char *path, int keeps_top);
 int aviary_remove_gradually(const char *path, const char *directory);
-// Frees the last MiB of a removed file that nothing else can read. Returns whether it did.
-int aviary_shrink_unreachable(int descriptor, const char *directory);
 // Returns 1 if the path exists and 0 if not. Does not follow a symbolic link.
 int aviary_exists(const char *path);
 // Returns 1 if the path leads to a pipe, a socket or a character device, and otherwise 0.
