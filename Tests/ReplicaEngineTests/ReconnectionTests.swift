@@ -7,6 +7,24 @@ import ZnodeTree
 
 @Suite("Reconnection in a cluster")
 struct ReconnectionTests {
+    @Test("a server that has yet to apply two earlier moves accepts the session")
+    func laggingHost() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let host = try #require(cluster.replicas.first { $0 !== leader })
+        let session = host.session
+        var holder: AttachmentID? { leader.engine?.read { $0.session(session) }?.attachment }
+        cluster.isolated = [try #require(host.engine).identity.replica]
+        for _ in 0..<2 {
+            leader.attach(session)
+            cluster.wait("the move") { holder == leader.attachment }
+        }
+        cluster.isolated = []
+        host.attach(session)
+        cluster.pass(milliseconds: 1_000)
+        #expect(holder == host.attachment && host.sessionEvents.last == .attached)
+    }
+
     @Test("a connection that was answered early does not take its session back from a later one")
     func answeredAttachIsNotRetried() throws {
         let cluster = try TestCluster.serving()
@@ -26,7 +44,7 @@ struct ReconnectionTests {
         let first = host.attachment
         host.engine?.detach(first)
         host.attach(session)
-        cluster.pass(milliseconds: 200)
+        cluster.pass(milliseconds: 300)
         try #require(holder == first)
 
         leader.attach(session)

@@ -28,6 +28,7 @@ extension ReplicaEngine {
         gateways.watches.clear(pathCount: stepCount)
         shared.withLock { $0.views.expire(at: now) }
         clock.tick { beginTerm($0) }
+        sessions.tick(now: time.now)
         activity.tick(expiry: expiry)
         expiry.confirm()
         if consensus.isProposing {

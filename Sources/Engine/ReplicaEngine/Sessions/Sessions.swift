@@ -37,8 +37,14 @@ final class Sessions {
     /// The attachments whose clients were answered early. Their commands are never submitted again, because the client may
     /// have moved on, and the requests that wait here would then run after its later ones.
     private var answered: Set<AttachmentID> = []
+    /// The attachments that an earlier attempt's command may answer, oldest first. `due` is set by the next tick.
+    private var renewals: [(attachment: AttachmentID, event: SessionEvent, since: Tick, due: Tick?)] = []
     /// Cluster only: no leader has applied the current slot before this time.
     @safe @exclusivity(unchecked) var slotTickMin = Tick(rawValue: 0)
+
+    /// How long an attempt's own command may take before an earlier one answers it. A replica that is catching up can be about
+    /// to apply further attachments, which would close an answered connection.
+    private static let renewalDelayMilliseconds: UInt64 = 100
 
     init(
         _ diagnostics: Diagnostics, _ shared: SharedTree, _ cluster: ClusterView, _ gateways: Gateways,
@@ -58,6 +64,7 @@ final class Sessions {
         requests = [:]
         attaching = [:]
         answered = []
+        renewals = []
         hosts.invalidate()
     }
 
@@ -143,7 +150,7 @@ final class Sessions {
     /// A client whose connect timeout is shorter than a commit abandons every attempt before its command is applied. So the
     /// command of an earlier attempt answers the one that waits here (article *Expiry*).
     private func advanceLaterAttempt(after event: SessionEvent) {
-        guard let later = attaching[event.session], later != event.attachment, let gateway = gateways[later],
+        guard let later = attaching[event.session], later != event.attachment, gateways[later] != nil,
             case .attach(let id, let password, let timeout, let seen)? = requests[later],
             seen != event.attachment.rawValue, let session = shared.withLock({ $0.session(id) }),
             session.attachment == event.attachment, session.password == password,
@@ -153,8 +160,24 @@ final class Sessions {
         // The command in flight will be refused, because it names an older attachment.
         intake.forgetAttaching(later)
         guard attach(later, to: id, password: password, timeoutMilliseconds: timeout) == .accepted else { return }
-        answered.insert(later)
-        gateway.sessionRenewed(event, awaitedBy: later, since: cluster.isClustered ? slotTickMin : Tick(rawValue: .max))
+        renewals.append((later, event, cluster.isClustered ? slotTickMin : Tick(rawValue: .max), nil))
+    }
+
+    /// Answers the attempts that still wait, unless their sessions have moved again.
+    func tick(now: Tick) {
+        for var renewal in exchange(&renewals, with: []) {
+            let event = renewal.event
+            guard attaching[event.session] == renewal.attachment, !revocations.bars(event.session),
+                shared.withLock({ $0.session(event.session) })?.attachment == event.attachment
+            else { continue }
+            let due = renewal.due ?? now.adding(milliseconds: Self.renewalDelayMilliseconds)
+            renewal.due = due
+            if now < due {
+                renewals.append(renewal)
+            } else if answered.insert(renewal.attachment).inserted {
+                gateways[renewal.attachment]?.sessionRenewed(event, awaitedBy: renewal.attachment, since: renewal.since)
+            }
+        }
     }
 
     /// The client of that attempt may have its response already, and must not wait for another commit to learn of the end.
