@@ -58,12 +58,13 @@ def evict(server):
             os.posix_fadvise(table.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def start_cold(server):
+def start_cold(server, wrapper=()):
     """The server is told that its store does not fit in memory, so that it does not warm it."""
     evict(server)
     (server.folder / "meminfo").write_text("MemTotal: 131072 kB\n")
     unshare = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
-    server.start(wrapper=[*unshare, "sh", "-c", 'mount --bind meminfo /proc/meminfo && exec "$@"', "sh"])
+    script = 'mount --bind meminfo /proc/meminfo && exec "$@"'
+    return server.start(wrapper=[*unshare, "sh", "-c", script, "sh", *wrapper])
 
 
 def stop_merged(server):

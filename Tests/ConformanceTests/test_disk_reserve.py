@@ -117,17 +117,19 @@ def test_commands_that_lack_space_fail_and_change_nothing(server, disk):
     while disk.free():
         fillers.append(disk.fill())
         time.sleep(2)
+    # The server may have merged all runs by now, and a new session needs another checkpoint.
+    contents.missing(server.port)
     assert "space" in aviaryctl("compact", server.data, status=1, wrapper=disk.wrapper)
     for filler in fillers:
         filler.unlink()
     assert server.stop() == 0
     store = disk.view / "data/store"
-    files = {path.name: path.read_bytes() for path in store.iterdir()}
+    files = {path: path.is_dir() or path.read_bytes() for path in store.rglob("*")}
     # The snapshot's rows fit in the last amount, but those of the log do not.
-    for leaving in (0, 1 << 20, 8 << 20):
+    for leaving in (0, 1 << 20, 5 << 20):
         filler = disk.fill(leaving)
         aviaryctl("rebuild", server.data, status=73, wrapper=disk.wrapper)
-        assert [path.name for path in store.iterdir() if files.get(path.name) != path.read_bytes()] == []
+        assert [path.name for path in store.rglob("*") if files.get(path) != (path.is_dir() or path.read_bytes())] == []
         filler.unlink()
     disk.fill()
     assert contents.missing(server.start(wrapper=disk.wrapper).port) == []

@@ -130,7 +130,7 @@ def check_equal(cluster):
 def flip_blocks(path, count: int, generator: random.Random, first: int = BLOCK):
     """Flips a bit in some blocks that hold something."""
     data = bytearray(path.read_bytes())
-    used = [start for start in range(first, len(data), BLOCK) if any(data[start : start + BLOCK])]
+    used = [start for start in range(first, len(data) - BLOCK + 1, BLOCK) if any(data[start : start + BLOCK])]
     chosen = generator.sample(used, min(count, len(used)))
     with open(path, "r+b") as file:
         for start in chosen:

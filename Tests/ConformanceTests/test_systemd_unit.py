@@ -13,7 +13,7 @@ from support import unit
 from support.cluster import Cluster
 from support.control import aviaryctl
 from support.server import four_letter_word
-from test_background_reads import COLD_COUNT, connect, evict, fill, major_faults, path, value
+from test_background_reads import COLD_COUNT, connect, fill, major_faults, path, start_cold, stop_merged, value
 
 WATCHDOG = "120000000"
 
@@ -52,9 +52,8 @@ def test_cold_pages_are_loaded_off_the_event_loop_even_if_the_probe_fails(server
     fill(server.start(wrapper=unit.wrapper(tmp_path)))
     for failing in ("", "mincore"):
         aviaryctl("snapshot", server.data)
-        assert server.stop() == 0
-        evict(server)
-        with connect(server.start(wrapper=unit.wrapper(tmp_path, failing))) as wire:
+        stop_merged(server)
+        with connect(start_cold(server, unit.wrapper(tmp_path, failing))) as wire:
             before = major_faults(server, "NIO")
             for number in random.Random(1).sample(range(COLD_COUNT), 300):
                 assert wire.get(path(number)).body[0] == value(number)

@@ -206,7 +206,10 @@ final class StoreMaintainer {
         case .failure(let failure):
             scheduler.ended(step == .merge ? .merge : .compaction, failure: failure, now: time.now)
             if step != .merge { compactionEnded(.failure(failure)) }
-            if failure.isPermanent { faults.storeFailed("a merge or compaction failed: \(failure.message)") }
+            guard failure.isPermanent else { break }
+            // Writes depend only on a merge that is owed.
+            let reason = "a merge or compaction failed: \(failure.message)"
+            if scheduler.shape.backlog.isOwed { faults.storeFailed(reason) } else { faults.corruptionFound(reason) }
         }
         if exchange(&isMergeCancelled, with: false) { cancelMerge() }
     }

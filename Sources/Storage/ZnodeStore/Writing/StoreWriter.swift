@@ -9,6 +9,7 @@ final class StoreWriter: @unchecked Sendable {
     private(set) var tables: TableSet
     private(set) var lastCheckpoint: CheckpointCounts?
     var folder: TableFolder
+    var scale = ProgressScale()
     private let options: ZnodeStoreOptions
     private var plan: MergePlan
     private var meta: MetaRow?

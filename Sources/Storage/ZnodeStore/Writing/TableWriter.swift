@@ -3,10 +3,6 @@ internal import LMDB
 internal import PosixIO
 internal import SystemPackage
 
-/// Receives the progress of a checkpoint or a merge step, from 0 to 1. Collecting the rows is the first half, and writing them to
-/// the disk the second. It may block. Returning false cancels the work.
-package typealias WriteProgress = (_ fraction: Double) -> Bool
-
 /// Writes one table from rows in order. After an error, the caller must remove its file.
 final class TableWriter {
     private let folder: TableFolder

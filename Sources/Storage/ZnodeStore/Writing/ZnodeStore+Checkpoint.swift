@@ -11,7 +11,7 @@ extension ZnodeStore {
     package func writeCheckpoint(
         _ delta: Delta, progress: WriteProgress = { _ in true }
     ) throws(StoreError) -> StoreWork {
-        try withWriter { writer throws(StoreError) in try writer.write(delta, progress: progress) }
+        try withWriter { writer throws(StoreError) in try writer.write(delta) { progress(writer.scale.scaled($0)) } }
     }
 
     /// Non-blocking and thread-safe.
@@ -22,7 +22,9 @@ extension ZnodeStore {
     package func perform(_ step: StoreStep, progress: WriteProgress = { _ in true }) throws(StoreError)
         -> StoreWork
     {
-        let work = try withWriter { writer throws(StoreError) in try writer.perform(step, progress: progress) }
+        let work = try withWriter { writer throws(StoreError) in
+            try writer.perform(step) { progress(writer.scale.scaled($0)) }
+        }
         state.withLock { state in
             if step == .merge { state.mergeStepCount += 1 }
             if work.compaction != nil { state.compactionCount += 1 }
@@ -34,7 +36,9 @@ extension ZnodeStore {
     private func withWriter(_ body: (StoreWriter) throws(StoreError) -> StoreWork) throws(StoreError) -> StoreWork {
         invariant(!options.isReadOnly, "a write to a read-only store")
         return try writer.withLock { writer throws(StoreError) in
+            writer.scale.begin()
             defer {
+                writer.scale.end()
                 let shape = writer.shape
                 state.withLock { [writer] state in
                     state.tables = writer.tables
