@@ -11,8 +11,8 @@ import pytest
 
 from support.cluster import Cluster
 from support.control import aviaryctl
-from support.server import ServerFailure, wait_until
-from support.store import tables
+from support.server import Aviary, ServerFailure, wait_until
+from support.store import remove_store, tables
 from support.wire import EPHEMERAL, Closed, Wire, multi_create, multi_delete, multi_get, multi_set
 
 COUNT = 6_000
@@ -78,6 +78,19 @@ def test_a_lost_write_does_not_bring_back_an_old_value(server):
     assert table.name in aviaryctl("verify", server.data, status=DAMAGED)
     with connect(server.start()) as wire:
         assert wire.get("/config").body[0] == b"newer"
+
+
+def test_the_store_of_another_cluster_is_not_served(server, tmp_path):
+    with Aviary(tmp_path / "other") as other:
+        for one, paths in ((other, ["/foreign"]), (server, ["/a", "/b", "/c"])):
+            with connect(one.start()) as wire:
+                assert all(wire.create(path).error == 0 for path in paths)
+            one.stop()
+    remove_store(server.data)
+    shutil.copytree(other.data / "store/znodes", server.data / "store/znodes")
+    assert "belongs to cluster" in aviaryctl("verify", server.data, status=DAMAGED)
+    with connect(server.start()) as wire:
+        assert sorted(wire.children("/").body[0]) == ["a", "b", "c", "zookeeper"]
 
 
 def write_store(server) -> tuple[dict[str, bytes | None], bytes]:

@@ -129,7 +129,17 @@ struct StoreDamageTests {
         #expect(try directory.tableNames() == names)
     }
 
-    @Test("is not what the files that a crash left make of a store")
+    @Test("is detected by a scrub if an earlier manifest is back with all of its tables")
+    func earlierManifest() throws {
+        let directory = try ScratchDirectory("damage-earlier")
+        let driver = try makeStoreWithRuns(directory.path)
+        let earlier = try directory.read("znodes/manifest")
+        try driver.checkpoint()
+        try directory.write(earlier, to: "znodes/manifest")
+        #expect(try driver.store.verify().findings.first?.what == "the manifest is stale")
+    }
+
+    @Test("is not reported because of the files that a crash has left")
     func leftovers() throws {
         let directory = try ScratchDirectory("damage-leftover")
         _ = try ZnodeStore.open(directory.path)

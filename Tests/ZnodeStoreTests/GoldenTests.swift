@@ -56,6 +56,7 @@ struct StoreGoldenTests {
     func tables() throws {
         let directory = try ScratchDirectory("golden-tables")
         let driver = try makeStoreWithRuns(directory.path, tableByteCount: 30_000)
+        try driver.store.claim(for: sampleOrigin.cluster)
         try driver.create("/large", data: [UInt8](repeating: 5, count: 7_000))
         try driver.checkpoint()
         let path = golden.removingLastComponent().appending("store-version-3")
@@ -69,7 +70,7 @@ struct StoreGoldenTests {
         #expect(try store.allRows() == driver.store.allRows())
         #expect(try store.verify().findings == [])
         let manifest = store.tables.manifest
-        #expect(manifest.runs.count == 3 && manifest.partitions.count == 2)
+        #expect(manifest.runs.count == 3 && manifest.partitions.count == 2 && manifest.owner == sampleOrigin.cluster)
         let encoded = manifest.encoded()
         let bytes = encoded.bytes.copied
         #expect(try bytes == fileSystem.readFile(path.appending("znodes/manifest"), byteCountMax: 1 << 20))

@@ -45,12 +45,13 @@ struct LegacyFileTests {
     @Test("overrides leftover tables, until it is removed")
     func overrides() throws {
         let directory = try ScratchDirectory("legacy-overrides")
-        _ = try makeStoreWithRuns(directory.path)
+        let newer = try makeStoreWithRuns(directory.path).store.tables.manifest
         try directory.write(try golden("lmdb-0.9"), to: Self.name)
         var options = ZnodeStoreOptions()
         options.keepsLegacyFile = true
         try ZnodeStore.open(directory.path, options: options).abandonConversion()
-        #expect(try directory.fileSystem.list(directory.path) == [Self.name])
+        #expect(
+            try StoreDirectory(directory.path).current.open().manifest == newer, "a failed start keeps newer tables")
         let store = try ZnodeStore.open(directory.path, options: options)
         #expect(try store.allRows() == expectedRows("lmdb-0.9") && store.hasLegacyFile)
         try store.removeLegacyFile()

@@ -114,6 +114,9 @@ package final class StoppedTree {
         _ directory: StoppedDirectory?, _ store: ZnodeStore, isScratch: Bool,
         in scratchDirectory: ScratchDirectory? = nil, survivors: [StoppedDirectory] = [], isLossy: Bool = false
     ) throws(EngineError) {
+        if let cluster = directory?.state.cluster, scratchDirectory == nil {
+            try EngineError.ofStore { () throws(StoreError) in try store.claim(for: cluster) }
+        }
         self.directory = directory
         self.scratchDirectory = scratchDirectory
         self.store = store

@@ -41,7 +41,7 @@ extension LMDBError.Kind {
     package var text: String {
         switch self {
         case .corrupted: "the page is unreadable, or corrupt according to its checksum or structure"
-        case .truncated: "the file is truncated"
+        case .truncated: "the file is truncated, or was replaced by a shorter one"
         case .invalidKey: "a key is invalid or out of order"
         case .unsupportedLibrary(let version): "LMDB \(version) is not supported, because its file format is unknown"
         case .system(let code): unsafe String(cString: mdb_strerror(code))

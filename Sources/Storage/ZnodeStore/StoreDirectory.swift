@@ -17,6 +17,8 @@ package struct StoreDirectory: Sendable {
     /// A store that is being built.
     var prepared: TableFolder { TableFolder(path.appending(Self.prefix + ".new")) }
     private var obsolete: FilePath { path.appending(Self.prefix + ".old") }
+    /// Tables that are newer than the legacy file, while a server finds out whether it can start from that file.
+    var overridden: FilePath { path.appending(Self.prefix + ".overridden") }
     /// See `LegacyFile`.
     var legacy: FilePath { path.appending(Self.prefix + ".mdb") }
 
@@ -46,6 +48,7 @@ package struct StoreDirectory: Sendable {
 
     func removeLegacyFile() throws(StoreError) {
         guard exists(legacy) else { return }
+        try remove(overridden)
         try remove(legacy)
         try StoreError.ofFiles { () throws(FileError) in try fileSystem.syncDirectory(path) }
     }

@@ -52,7 +52,7 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The remedy for the operator.
     package var remedy: String {
         switch kind {
-        case .outOfSpace: "free space on the file system, or enlarge it; the operation is retried"
+        case .outOfSpace: "free space on the file system, or enlarge it"
         case .mapFull: "raise the limit on the store's size"
         case .failed: "check the kernel log; the operation can be retried"
         case .ioError: "check the disk and the kernel log"

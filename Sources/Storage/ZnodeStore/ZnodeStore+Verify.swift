@@ -16,7 +16,7 @@ extension ZnodeStore {
         let number = readers.enter()
         defer { readers.leave(number) }
         do throws(StoreError) {
-            try verifyFolder()
+            if !options.isReadOnly { try writer.withLock { writer throws(StoreError) in try writer.verifyFolder() } }
             try verifyPages(of: tables, pace)
             let verifier = RowVerifier(path: path, pace: pace, residency: residency)
             try verifier.run(StoreView(tables))
@@ -31,14 +31,6 @@ extension ZnodeStore {
         try tables.verifyPages { byteCount in
             residency.releaseIfNeeded(tables)
             return pace.afterStep?(VerifyProgress(byteCount: byteCount)) == false ? nil : 1_048_576
-        }
-    }
-
-    /// Checks that the next start will find the manifest and its tables. Open tables stay readable without their names.
-    private func verifyFolder() throws(StoreError) {
-        guard !options.isReadOnly else { return }
-        try writer.withLock { writer throws(StoreError) in
-            if !writer.folder.isTemporary { _ = try writer.folder.open() }
         }
     }
 

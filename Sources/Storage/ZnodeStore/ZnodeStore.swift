@@ -58,7 +58,7 @@ package final class ZnodeStore: ZnodeBase {
         if !options.isReadOnly {
             try checkLibrary(for: path)
             try directory.removeLeftovers()
-            if isLegacy { try convert(directory, options, conversionProgress) }
+            if isLegacy { try LegacyConversion(directory: directory).run(options, progress: conversionProgress) }
             if !directory.hasStore { try StoreBuilder.build(in: directory, from: nil, options.tuning) { _ in true } }
         }
         let notice =
@@ -78,22 +78,6 @@ package final class ZnodeStore: ZnodeBase {
         _ = try StoreError.ofLMDB { () throws(LMDBError) in try FileFormat.linked(for: path.string) }
     }
 
-    private static func convert(_ directory: StoreDirectory, _ options: ZnodeStoreOptions, _ progress: (Int) -> Bool)
-        throws(StoreError)
-    {
-        let legacy = try ZnodeStore(LegacyFile.open(directory.legacy), directory, options, notice: nil)
-        // Its pages are scattered, so reading them in file order is far faster than in key order.
-        if options.fitsInMemory(legacy.tables) { try? legacy.verifyPages(of: legacy.tables, VerifyPace()) }
-        try directory.removeTables()
-        do throws(StoreError) { try legacy.copy(to: directory.path, afterStep: progress) } catch {
-            guard error.isOutOfSpace else { throw error }
-            throw StoreError(
-                .outOfSpace, legacy.path,
-                "converting the store of an earlier release needs up to \(legacy.usedByteCount >> 20 + 1) MiB of free space; "
-                    + "the file is unchanged, so that release still runs")
-        }
-    }
-
     private init(_ tables: TableSet, _ directory: StoreDirectory, _ options: ZnodeStoreOptions, notice: String?)
         throws(StoreError)
     {
@@ -106,6 +90,14 @@ package final class ZnodeStore: ZnodeBase {
         conversionNotice = notice
     }
 
+    /// Throws if the store belongs to another cluster. Otherwise the next write records this one.
+    package func claim(for cluster: ClusterID) throws(StoreError) {
+        if let owner = tables.manifest.owner, owner != cluster {
+            throw StoreError(.damaged, path, "the store belongs to cluster \(owner.value), not to \(cluster.value)")
+        }
+        writer.withLock { $0.owner = cluster }
+    }
+
     /// Whether the converted file of an earlier release still exists.
     package var hasLegacyFile: Bool { conversionNotice != nil && directory.exists(directory.legacy) }
 
@@ -115,7 +107,7 @@ package final class ZnodeStore: ZnodeBase {
     /// Frees the space of tables that the legacy file still overrides. The store must not be written afterwards.
     package func abandonConversion() {
         if conversionNotice != nil, (try? RealFileSystem().exists(directory.legacy)) == true {
-            try? directory.removeTables()
+            LegacyConversion(directory: directory).undo()
         }
     }
 

@@ -195,6 +195,7 @@ package struct DirectoryCheck: Sendable {
             options.pagesCheckedByteCountMax = 0
             options.residentByteCountMax = 64 * 1_048_576
             let store = try ZnodeStore.open(directory.storePath, options: options)
+            if let identity = try? directory.readIdentity() { try store.claim(for: identity.cluster) }
             slot = (try? store.meta())?.slot ?? .none
             let report = try Self.verifyRows(of: store)
             guard report.isWhole else {

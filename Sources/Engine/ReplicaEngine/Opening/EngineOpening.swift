@@ -165,6 +165,7 @@ struct EngineOpening {
             try refuse(commandVersion: tree.commandVersion)
             try rollback?.run(tree, log: recovered.identity, replica: options.replica, time: wallClock())
             var identity = try settleIdentity(directory, known, recovered, log, base)
+            try store.claim(for: identity.cluster)
             // A directory restored from a snapshot has its command version only in the store, so copy the version to
             // the identity file.
             if tree.commandVersion > identity.commandVersion {

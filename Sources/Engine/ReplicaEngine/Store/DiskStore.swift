@@ -16,6 +16,7 @@ package final class DiskStore: EngineStore {
     private let deaths: StoreCrashCounter
     /// Writes in a row that failed with an I/O error.
     private let ioErrorCount = Atomic(0)
+    private let owner = Mutex<ClusterID?>(nil)
     private let warmUp = Mutex<WarmUp?>(nil)
 
     /// The number of consecutive I/O errors after which the store counts as permanently failed. That is about 20
@@ -64,6 +65,11 @@ package final class DiskStore: EngineStore {
 
     func removeLegacyFile() throws(EngineError) {
         do throws(StoreError) { try store.removeLegacyFile() } catch { throw EngineError(store: error) }
+    }
+
+    package func claim(for cluster: ClusterID) throws(EngineError) {
+        do throws(StoreError) { try store.claim(for: cluster) } catch { throw EngineError(store: error) }
+        owner.withLock { $0 = cluster }
     }
 
     package var isWarmingUp: Bool { warmUp.withLock { $0?.isRunning == true } }
@@ -167,6 +173,7 @@ package final class DiskStore: EngineStore {
             deaths.runBegins()
             ioErrorCount.store(0, ordering: .relaxed)
             let made = try ZnodeStore.open(path, options: options)
+            if let cluster = owner.withLock({ $0 }) { try made.claim(for: cluster) }
             opened.withLock { $0 = made }
             warmUp.withLock { $0 = WarmUp(made) }
         } catch {

@@ -46,6 +46,9 @@ package protocol EngineStore: ZnodeBase {
     /// - Throws: if the store could not be checked, which does not imply corruption.
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) throws(MaintenanceFailure) -> [String]
 
+    /// Throws `.damagedStore` if the store belongs to another cluster. Otherwise it now belongs to this one.
+    func claim(for cluster: ClusterID) throws(EngineError)
+
     /// Lets the verification of pages expire.
     ///
     /// - Returns: corruption that the store has found in the background.
@@ -71,6 +74,7 @@ extension EngineStore {
     package var warning: String? { nil }
     package var isWarmingUp: Bool { false }
     package func tick(now: Tick) -> String? { nil }
+    package func claim(for cluster: ClusterID) throws(EngineError) {}
     /// Bytes on disk.
     var byteCount: Int { shape.usedByteCount }
     var hasRuns: Bool { shape.backlog.runCount > 0 }

@@ -28,6 +28,8 @@ struct Manifest: Equatable {
         var removedByteCount = 0
     }
 
+    /// The cluster whose server wrote this manifest; nil if none has.
+    var owner: ClusterID?
     /// Newest first.
     var runs: [Table] = []
     /// In key order. The first one starts before all rows.
@@ -61,6 +63,8 @@ struct Manifest: Equatable {
         }
         bytes.append(littleEndian: Self.magic)
         bytes.append(littleEndian: Self.version)
+        bytes.append(littleEndian: owner?.value.high ?? 0)
+        bytes.append(littleEndian: owner?.value.low ?? 0)
         append([runs.count, partitions.count])
         for run in runs { append(run) }
         for partition in partitions {
@@ -90,6 +94,8 @@ extension Manifest {
         var reader = ByteReader(bytes.extracting(8..<end))
         partitions = []
         do {
+            let id = try Identifier128(high: reader.integer(UInt64.self), low: reader.integer(UInt64.self))
+            owner = id.high | id.low == 0 ? nil : ClusterID(id)
             let runCount = try Self.number(&reader, in: 0...TableSet.runCountMax)
             let partitionCount = try Self.number(&reader, in: 1...end)
             for _ in 0..<runCount { runs.append(try Self.table(&reader)) }

@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import LMDB
+internal import SystemPackage
 internal import ZnodeTree
 
 /// Makes all changes to an open store. Each one writes at most one table, and then replaces the manifest. The table gets new
@@ -9,6 +10,8 @@ final class StoreWriter: @unchecked Sendable {
     private(set) var tables: TableSet
     private(set) var lastCheckpoint: CheckpointCounts?
     var folder: TableFolder
+    /// Recorded with the next manifest.
+    var owner: ClusterID?
     var scale = ProgressScale()
     private let options: ZnodeStoreOptions
     private var plan: MergePlan
@@ -79,6 +82,12 @@ final class StoreWriter: @unchecked Sendable {
         }
     }
 
+    /// Checks that the next start will find this state. Open tables stay readable without their names.
+    func verifyFolder() throws(StoreError) {
+        guard !folder.isTemporary, try folder.open().manifest != tables.manifest, doubtful.isEmpty else { return }
+        throw StoreError(.damaged, folder.manifestPath.string, "the manifest is stale")
+    }
+
     /// Any error ends the compaction.
     private func compact(_ progress: WriteProgress) throws(StoreError) -> StoreWork {
         let running = compaction.take() ?? (tables.manifest.runs.first?.number ?? 0, tables.byteCount)
@@ -113,6 +122,7 @@ final class StoreWriter: @unchecked Sendable {
         let number = exchange(&nextNumber, with: nextNumber + 1)
         defer { if tables.tables[number] == nil, !doubtful.contains(number) { folder.remove(table: number) } }
         var (manifest, added) = try change(number)
+        manifest.owner = owner ?? manifest.owner
         manifest.dropMergedRuns()
         do throws(StoreError) { try folder.commit(manifest) } catch {
             if !folder.lacks(manifest) { doubtful.append(number) }
