@@ -21,7 +21,8 @@ extension LoadedTree {
     /// Each round begins with a crash, because the server scrubs its files 30 seconds after one.
     fileprivate func churn(_ workload: Workload) throws {
         let phase = "scrubs and snapshots"
-        let (path, directory) = (storePath, server.directory)
+        let path = storePath
+        let directory = server.directory
         let (file, disk) = (Peak(), Peak())
         var (scrubCount, snapshotCount) = (0.0, 0.0)
         for round in 0..<options.roundCount {
@@ -92,7 +93,8 @@ extension LoadedTree {
     ///
     /// Metrics cannot show the end: the steady client causes further merges, and runs can stay unmerged for an hour.
     private func waitUntilShrunk(quietNanoseconds: UInt64) {
-        let (path, folder) = (storePath, "\(server.dataDirectory())/store")
+        let path = storePath
+        let folder = "\(server.dataDirectory())/store"
         var (smallest, othersMax) = (Int.max, 0)
         var changedAt = monotonicNanoseconds()
         while monotonicNanoseconds() - changedAt < quietNanoseconds, server.isRunning {
