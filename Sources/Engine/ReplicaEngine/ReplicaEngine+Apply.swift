@@ -111,8 +111,11 @@ extension ReplicaEngine {
             hasWorked = true
         }
         if appliedSlot > before { step { $0.applied(through: appliedSlot, into: &$1) } }
+        if isClustered { paceLeader() }
         if hasWorked { for gateway in gateways.all { gateway.batchEnded() } }
     }
+
+    func paceLeader() { sender.paceLeader(isThrottled: capacity.mustWait, isApplying: deferred.hasYielded) }
 
     /// On the leader, tells the peers which slots are chosen before the leader responds to its own clients, if any peer
     /// may have clients. A client that has its response may at once read from another replica, or cause another client

@@ -77,6 +77,7 @@ extension ReplicaEngine {
         // Some messages may be waiting for a log record that only notes the highest chosen slot. Such a record triggers
         // no write of its own, so no write completion may arrive to release them. Check here instead.
         if sender.hasDeferred { takeDurable() }
+        paceLeader()
         // While this replica's tree digest disagrees with a peer's, the tree may be wrong. Its freshness is then not
         // renewed, so the replica soon counts as stale and stops serving clients.
         if !digests.isDisputed { reports.renewFreshness() }

@@ -18,6 +18,8 @@ final class ConsensusSender {
 
     /// Messages that wait for log records to become durable, in the order in which those records were appended.
     private var deferred: Deque<DeferredEnvelope> = []
+    /// Until when acknowledgements wait for the store; nil while it keeps up.
+    private var holdEnd: Tick?
     /// Leader only: tracks which voters acknowledge proposals first.
     private(set) var quickest = QuickestPeers()
     /// Indexed by replica number: the approximate slot of the last batch that the replica forwarded, for which its
@@ -36,6 +38,10 @@ final class ConsensusSender {
     /// The CPU time limit for building one response to a fetch. It is short because clients wait meanwhile, and several
     /// replicas may fetch in one event-loop iteration.
     private static let serveNanosecondsMax: UInt64 = 5_000_000
+    /// The unapplied bytes from which a throttled store delays acknowledgements.
+    private static let holdByteCountMin = 4 * 1_048_576
+    /// The longest delay, so that a store that hangs or is far behind does not stop its quorum.
+    private static let holdMilliseconds: UInt64 = 1_000
 
     init(
         _ options: EngineOptions, _ time: DriverClock, _ faults: Faults, _ links: PeerLinks,
@@ -62,9 +68,25 @@ final class ConsensusSender {
     /// Sends the messages whose records are durable now. No message may mention a record that is not on disk.
     func releaseDeferred() {
         while let first = deferred.first, first.after <= consensus.state.durable {
+            if holdEnd != nil, case .accepted(consensus.state.promised, _, _) = first.envelope.message { return }
             deferred.removeFirst()
             send(first.envelope)
         }
+    }
+
+    /// Delays acknowledgements while chosen values pile up behind the store, so that the leader writes at the pace of a
+    /// quorum's stores. Otherwise all followers could become too stale to serve.
+    ///
+    /// - Parameter isThrottled: whether the apply waits for a checkpoint.
+    /// - Parameter isApplying: whether it has only yielded the event loop.
+    func paceLeader(isThrottled: Bool, isApplying: Bool) {
+        let hasBacklog = slots.applied < slots.chosen && slots.pending.byteCount >= Self.holdByteCountMin
+        let holds = hasBacklog && (isThrottled || holdEnd != nil && isApplying)
+        if let end = holdEnd, !holds || time.now >= end {
+            holdEnd = nil
+            releaseDeferred()
+        }
+        if holds, holdEnd == nil { holdEnd = time.now.adding(milliseconds: Self.holdMilliseconds) }
     }
 
     /// Records that a replica's clients wait for a slot.

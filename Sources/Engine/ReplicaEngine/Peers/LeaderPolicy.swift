@@ -32,6 +32,8 @@ final class LeaderPolicy {
     private let comparison: LinkComparison
     /// Since when this leader has had a reason to step down.
     private var unfitSince: Tick?
+    /// The applied slot when the leader last had such a reason.
+    private var unfitSlot = Slot.none
     private var backoff = TransferBackoff()
     private var cost = ElectionCost()
     private var loggedReason: TransferReason?
@@ -118,6 +120,8 @@ final class LeaderPolicy {
             return nil
         }
         let (now, terms) = (time.now, reason.terms)
+        if reason == .checkpointBehind, slots.applied > unfitSlot { unfitSince = nil }
+        unfitSlot = slots.applied
         let since = unfitSince ?? now
         // Reset the timer for a reason that needs no waiting time (`patience`), so that its duration does not shorten
         // the wait for a later reason.

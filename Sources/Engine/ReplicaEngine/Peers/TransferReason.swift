@@ -35,8 +35,7 @@ enum TransferReason: Hashable {
         case .cannotCatchUp, .logFull: (500, 500, "the transaction log has no free space")
         case .diskFull: (0, 5_000, "this server cannot write to its disk")
         case .catchingUp: (500, 500, "this server lacks committed writes")
-        // A checkpoint that makes normal progress ends within these five seconds, so only a stalled one causes a
-        // leadership transfer.
+        // Each write that the throttle admits restarts the wait, so only a stalled checkpoint causes a transfer.
         case .checkpointBehind: (5_000, 5_000, "writes are waiting for a checkpoint")
         case .corruptValue: (500, 500, "a committed write is corrupt in the transaction log")
         case .badLinks: (500, 10_000, "the network links of this server are failing")
