@@ -17,7 +17,7 @@ struct WriteRefusalTests {
             // Closing fails too, because it writes a checkpoint.
             try? await store.close()
             let message = try #require(error?.message)
-            #expect(message.contains("checkpoints keep failing") && message.contains("address space"))
+            #expect(message.contains("checkpoints keep failing") && message.contains("raise the limit"))
             #expect(!message.contains("disk is full"))
         }
     }

@@ -1,4 +1,4 @@
-"""A rebuild compares its results with the journal. The journal of a diverged copy stands in for a store that answered wrongly."""
+"""A rebuild compares its results with the journal. A diverged copy's journal stands in for wrong answers."""
 
 import re
 import shutil
