@@ -2,6 +2,7 @@
 
 import pathlib
 import shutil
+import subprocess
 
 import pytest
 
@@ -142,7 +143,8 @@ def test_a_restored_server_changes_its_release_during_the_bootstrap(former, serv
     with Cluster(tmp_path, 3) as cluster:
         for replica in cluster:
             replica.program = former if is_upgrade else None
-            aviaryctl("restore", tmp_path / "backup", replica.data)
+            tool = (replica.program or replica.find()).with_name("aviaryctl")
+            subprocess.run([tool, "restore", tmp_path / "backup", replica.data], check=True, timeout=120)
         late = cluster[3]
         # The copy is the state of a server that greeted its peers, and crashed before it wrote the bootstrap record.
         late.launch()

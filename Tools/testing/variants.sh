@@ -7,11 +7,12 @@ declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d
 
 # build_former COMMIT FOLDER
 build_former() {
-    [ -x "$2/aviaryd" ] && return 0
-    phase "build aviaryd of $1"
+    [ -x "$2/aviaryctl" ] && return 0
+    phase "build aviaryd and aviaryctl of $1"
     rm -rf "$2" && mkdir -p "$2/source" && git archive "$1" | tar -x -C "$2/source" &&
         swift build -c release --package-path "$2/source" --product aviaryd &&
-        mv "$2/source/.build/release/aviaryd" "$2" && rm -rf "$2/source"
+        swift build -c release --package-path "$2/source" --product aviaryctl &&
+        mv "$2"/source/.build/release/{aviaryd,aviaryctl} "$2" && rm -rf "$2/source"
 }
 
 # upgrade RELEASE|COMMIT: a commit gets the tests of the last release that it contains.
@@ -22,7 +23,7 @@ upgrade() {
         { fail "upgrade: this clone lacks $1; name a commit or one of ${releases[*]}, or run git fetch --unshallow"; return; }
     former=$PWD/.build/former/$commit
     build_programs || return
-    build_former "$commit" "$former" || { fail "build of aviaryd of $1"; return; }
+    build_former "$commit" "$former" || { fail "build of $1"; return; }
     for release in "${releases[@]}"; do
         if git merge-base --is-ancestor "${release_commits[$release]}" "$commit"; then base=$release; fi
     done
