@@ -192,8 +192,10 @@ def test_damage_to_the_store_is_repaired_from_log_and_snapshot_or_said(tmp_path)
             assert re.search(r"aviaryctl|rebuild|restore", server.output), server.output
 
 
-def test_pages_that_are_gone_end_one_life_and_not_the_next(tmp_path):
+def test_pages_that_are_gone_end_one_life_and_not_the_next(tmp_path, monkeypatch):
     """What is not there any more under the map ends the process that touches it; the store is made anew then."""
+    # Symbolicating the backtrace takes many seconds.
+    monkeypatch.setenv("SWIFT_BACKTRACE", "enable=no")
     contents = Contents()
     with Aviary(tmp_path) as server:
         server.start()
