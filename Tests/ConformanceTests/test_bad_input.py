@@ -56,7 +56,9 @@ def test_garbage(shared, seed, report):
             length = struct.unpack(">i", data[:4])[0] if len(data) >= 4 else 0
             if length < 0 or length > 1_048_575:
                 try:
-                    assert connection.recv(1) == b"", f"seed {seed}: an answer to {data[:20]!r}"
+                    # The start of a TLS handshake gets an alert.
+                    allowed = (b"", b"\x15") if data.startswith(b"\x16\x03") else (b"",)
+                    assert connection.recv(1) in allowed, f"seed {seed}: an answer to {data[:20]!r}"
                 except ConnectionResetError:
                     pass
 
