@@ -144,7 +144,7 @@ let network: [Target] = [
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "ReplicaEngine",
             "Gateway", "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", "Cryptography",
-            nioCore, nioPosix, logging, system, deque,
+            "DirectoryTools", nioCore, nioPosix, logging, system, deque,
         ],
         path: "Sources/Network/ZooKeeperServer", swiftSettings: standard),
     .target(

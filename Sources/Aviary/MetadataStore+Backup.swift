@@ -1,7 +1,6 @@
 internal import CoreTypes
 internal import DirectoryTools
 internal import ReplicaEngine
-internal import SystemPackage
 
 extension MetadataStore {
     /// Writes a snapshot of all acknowledged writes to one file, for use as a backup.
@@ -22,31 +21,14 @@ extension MetadataStore {
         }
         guard let result else { throw .closed }
         // The thread must not retain the store, which closes when the caller releases it.
-        let (directory, logDirectory) = (directory, options.logDirectory)
+        let writer = BackupWriter(directory: directory, logDirectory: options.logDirectory)
         do throws(AviaryError) {
             return try await Self.onThread(named: "aviary-backup") { () throws(EngineError) in
-                try Self.writeBackup(result, of: directory, logDirectory: logDirectory, to: path)
+                let report = try writer.write(result, to: path)
+                return SnapshotInfo(path: path, zxid: report.zxid.wireValue, byteCount: report.byteCount)
             }
         } catch {
             throw AviaryError(error.code == .diskFull ? .diskFull : .system, error.message)
-        }
-    }
-
-    private static func writeBackup(
-        _ result: Result<Backup, MaintenanceFailure>, of directory: String, logDirectory: String?, to path: String
-    ) throws(EngineError) -> SnapshotInfo {
-        switch result {
-        case .success(let backup):
-            try backup.copy(to: FilePath(path))
-            return SnapshotInfo(path: path, zxid: backup.report.zxid.wireValue, byteCount: backup.report.byteCount)
-        case .failure(let failure):
-            guard let slot = failure.uncheckpointedSlot else { throw EngineError(.stopped, failure.message) }
-            let source = try StoppedDirectory.history(
-                at: directory, logDirectory: logDirectory, archive: nil, scratch: FilePath(path + ".scratch"))
-            var snapshot = PointInTimeSnapshot(of: source, at: .end, from: nil, to: FilePath(path))
-            snapshot.requiredSlot = slot
-            let written = try snapshot.run(onStep: { _ in })
-            return SnapshotInfo(path: path, zxid: written.zxid.wireValue, byteCount: written.byteCount)
         }
     }
 }

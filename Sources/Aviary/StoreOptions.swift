@@ -21,8 +21,12 @@ public struct StoreOptions: Sendable {
     public var checkpointIntervalSeconds = 60
     /// The maximum time between two snapshots.
     public var snapshotIntervalSeconds = 24 * 3_600
-    /// The number of verified snapshots to retain.
+    /// The number of verified snapshots to retain. The recovery window can need more.
     public var snapshotCountKept = 3
+    /// How far back every point in time can be restored without an archive. Zero disables the window.
+    public var recoveryWindowSeconds = 3_600
+    /// The disk space for the recovery window, in bytes. The oldest history is removed to stay within it.
+    public var recoveryWindowByteCount = 64 * 1_048_576
     /// A directory in which to archive transaction log segments, for point-in-time recovery with `aviaryctl snapshot
     /// --archive`. Nil disables archiving.
     public var archiveDirectory: String?
@@ -37,7 +41,7 @@ public struct StoreOptions: Sendable {
     /// Whether to reject writes that exceed a hard quota. In a cluster, the leader's setting applies. Quotas are stored
     /// under `/zookeeper/quota`, as in ZooKeeper.
     public var enforcesQuotas = false
-    /// Whether creates and sets throw `diskFull` while the free space is below about the store's size, so that deletes and
+    /// Whether writes that grow the tree throw `diskFull` while the free space is below about the store's size, so that deletes and
     /// the return of their space always work.
     public var reservesDiskSpace = true
     /// Whether to acknowledge writes before syncing them. Use this only for benchmarks: a machine crash loses
@@ -115,8 +119,7 @@ extension StoreOptions {
         var made = EngineOptions()
         made.logDirectory = logDirectory
         made.views = viewLimits
-        // Segments grow from 512 KiB to 8 MiB.
-        (made.log.segmentByteCount, made.log.segmentDoublingCount) = (512 * 1_024, 4)
+        made.log.growSegments(to: 8 * 1_048_576)
         made.log.spareCountMax = 8
         made.storeByteCountMax = storeByteCountMax
         made.deltaByteCountCheckpoint = min(max(checkpointByteCount, 0), Self.checkpointByteCountMax)
@@ -124,6 +127,8 @@ extension StoreOptions {
         made.checkpointIntervalMilliseconds = milliseconds(checkpointIntervalSeconds)
         made.snapshotIntervalMilliseconds = milliseconds(snapshotIntervalSeconds)
         made.snapshotCountKept = snapshotCountKept
+        made.recoveryWindowMilliseconds = recoveryWindowSeconds > 0 ? milliseconds(recoveryWindowSeconds) : 0
+        made.recoveryWindowByteCount = max(recoveryWindowByteCount, 0)
         made.log.archive = archiveDirectory.map { FilePath($0) }
         made.log.archiveIntervalMilliseconds = milliseconds(archiveIntervalSeconds)
         if archiveRetentionDays > 0 {
@@ -150,6 +155,7 @@ extension StoreOptions {
             // A container's `/dev/shm` often has only 64 MiB.
             (made.log.segmentDoublingCount, made.log.retainedTailByteCount) = (1, 0)
             (made.logByteCountPerSnapshot, made.snapshotCountKept) = (8 * 1_048_576, 1)
+            made.recoveryWindowMilliseconds = 0
         }
         made.writtenByteCountPerSnapshotMin = made.logByteCountPerSnapshot
         return made

@@ -116,6 +116,7 @@ struct EmbeddedOperationTests {
         try await withScratchDirectory { directory in
             var options = StoreOptions()
             options.dataByteCountMax = 16 << 20 - 4_096
+            options.recoveryWindowSeconds = 0
             let store = try await MetadataStore.open(directory, options: options)
             let byteCounts = [options.dataByteCountMax, 442_000, 443_000, 508_000, 9_000_000]
             try await withThrowingDiscardingTaskGroup { group in

@@ -259,6 +259,17 @@ def test_an_embedded_store_is_backed_up_to_a_share_even_from_a_full_volume(serve
         assert len(list(disk.view.glob("data/snapshots/*"))) == 1
 
 
+def test_the_tool_of_0_2_gets_a_backup_from_a_full_volume(server, tmp_path):
+    with SmallDisk(tmp_path / "disk", 256 << 20) as disk:
+        server.data = disk.folder / "data"
+        create(server.start(wrapper=disk.wrapper), "/kept", megabytes=3)
+        disk.fill(leaving=1 << 20)
+        (tmp_path / "link").symlink_to(disk.view / "data")
+        server.data = tmp_path / "link"
+        assert f"file {tmp_path}/old\n" in back_up_as_0_3(server, tmp_path / "old")
+        assert "/kept/2" in znodes("old")
+
+
 def test_a_server_of_0_3_is_backed_up(server):
     create(server.start(), "/kept")
     name = os.path.relpath(aviaryctl_json("snapshot", server.data)["file"], server.data)

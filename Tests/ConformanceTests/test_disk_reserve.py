@@ -13,7 +13,7 @@ from support.contents import Contents
 from support.control import aviaryctl, aviaryctl_json
 from support.disk import SmallDisk
 from support.server import Aviary, wait_until
-from support.wire import Closed, Wire, multi_create, multi_delete, multi_set
+from support.wire import EPHEMERAL, Closed, Wire, multi_create, multi_delete, multi_set
 
 DISK_BYTES = 360 << 20
 BALLAST = [f"/ballast{number}" for number in range(50_000)]
@@ -62,7 +62,7 @@ def delete(server, paths):
 def wait_until_writable(server):
     def writes():
         with contextlib.suppress(Closed, ConnectionError), session(server) as wire:
-            return wire.set("/", b"again").error == 0
+            return wire.create(f"/again{time.monotonic_ns()}", bytes(10_000)).error == 0
 
     wait_until(writes, 60, "a write", pause=0.2)
 
@@ -79,7 +79,7 @@ def start_on(cluster, disks):
 def test_deletes_return_the_space_of_a_volume_that_znodes_have_filled(server, disk):
     generator = random.Random(1)
     first = fill_with_znodes(server, generator)
-    server.wait_for_output("low_disk_space")
+    server.wait_for_output("(?s)disk_filling.*low_disk_space")
     server.kill()
     delete(server.start(wrapper=disk.wrapper), first)
     wait_until_writable(server)
@@ -87,17 +87,47 @@ def test_deletes_return_the_space_of_a_volume_that_znodes_have_filled(server, di
     assert len(fill_with_znodes(server, generator)) > len(first) / 2
 
 
-def test_old_snapshots_make_room_if_the_reserve_is_missing(server, disk):
+def use_the_allowance(server, large: str):
+    """Checks what works on a disk that has only its reserve. The znode has 200 KB."""
     with session(server) as wire:
-        for number in range(30):
-            assert wire.create(f"/{number}", random.Random(number).randbytes(1_000_000)).error == 0
-        for _ in range(3):
-            wait_until(lambda: wire.set("/", b"").error == 0, 30, "a write")
-            aviaryctl("snapshot", disk.view / "data")
-        wire.set("/", b"")
-        disk.fill(leaving=10 << 20)
-        wait_until(lambda: server.figure("snap_count") > 3, 90, "a snapshot")
-    assert len(list(disk.view.glob("data/snapshots/*"))) == 1
+        assert wire.create("/growth", bytes(900_000)).error == -1
+        assert wire.set(large, bytes(200_000)).error == 0
+        assert wire.multi(multi_delete(large), multi_create(large, bytes(200_000))).error == 0
+        assert wire.multi(*[multi_set(large, b"")] * 9, multi_create("/growth", bytes(900_000))).error == -1
+        count = next(number for number in range(20_000) if wire.create(f"/small{number}", bytes(2000)).error)
+        assert count > 100
+        for _ in range(100):
+            assert wire.create("/lock", flags=EPHEMERAL).error == 0 and wire.delete("/lock").error == 0
+        assert wire.set(large, b"").error == 0
+
+
+def test_an_upgrade_to_the_reserve_stops_only_growth(server, disk):
+    server.stop()
+    server.settings["aviary.reserveDiskSpace"] = "false"
+    disk.remount("size=1g")
+    with session(server.start(wrapper=disk.wrapper)) as wire:
+        for number in range(1500):
+            assert wire.create(f"/{number}", bytes(200_000)).error == 0
+    server.stop()
+    server.settings |= {"aviary.reserveDiskSpace": "true", "aviary.recoveryWindowMinutes": 0}
+    server.start(wrapper=disk.wrapper)
+    for command in ("snapshot", "compact"):
+        aviaryctl(command, disk.view / "data")
+    time.sleep(2)
+    disk.fill(leaving=150 << 20)
+    server.wait_for_output("low_disk_space")
+    use_the_allowance(server, "/0")
+
+
+def test_overwrites_on_a_full_volume_leave_the_way_out(server):
+    generator = random.Random(1)
+    paths = fill_with_znodes(server, generator)
+    with session(server) as wire:
+        for _ in range(DISK_BYTES // 200_000):
+            wait_until(lambda: wire.set(generator.choice(paths), generator.randbytes(200_000)).error == 0, 60, "a set")
+        for path in paths:
+            wait_until(lambda: wire.delete(path).error == 0, 30, "a delete")
+    wait_until_writable(server)
 
 
 def test_a_small_volume_recycles_its_log(server):
@@ -153,7 +183,12 @@ def test_a_full_server_leaves_its_clients_and_the_leadership_to_the_others(tmp_p
 def test_a_server_with_space_does_not_fill_the_disks_of_a_quorum(tmp_path, disk):
     with SmallDisk(tmp_path / "other", DISK_BYTES) as other, Cluster(tmp_path, 3) as cluster:
         start_on(cluster, [disk, other])
-        delete(cluster[3], fill_with_znodes(cluster[3], random.Random(1)))
+        paths = fill_with_znodes(cluster[3], random.Random(1))
+        for replica in cluster:
+            with session(replica) as wire:
+                assert wire.create(f"/lock{replica.number}", flags=EPHEMERAL).error == 0
+                assert wire.set(paths[0], bytes(200_000)).error == 0
+        delete(cluster[3], paths)
         for replica in cluster:
             wait_until_writable(replica)
 

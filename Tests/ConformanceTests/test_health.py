@@ -116,7 +116,9 @@ def test_a_full_disk_is_measured_and_explained(server, tmp_path):
         server.start(wrapper=disk.wrapper)
         assert LEAVING_BYTES < server.figure("data_dir_free_bytes") < DISK_BYTES
         client(server, "create", "/large")
-        disk.fill(leaving=LEAVING_BYTES)
+        wait_until(lambda: len(list(disk.view.glob("data/log/log-*"))) == 3, 30, "the segments are prepared")
+        disk.fill(leaving=1 << 20)
+        server.wait_for_output("low_disk_space")
         with Wire(server.port, seconds=60) as wire:
             wire.connect(timeout=40_000)
             write_until_refused(wire, Contents(), "large", bytes(100_000))

@@ -150,6 +150,7 @@ def cluster(tmp_path):
 def short_logs(tmp_path):
     """Logs that are recycled as soon as checkpoint and snapshot allow it."""
     settings = {"aviary.peerLogMegabytes": 0, "aviary.snapshotMegabytes": 1, "snapCount": 100}
+    settings["aviary.recoveryWindowMinutes"] = 0
     with Cluster(tmp_path, 3, settings=settings) as three:
         yield three.start()
 

@@ -69,7 +69,7 @@ def test_a_displaced_directory_votes_again(cluster, twin):
 
 def test_a_removed_server_that_needs_a_snapshot_learns_of_its_removal(cluster):
     for server in cluster:
-        server.settings |= {"aviary.peerLogMegabytes": 1}
+        server.settings |= {"aviary.peerLogMegabytes": 1, "aviary.recoveryWindowMinutes": 0}
     one, two, three = cluster.start()
     wait_for_health(one, "current", two, three)
     three.stop()

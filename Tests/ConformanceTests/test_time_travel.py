@@ -46,6 +46,7 @@ def test_every_moment_comes_back(tmp_path, request, report):
     generator, archive = random.Random(seed), tmp_path / "archive"
     with Aviary(tmp_path / "server") as server:
         server.settings |= {"aviary.archiveDir": archive, "aviary.snapshotMegabytes": 32, "snapCount": 100}
+        server.settings["aviary.recoveryWindowMinutes"] = 0
         history, there = [], {"/": ""}
         for ends in (server.kill, server.stop):
             server.start()

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import random
 import signal
 import subprocess
 
@@ -110,12 +111,12 @@ def test_a_backup_of_a_full_disk_has_every_write(server, disk, tmp_path):
     server.settings["aviary.reserveDiskSpace"] = "false"
     fill(server, disk.wrapper)
     wait_until(lambda: len(list(disk.view.glob("data/log/log-*"))) == 3, 30, "the segments are prepared")
-    disk.fill()
-    assert disk.free() == 0
+    aviaryctl("compact", server.data, wrapper=disk.wrapper)
+    wait_until(lambda: disk.fill() and disk.free() == 0, 30, "a full disk")
     with kazoo(server, timeout=40) as client:
         # The preallocated log takes these, and the store cannot grow.
         for number in range(40):
-            client.create(f"/new/{number}", b"y" * 500_000)
+            client.create(f"/new/{number}", random.Random(number).randbytes(30_000))
         said = aviaryctl("snapshot", server.data, "--to", tmp_path / "backup", wrapper=disk.wrapper)
         assert "from its transaction log" in said
         assert "40 children" in aviaryctl("snapshot", "dump", tmp_path / "backup", "/new")

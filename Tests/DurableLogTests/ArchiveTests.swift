@@ -22,7 +22,7 @@ struct ArchiveTests {
         for slot in slots {
             try log.accept(slot, count: 5_000)
             log.flush()
-            log.retain(checkpoint: Slot(rawValue: slot), snapshot: Slot(rawValue: slot))
+            log.retire(checkpoint: Slot(rawValue: slot), snapshot: Slot(rawValue: slot))
             while log.stepPreparer() {}
         }
     }

@@ -101,7 +101,7 @@ final class CrashWorkload {
         // Simulate a checkpoint: old segments are recycled, and earlier slots are no longer needed.
         appended.firstSlotNeeded = 25
         try acknowledge()
-        log.retain(checkpoint: Slot(rawValue: 24), snapshot: Slot(rawValue: 24))
+        log.retire(checkpoint: Slot(rawValue: 24), snapshot: Slot(rawValue: 24))
         while log.stepPreparer() {}
         for slot in 31...40 as ClosedRange<UInt64> {
             try accept(slot)

@@ -110,7 +110,7 @@ struct DurableLogTests {
         }
         _ = try log.append(chosenThrough: Slot(rawValue: 150))
         log.stepMark()
-        log.retain(checkpoint: Slot(rawValue: 190), snapshot: Slot(rawValue: 190))
+        log.retire(checkpoint: Slot(rawValue: 190), snapshot: Slot(rawValue: 190))
         while log.stepPreparer() {}
         #expect(log.status.segmentCount < 4)
         let recovered = try LogFixture(fixture.fileSystem.image.crashed { _ in .lost }).open(firstSlotNeeded: 191).1
@@ -179,7 +179,7 @@ struct DurableLogTests {
         // Later segments are of the usual size again.
         for slot in UInt64(8)..<20 { try again.accept(slot, 7, count: fixture.options.usualRecordByteCountMax) }
         again.flush()
-        again.retain(checkpoint: Slot(rawValue: 19), snapshot: Slot(rawValue: 19))
+        again.retire(checkpoint: Slot(rawValue: 19), snapshot: Slot(rawValue: 19))
         while again.stepPreparer() {}
         #expect(again.status.segmentByteCount % 65_536 == 0 && again.status.segmentCount < 20)
     }

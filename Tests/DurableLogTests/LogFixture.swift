@@ -51,6 +51,12 @@ func payload(_ slot: UInt64, _ round: UInt64 = 1, count: Int? = nil) -> [UInt8] 
 func ballot(_ round: UInt64) -> Ballot { Ballot(round: round, replica: ReplicaID(rawValue: 1)) }
 
 extension DurableLog {
+    /// Recycles the obsolete segments, and keeps no history.
+    func retire(checkpoint: Slot, snapshot: Slot) {
+        retain(checkpoint: checkpoint, snapshot: snapshot)
+        discardHistory(through: Slot(rawValue: .max))
+    }
+
     @discardableResult
     func accept(_ slot: UInt64, _ round: UInt64 = 1, count: Int? = nil) throws(LogRefusal) -> LogSequence {
         let bytes = payload(slot, round, count: count)

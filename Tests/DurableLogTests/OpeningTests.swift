@@ -198,17 +198,15 @@ struct OpeningTests {
         #expect(!fixture.fileSystem.calls.contains { changing.contains($0.operation) })
     }
 
-    @Test("every segment is synced before anything in it is read")
+    @Test("every recovered segment is synced before anything is written")
     func syncsFirst() throws {
         let fixture = try make()
         fixture.fileSystem.record(true)
         _ = try fixture.open()
-        var synced: [FilePath] = []
-        for call in fixture.fileSystem.calls {
-            if call.operation == .sync { synced.append(call.path) }
-            if call.operation == .read, call.path.string.contains("log-") { #expect(synced.contains(call.path)) }
-        }
-        #expect(synced.count > 3)
+        let calls = fixture.fileSystem.calls.prefix { $0.operation != .write }
+        let synced = Set(calls.filter { $0.operation == .sync }.map(\.path))
+        #expect(synced.count > 3 && synced == Set(calls.filter { $0.operation == .read }.map(\.path)))
+        #expect(calls.contains { $0.operation == .syncDirectory })
     }
 }
 

@@ -51,7 +51,7 @@ struct RestartTests {
             log.flush()
             while log.stepPreparer() {}
             if slot == 30 {
-                log.retain(checkpoint: Slot(rawValue: 20), snapshot: Slot(rawValue: 20))
+                log.retire(checkpoint: Slot(rawValue: 20), snapshot: Slot(rawValue: 20))
                 while log.stepPreparer() {}
             }
         }

@@ -39,11 +39,11 @@ struct SpaceTests {
         let (log, _) = try fixture.open()
         try fill(log, 1...60)
         let before = log.status
-        log.retain(checkpoint: Slot(rawValue: 50), snapshot: .none)
+        log.retire(checkpoint: Slot(rawValue: 50), snapshot: .none)
         while log.stepPreparer() {}
         #expect(log.status.segmentCount == before.segmentCount)
         #expect(try log.bytes(1)?.bytes == payload(1, count: 5_000))
-        log.retain(checkpoint: Slot(rawValue: 50), snapshot: Slot(rawValue: 30))
+        log.retire(checkpoint: Slot(rawValue: 50), snapshot: Slot(rawValue: 30))
         while log.stepPreparer() {}
         #expect(log.status.segmentCount < before.segmentCount)
         #expect(try log.bytes(1) == nil)
@@ -72,12 +72,12 @@ struct SpaceTests {
         // The first group restates the state, and holds no proposal.
         #expect(recovered.accepted.allSatisfy { $0.state == .whole } && recovered.report.damages.count == 2)
         // If the second segment had no bound, the first would be retired too early.
-        reopened.retain(checkpoint: Slot(rawValue: 3), snapshot: Slot(rawValue: 3))
+        reopened.retire(checkpoint: Slot(rawValue: 3), snapshot: Slot(rawValue: 3))
         while reopened.stepPreparer() {}
         for slot in 4...30 as ClosedRange<UInt64> {
             #expect(try reopened.bytes(slot)?.bytes == payload(slot, count: 5_000), "slot \(slot)")
         }
-        reopened.retain(checkpoint: Slot(rawValue: 30), snapshot: Slot(rawValue: 30))
+        reopened.retire(checkpoint: Slot(rawValue: 30), snapshot: Slot(rawValue: 30))
         while reopened.stepPreparer() {}
         #expect(reopened.status.segmentCount == 1)
     }
@@ -102,7 +102,7 @@ struct SpaceTests {
         for round in 0..<12 as Range<UInt64> {
             try fill(log, (round * 20 + 1)...(round * 20 + 20))
             let slot = Slot(rawValue: round * 20 + 15)
-            log.retain(checkpoint: slot, snapshot: slot)
+            log.retire(checkpoint: slot, snapshot: slot)
             while log.stepPreparer() {}
         }
         #expect(try fixture.fileSystem.list(LogFixture.directory).count < 10)
@@ -115,7 +115,7 @@ struct SpaceTests {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
         try fill(log, 1...100)
-        log.retain(checkpoint: Slot(rawValue: 95), snapshot: Slot(rawValue: 95))
+        log.retire(checkpoint: Slot(rawValue: 95), snapshot: Slot(rawValue: 95))
         while log.stepPreparer() {}
         #expect(fixture.fileSystem.gradualRemovalCount > 0)
     }
@@ -126,7 +126,7 @@ struct SpaceTests {
         fixture.options.retainedTailByteCount = 3 * 65_536
         let (log, _) = try fixture.open()
         try fill(log, 1...80)
-        log.retain(checkpoint: Slot(rawValue: 80), snapshot: Slot(rawValue: 80))
+        log.retire(checkpoint: Slot(rawValue: 80), snapshot: Slot(rawValue: 80))
         while log.stepPreparer() {}
         #expect(log.status.segmentCount == 4 || log.status.segmentCount == 5)
         // Six slots of this size fit into a segment; the last one has begun with slot 79.
@@ -141,7 +141,7 @@ struct SpaceTests {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
         try fill(log, 1...40)
-        log.retain(checkpoint: Slot(rawValue: 36), snapshot: Slot(rawValue: 36))
+        log.retire(checkpoint: Slot(rawValue: 36), snapshot: Slot(rawValue: 36))
         while log.stepPreparer() {}
         try fill(log, 41...43)
         #expect(log.status.recycledSegmentCount > 0)
@@ -221,6 +221,24 @@ struct SpaceTests {
         let (again, recovered) = try full.open()
         #expect(recovered.accepted.count == 20)
         #expect(try again.bytes(20)?.bytes == payload(20, count: 5_000))
+    }
+
+    @Test("segments stay small on a tight disk, also across a restart")
+    func tightDisk() throws {
+        var fixture = try LogFixture()
+        fixture.options.segmentDoublingCount = 4
+        for slots in [1...30, 31...60] as [ClosedRange<UInt64>] {
+            let (log, _) = try fixture.open()
+            _ = log.limit(to: LogBudget(optionalSegmentCount: 2, mayGrow: true, keepsUnarchived: true))
+            for slot in slots {
+                try log.accept(slot, count: slot == 40 ? 100_000 : 30_000)
+                log.flush()
+                while log.stepPreparer() {}
+            }
+            #expect(log.segmentByteCount == 65_536)
+            log.close()
+        }
+        #expect(try fixture.inspect().accepted.count { $0.state == .whole } == 60)
     }
 
     @Test("the limits grow with the segments, and a long log gets large segments")

@@ -70,6 +70,7 @@ struct RandomSample {
         case .snapshotPiece: return Sample(.snapshotPiece(name(), offset: number()), [1, 2, 3])
         case .admission: return Sample(.admission)
         case .lowSpace: return Sample(.lowSpace)
+        case .spaceAllowance: return Sample(.spaceAllowance(takesLargeWrites: flag()))
         case .profile:
             let profile = ServerProfile(
                 release: UInt32(truncatingIfNeeded: number()), holdsUpgrades: flag(),
@@ -124,7 +125,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .lowSpace, .profile, .finalize, .rebalance,
+            .lowSpace, .spaceAllowance, .profile, .finalize, .rebalance,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
             .probe, .probeReply, .probeRequest:
             return .readIndexReply(

@@ -144,6 +144,7 @@ extension Sample {
         ("noSnapshot", Sample(.snapshotPiece(.none, offset: 0))),
         ("admission", Sample(.admission)),
         ("lowSpace", Sample(.lowSpace)),
+        ("spaceAllowance", Sample(.spaceAllowance(takesLargeWrites: true))),
         (
             "profile",
             Sample(

@@ -236,21 +236,27 @@ struct MaintenanceSchedulerTests {
         let scheduler = MaintenanceScheduler(used: 1_400 << 20, packed: 1_000 << 20)
         var space = DiskSpace(
             freeByteCount: 3_000 << 20, segmentByteCount: 32 << 20, copyByteCount: 1_125 << 20,
-            releasableByteCount: 64 << 20, snapshotByteCounts: [900 << 20])
+            releasableByteCount: 64 << 20, newestSnapshotByteCount: 1_000 << 20)
         let due = { [Job.compaction, .snapshot].filter { scheduler.isDue($0, now: tick(9_000)) } }
-        scheduler.note(space, applied: scheduler.checkpointSlot, now: tick(1))
-        #expect(due() == [] && !space.dropsOldSnapshots && space.logBudget(isCopying: true).mayGrow)
+        scheduler.space = space
+        scheduler.requestSnapshotForSpace(applied: scheduler.checkpointSlot, now: tick(1))
+        #expect(due() == [] && space.logBudget(isCopying: true).mayGrow)
         space.freeByteCount = 1_150 << 20
-        scheduler.note(space, applied: scheduler.checkpointSlot, now: tick(1))
-        #expect(due() == [.compaction, .snapshot] && space.isLow && space.dropsOldSnapshots)
+        scheduler.space = space
+        scheduler.requestSnapshotForSpace(applied: scheduler.checkpointSlot, now: tick(1))
+        #expect(due() == [.compaction, .snapshot] && space.isLow)
         scheduler.began(.snapshot, now: tick(1))
-        #expect(due() == [] && space.logBudget(isCopying: true) == LogBudget(optionalSegmentCount: 0, mayGrow: false))
+        #expect(
+            due() == []
+                && space.logBudget(isCopying: true)
+                    == LogBudget(optionalSegmentCount: 0, mayGrow: false, keepsUnarchived: false)
+        )
     }
 
     @Test("the scrub's record has the golden bytes, and an invalid one is ignored")
     func scrubRecord() throws {
         let (scratch, now) = (try ScratchDirectory("scrub-record"), WallClockTime(rawValue: 1_767_225_600_000))
-        let record = ScrubRecord(in: scratch.path, RealFileSystem())
+        let record = DeadlineRecord("next-scrub", in: scratch.path, RealFileSystem())
         try scratch.write(Array("a longer line of other text\n".utf8), to: "next-scrub")
         #expect(record.delay(at: now) == nil)
         record.write(delay: 86_400_000, at: now)

@@ -108,12 +108,12 @@ struct SnapshotDirectoryTests {
         #expect(error?.field.contains("differs from the file name") == true)
     }
 
-    @Test("keeps the newest few, durably, and at least one")
-    func keeps() throws {
+    @Test("removes snapshots durably, and skips missing ones")
+    func removes() throws {
         let (fileSystem, snapshots) = try make([1, 2, 3, 4])
-        #expect(try snapshots.keepNewest(2).map(\.rawValue) == [2, 1])
+        try snapshots.remove([Slot(rawValue: 1), Slot(rawValue: 2)])
         #expect(try snapshots.slots().map(\.rawValue) == [4, 3])
-        try snapshots.keepNewest(0)
+        try snapshots.remove([Slot(rawValue: 2), Slot(rawValue: 3)])
         let after = MemoryFileSystem(image: fileSystem.image.crashed { _ in .lost })
         #expect(try SnapshotDirectory(directory, fileSystem: after).slots().map(\.rawValue) == [4])
     }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CoreTypes
+import PosixIO
 import ReplicaEngine
 import Synchronization
 import ToolOutput
@@ -8,6 +9,8 @@ import ToolOutput
 enum Main {
     static func main() async {
         ProcessExit.install()
+        // Each segment of the history takes a descriptor.
+        DescriptorLimit.raise()
         let reporters = Mutex<[String: ProgressReporter]>([:])
         WorkProgress.setHandler { activity, done, total, unit in
             reporters.withLock { $0[activity, default: ProgressReporter()].note(activity, done, of: total, unit) }

@@ -40,8 +40,10 @@ struct EditCommand: AsyncParsableCommand {
             var options = StoreOptions()
             options.logDirectory = place.logDirectory
             options.archiveDirectory = archive
-            // Retain all snapshots, because this tool does not know the server's retention setting.
-            options.snapshotCountKept = 1_000
+            // Retain all history, because this tool does not know the server's retention settings.
+            options.snapshotCountKept = .max
+            options.recoveryWindowSeconds = .max
+            options.recoveryWindowByteCount = .max
             let store = try await MetadataStore.open(place.directory, options: options)
             do throws(any Error) {
                 try await body(store)

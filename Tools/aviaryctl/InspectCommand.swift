@@ -90,6 +90,10 @@ struct InspectCommand: ParsableCommand {
                         + "\(TimeText.text(snapshot.time)), \(size(snapshot.byteCount))"
                 ))
         }
+        if let window = summary.recoveryWindow {
+            rows.append(("history", "the oldest restorable point in time is \(window.start)"))
+            rows += window.gaps.map { ("gap", "\($0), from a snapshot installation") }
+        }
         for notice in summary.notices { rows.append(("notice", notice)) }
         for problem in summary.problems { rows.append(("PROBLEM", problem)) }
         if summary.problems.isEmpty, summary.hasStore {
@@ -175,6 +179,10 @@ struct InspectCommand: ParsableCommand {
             ]
         }
         members.append(("snapshots", .list(summary.snapshots.map { .object(self.members($0)) })))
+        if let window = summary.recoveryWindow {
+            let gaps = window.gaps.map { JSONValue.object([("start", value($0.start)), ("end", value($0.end))]) }
+            members.append(("recovery_window", .object([("start", value(window.start)), ("gaps", .list(gaps))])))
+        }
         return members.filter {
             summary.hasStore || !["would_start", "checkpoint_slot", "store_bytes"].contains($0.name)
         }
@@ -186,6 +194,10 @@ struct InspectCommand: ParsableCommand {
             ("zxid", .number(snapshot.zxid.rawValue)), ("time_ms", .signed(snapshot.time.rawValue)),
             ("bytes", .number(snapshot.byteCount)),
         ]
+    }
+
+    private func value(_ point: HistoryPoint) -> JSONValue {
+        .object([("zxid", .number(point.zxid.rawValue)), ("time_ms", .signed(point.time.rawValue))])
     }
 
     private func stateName(_ state: DirectoryState) -> String {

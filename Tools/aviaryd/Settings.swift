@@ -47,13 +47,7 @@ struct Settings {
         try readCluster(options, clients: clients, file: file)
         try check(place: place, clients: clients, file: file)
         engine.logDirectory = place.logDir ?? file?.logDirectory
-        engine.journal = JournalOptions()
-        if let minutes = file?.feedRetentionMinutes, minutes > 0 {
-            engine.journal?.retentionMilliseconds = UInt64(minutes) * 60_000
-            engine.journal?.byteCountMax = (file?.feedRetentionMegabytes ?? 1_024) * 1_048_576
-        }
-        if let count = file?.snapshotCountKept { engine.snapshotCountKept = count }
-        if let megabytes = file?.peerLogMegabytes { engine.logByteCountForPeers = megabytes * 1_048_576 }
+        Settings.applyRetention(file, to: &engine)
         if let gigabytes = try Settings.number(place.storeGigabytes, 1...65_536, "store-gigabytes")
             ?? file?.storeGigabytes
         {
@@ -69,7 +63,8 @@ struct Settings {
         if let days = file?.archiveRetentionDays, days > 0 {
             engine.log.archiveRetentionMilliseconds = UInt64(days) * 86_400_000
         }
-        engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / engine.log.segmentByteCount
+        engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / LogOptions.fullSegmentByteCount
+        engine.log.growSegments(to: LogOptions.fullSegmentByteCount)
         engine.enforcesQuotas = file?.enforcesQuotas ?? false
         engine.reservesDiskSpace = file?.reservesDiskSpace ?? true
         engine.derivesSessionPasswords = file?.derivesSessionPasswords ?? false
@@ -91,6 +86,18 @@ struct Settings {
         } catch {
             throw StartFailure(.configuration, "\(error)")
         }
+    }
+
+    private static func applyRetention(_ file: ConfigurationFile?, to engine: inout EngineOptions) {
+        engine.journal = JournalOptions()
+        if let minutes = file?.feedRetentionMinutes, minutes > 0 {
+            engine.journal?.retentionMilliseconds = UInt64(minutes) * 60_000
+            engine.journal?.byteCountMax = (file?.feedRetentionMegabytes ?? 1_024) * 1_048_576
+        }
+        if let count = file?.snapshotCountKept { engine.snapshotCountKept = count }
+        if let minutes = file?.recoveryWindowMinutes { engine.recoveryWindowMilliseconds = UInt64(minutes) * 60_000 }
+        engine.recoveryWindowByteCount = file?.recoveryWindowMegabytes.map { $0 * 1_048_576 }
+        if let megabytes = file?.peerLogMegabytes { engine.logByteCountForPeers = megabytes * 1_048_576 }
     }
 
     /// Checks that the directories exist if `datadir.autocreate` is false, and rejects unsupported settings. If a

@@ -64,6 +64,7 @@ extension ByteBuilder {
         switch message {
         case .consensus(let message): append(fieldsOf: message)
         case .formation, .admission, .lowSpace: break
+        case .spaceAllowance(let takesLargeWrites): append(takesLargeWrites)
         case .forward(let count), .touches(let count): append(littleEndian: count)
         case .sessions(.activity(let number, let count)), .sessions(.confirmation(let number, let count)),
             .probes(.probe(let number, let count)), .probes(.request(let number, let count)):

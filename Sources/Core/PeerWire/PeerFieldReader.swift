@@ -117,6 +117,7 @@ extension PeerFieldReader {
         case .snapshotPiece: return .snapshotPiece(try snapshotName(), offset: try integer())
         case .admission: return .admission
         case .lowSpace: return .lowSpace
+        case .spaceAllowance: return .spaceAllowance(takesLargeWrites: try flag())
         case .profile:
             let profile = ServerProfile(
                 release: try integer(), holdsUpgrades: try flag(), clientCount: try integer(),
@@ -188,7 +189,7 @@ extension PeerFieldReader {
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
-            .synced,
+            .spaceAllowance, .synced,
             .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,
             .probeRequest, .profile, .finalize, .rebalance:
             invariantBroken("not a consensus message", #fileID, #line)

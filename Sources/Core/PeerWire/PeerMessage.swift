@@ -36,6 +36,8 @@ package enum PeerMessage: Hashable, Sendable {
     case admission
     /// The sender is low on disk space, or cannot write. It repeats this message while that lasts.
     case lowSpace
+    /// Replaces `lowSpace` while the sender has room for writes that hardly grow the tree.
+    case spaceAllowance(takesLargeWrites: Bool)
     /// What the sender has found out about a data directory.
     case directory(ReplicaIdentity, DirectoryFinding)
     /// Tells the receiver that it is not a member after `slot`, and that the sender withholds new slots from it.
@@ -83,7 +85,7 @@ extension PeerMessage {
         case .sessions(.deadlines(_, _, let count)): (Int(count) * 20, true)
         case .probes(.probe(_, let byteCount)): (Int(byteCount), true)
         case .digest, .fetchSnapshot, .admission, .standing, .lowSpace, .synced, .history, .directory, .removed,
-            .sessions(.succession), .probes(.reply), .probes(.request), .admin:
+            .sessions(.succession), .probes(.reply), .probes(.request), .admin, .spaceAllowance:
             (0, true)
         case .forward: (Limits.proposalByteCountMax, false)
         case .snapshotPiece: (Limits.snapshotPieceByteCountMax, false)

@@ -51,6 +51,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case profile = 86
     case finalize = 87
     case rebalance = 88
+    case spaceAllowance = 89
 }
 
 extension PeerMessageKind {
@@ -65,6 +66,7 @@ extension PeerMessageKind {
         case .snapshotPiece: self = .snapshotPiece
         case .admission: self = .admission
         case .lowSpace: self = .lowSpace
+        case .spaceAllowance: self = .spaceAllowance
         case .directory: self = .directory
         case .removed: self = .removed
         case .standing: self = .standing

@@ -11,7 +11,7 @@ package import CoreTypes
 package enum PeerWire {
     /// The newest version of the message format that this binary supports; `versionMin` is the oldest. Two replicas use
     /// the newest version that both support.
-    package static let version: UInt16 = 4
+    package static let version: UInt16 = 5
     package static let versionMin: UInt16 = 2
     /// The version that added `PeerMessage.directory`, `PeerMessage.removed`, `PeerMessage.probes`,
     /// `PeerMessage.lowSpace` and `PeerMessage.admin`.
@@ -20,6 +20,8 @@ package enum PeerWire {
     package static let versionWithHistoryChecks: UInt16 = 3
     /// The version that added `PeerMessage.sessions`.
     package static let versionWithConfirmations: UInt16 = 4
+    /// The version that added `PeerMessage.spaceAllowance`.
+    package static let versionWithSpaceAllowances: UInt16 = 5
 
     /// Appends one frame body.
     ///
@@ -73,7 +75,7 @@ package enum PeerWire {
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
             .readIndexReply, .askLease, .lease, .touches, .standing, .lowSpace, .synced, .activity, .confirmation,
-            .succession,
+            .succession, .spaceAllowance,
             .probeReply, .probeRequest, .profile, .finalize, .rebalance:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,

@@ -70,18 +70,3 @@ package struct RequestOperations: ~Escapable {
         return Element(code: code, traits: traits, fields: start..<reader.offset, path: start + 4..<pathEnd)
     }
 }
-
-extension OpCode {
-    /// Whether a write can enlarge the tree. A small ACL does not count, because a delete may need it.
-    package func mayGrowTree(_ body: RawSpan) -> Bool {
-        var operations = RequestOperations(self, body: body)
-        while let next = operations.next() {
-            switch next.traits.write?.effect ?? WriteOperation.Effect.none {
-            case .create, .setData: return true
-            case .setACL: if next.fields.count > 1_024 { return true }
-            case .delete, .deleteSubtree, .check, .checkAbsence, .none: break
-            }
-        }
-        return false
-    }
-}

@@ -50,6 +50,7 @@ package struct DirectorySummary: Sendable {
     package var contents: Contents?
     /// Newest first.
     package var snapshots: [Snapshot] = []
+    package var recoveryWindow: RecoveryWindow?
     /// The problems that would prevent a start or lose data, each with its remedy.
     package var problems: [String] = []
     /// The problems that the next start repairs automatically.
@@ -102,7 +103,9 @@ package struct DirectorySummary: Sendable {
         if log == nil, directory.hasLog {
             log = try? directory.openLog(firstSlotNeeded: Slot(rawValue: .max))
         }
-        if let log { add(log) }
+        guard let log else { return }
+        add(log)
+        recoveryWindow = directory.recoveryWindow
     }
 
     private mutating func add(_ log: StoppedLog) {

@@ -53,6 +53,7 @@ package struct PointInTimeTree {
     package func build(in scratch: ScratchDirectory, onStep: (String) -> Void) throws(EngineError) -> StoppedTree {
         _ = try identity()
         let tree = try begin(in: scratch, onStep)
+        try requireLog(after: tree)
         onStep("applying the log")
         guard try tree.advance(to: moment) else {
             if tree.isStuck {
@@ -75,6 +76,23 @@ package struct PointInTimeTree {
         try checkClocks(after: tree)
         onStep("reached \(tree.position)")
         return tree
+    }
+
+    /// Refuses a snapshot whose log has been removed, unless the snapshot itself is the requested state.
+    private func requireLog(after tree: StoppedTree) throws(EngineError) {
+        guard moment != .end, moment != .zxid(tree.tree.lastZxid), !isLossy, let log = tree.log,
+            tree.checkpointSlot < log.extent.start, log.recovered.accepted.first?.slot != tree.slotToRead,
+            let start = directory.recoveryWindow?.start, moment.precedes(start.zxid, start.time)
+        else { return }
+        throw tooEarly("the log after the snapshot at \(tree.position) is no longer kept")
+    }
+
+    private func tooEarly(_ cause: String, reasons: [String] = []) -> EngineError {
+        let oldest = directory.recoveryWindow.map { "the oldest restorable point in time is \($0.start)" }
+        let remedy =
+            "choose one in the recovery window, or use an archive (--archive), an older snapshot (--from) or another server"
+        let parts = ["\(directory.name): \(cause)", oldest, remedy].compactMap(\.self)
+        return EngineError(.directoryNotUsable, (parts + reasons).joined(separator: "; "))
     }
 
     /// Refuses a time if the timestamp of the first omitted write is wrong: a later write, or this run of the tool, found
@@ -109,7 +127,6 @@ package struct PointInTimeTree {
             do throws(EngineError) {
                 let found = try load(path, into: scratch, onStep)
                 if !moment.precedes(found.tree.lastZxid, found.tree.lastTime) { return found }
-                reasons.append("\(path) is already at \(found.position)")
             } catch {
                 // An older snapshot may lack writes that only this one has.
                 if error.isAccessFailure { throw error }
@@ -131,15 +148,7 @@ package struct PointInTimeTree {
             try scratch.empty()
             return try open(scratch)
         }
-        throw EngineError(
-            .directoryNotUsable,
-            ([
-                """
-                \(directory.name): no snapshot is old enough for the requested point in time; specify \
-                an older snapshot of this cluster with --from
-                """
-            ]
-                + reasons).joined(separator: "; "))
+        throw tooEarly("no snapshot is old enough for the requested point in time", reasons: reasons)
     }
 
     /// Returns the snapshots that may be old enough for the requested point in time, newest first. If that point is a

@@ -92,10 +92,16 @@ final class OwnLog: ProposalSource {
                 try directory.requireRetained(oldest)
             }
             if !isLossy, let skipped = recovered.skippedSlots.first(where: { $0.contains(slot) }) {
+                let window = directory.recoveryWindow
+                let extent =
+                    window?.gaps.first { $0.start.slot <= skipped.upperBound && slot <= $0.end.slot }.map {
+                        "the gap is from \($0); "
+                    }
+                    ?? window.map { "the oldest restorable point in time is \($0.start); " } ?? ""
                 throw EngineError(
                     .damagedStore,
                     "\(directory.name): the history lacks slots \(slot.rawValue) to \(skipped.upperBound.rawValue), which this "
-                        + "server received as a snapshot; choose another point in time, or use another server's history"
+                        + "server received as a snapshot; \(extent)choose another point in time, or use another server's history"
                 )
             }
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next

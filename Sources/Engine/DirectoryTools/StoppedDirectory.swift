@@ -207,6 +207,21 @@ package final class StoppedDirectory {
         return log
     }
 
+    /// What the directory and its archive can restore; nil if that is nothing, or unknown.
+    var recoveryWindow: RecoveryWindow? {
+        guard let log = try? openLog(firstSlotNeeded: Slot(rawValue: .max), tolerance: .skippingFront) else {
+            return nil
+        }
+        let reader = log.makeReader()
+        let origin = HistoryPoint.origin(through: log.recovered.highestSlot) {
+            (try? reader.read($0, into: $1))?.state == .whole
+        }
+        let stored = [directory.snapshotPath, archive].compactMap(\.self).flatMap {
+            StoredSnapshot.all(in: SnapshotDirectory($0, fileSystem: directory.fileSystem)) ?? []
+        }
+        return HistoryFiles(snapshots: stored, log: log.extent, origin: origin).window()
+    }
+
     /// Whether the directory or its archive has a transaction log that extends at least to `slot`.
     func hasLog(through slot: Slot) throws(EngineError) -> Bool {
         do throws(LogError) {

@@ -47,8 +47,12 @@ package struct EngineOptions: Sendable {
     /// In a cluster, the limit on bytes that were appended to the transaction log but are not synced yet. At the limit,
     /// the replica accepts no more Paxos values.
     package var undurableByteCountMax = Limits.undurableByteCountMax
-    /// The number of verified snapshots to keep.
+    /// The least number of verified snapshots to keep.
     package var snapshotCountKept = 3
+    /// How far back every point in time can be restored.
+    package var recoveryWindowMilliseconds: UInt64 = 24 * 3_600_000
+    /// The budget for the files that only the recovery window needs; nil derives it from the volume.
+    package var recoveryWindowByteCount: Int?
     /// Whether writes that grow the tree are refused while deletes still have room; see `DiskSpace`.
     package var reservesDiskSpace = true
     /// Whether new sessions get the password that ZooKeeper derives from their ID, so that an export can keep them.

@@ -52,6 +52,7 @@ extension ReplicaEngine {
             case .snapshot(let result, let files):
                 if case .success = result { healthMonitor.snapshotTaken() }
                 jobs.snapshotEnded(result, files: files)
+            case .snapshotsRemoved(let files): jobs.history.removalEnded(files: files)
             case .scrub(let findings): scrubber.ended(findings)
             case .pieceWritten(let failure): receiver.pieceWritten(failure)
             case .prepared(let prepared): receiver.storeIsPrepared(prepared)

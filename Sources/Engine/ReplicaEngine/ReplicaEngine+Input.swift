@@ -77,15 +77,17 @@ extension ReplicaEngine {
         // Sessions can still open and close when writes are rejected, because readers need them and they use little
         // space.
         let isWrite = kind != OpCode.closeSession.rawValue
-        let refusal = intake.refusal(
+        var refusal = intake.refusal(
             ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? log.sessionsRoomByteCount : 0)
-        guard refusal == .accepted else { return refusal }
-        if isWrite, capacity.isStuck { return .diskFull }
         let operation = OpCode(rawValue: kind)
-        if isWrite, !capacity.admitsGrowth(byteCount: intake.proposals.byteCount + body.byteCount),
-            operation.mayGrowTree(body)
+        if isWrite, refusal == .accepted,
+            capacity.isStuck || !capacity.admits(operation, body, behind: intake.proposals.byteCount, tree: shared)
         {
-            return .diskFull
+            refusal = .diskFull
+        }
+        guard refusal == .accepted else {
+            jobs.disk.hasRefused = true
+            return refusal
         }
         if !isClustered, commandVersion < options.commandVersionMax {
             versions.want(CommandVersion.needed(by: kind, body))

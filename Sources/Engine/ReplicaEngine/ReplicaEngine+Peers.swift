@@ -82,7 +82,8 @@ extension ReplicaEngine {
                 source: jobs)
         case .snapshotPiece(let name, let offset): receiver.receive(payload, of: name, at: offset, from: peer)
         case .formation: break
-        case .lowSpace: capacity.peers.receiveLowSpace(from: peer)
+        case .lowSpace: capacity.peers.receive(room: nil, from: peer)
+        case .spaceAllowance(let isLarge): capacity.peers.receive(room: isLarge ? .overwrite : .small, from: peer)
         case .admission: admission.receiveRequest(from: sender)
         case .directory(let directory, let finding): directories.receive(finding, of: directory)
         case .removed(let slot): membership.noteRemoval(asOf: slot, from: peer)

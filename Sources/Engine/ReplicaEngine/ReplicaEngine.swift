@@ -114,7 +114,7 @@ package final class ReplicaEngine {
         versions = CommandVersions(options, time, diagnostics, recorder, links, consensus, slots, cluster, tree: shared)
         profiles = ServerProfiles(time, links, cluster, versions)
         acls = ACLChecks(shared, versions, setting: options.aclSetting)
-        records = RecordLog(options, faults, log, journal, consensus, slots, cluster, versions)
+        records = RecordLog(options, faults, log, consensus, slots, cluster, versions)
         scheduler = MaintenanceScheduler(options)
         scrubber = Scrubber(time, diagnostics, faults, slots, scheduler, parts: parts)
         receiver = SnapshotReceiver(

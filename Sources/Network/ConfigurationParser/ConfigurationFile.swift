@@ -19,6 +19,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     package internal(set) var server = ServerConfiguration()
     /// `autopurge.snapRetainCount`: snapshots kept.
     package internal(set) var snapshotCountKept: Int?
+    package internal(set) var recoveryWindowMinutes: Int?
+    package internal(set) var recoveryWindowMegabytes: Int?
     /// `snapCount`: commands after which a checkpoint is made.
     package internal(set) var commandsPerCheckpointMax: Int?
     package internal(set) var groupWaitMicroseconds: Int?

@@ -1,5 +1,6 @@
 import ControlSocket
 import CoreTypes
+import DirectoryTools
 import NIOCore
 import PosixIO
 import ReplicaEngine
@@ -16,7 +17,8 @@ extension ZooKeeperServer {
             if let path = request["path"] {
                 writeBackup(to: path)
             } else {
-                takeBackup().map { backup -> ControlResponse in
+                takeBackup().flatMapThrowing { result -> ControlResponse in
+                    let backup = try result.get()
                     let name = FilePath(backup.report.path).lastComponent?.string ?? ""
                     let fields = backup.report.fields(file: "snapshots/\(name)")
                     guard request["stream"] == "yes" else { return ControlResponse(ControlMessage(fields)) }
@@ -35,9 +37,9 @@ extension ZooKeeperServer {
         }
     }
 
-    private func takeBackup() -> EventLoopFuture<Backup> {
-        let promise = eventLoop.makePromise(of: Backup.self)
-        engine.requestBackup { promise.completeWith($0.mapError { $0 }) }
+    private func takeBackup() -> EventLoopFuture<Result<Backup, MaintenanceFailure>> {
+        let promise = eventLoop.makePromise(of: Result<Backup, MaintenanceFailure>.self)
+        engine.requestBackup { promise.succeed($0) }
         return promise.futureResult
     }
 
@@ -49,7 +51,7 @@ extension ZooKeeperServer {
         let start = MonotonicClock.tick
         let isCurrent = { [engine] in (engine.unconfirmedMilliseconds(at: start) ?? 0) == 0 }
         return wait(nanoseconds: Self.confirmationNanoseconds, until: isCurrent).assumeIsolated()
-            .flatMap { [self] () -> EventLoopFuture<Backup> in
+            .flatMap { [self] () -> EventLoopFuture<Result<Backup, MaintenanceFailure>> in
                 if isCurrent() { return takeBackup() }
                 return eventLoop.makeFailedFuture(
                     MaintenanceFailure(
@@ -57,7 +59,9 @@ extension ZooKeeperServer {
                             + "upgrade aviaryctl and pass --allow-stale"))
             }
             .flatMap { [self] backup -> EventLoopFuture<ControlResponse> in
-                let copy = BackupCopy(backup, to: path)
+                let writer = BackupWriter(
+                    directory: configuration.dataDirectory, logDirectory: engine.options.logDirectory)
+                let copy = BackupCopy(backup, to: path, writer)
                 // The event loop polls, because the copy can outlive it.
                 return wait(nanoseconds: .max / 2) { copy.outcome != nil }
                     .map { ControlResponse(copy.outcome ?? .failure("the server is stopping")) }
@@ -76,15 +80,14 @@ private final class BackupCopy: Sendable {
     /// Nil while the copy runs.
     var outcome: ControlMessage? { message.withLock { $0 } }
 
-    init(_ backup: Backup, to path: String) {
+    init(_ backup: Result<Backup, MaintenanceFailure>, to path: String, _ writer: BackupWriter) {
         guard Self.runningCount.add(1, ordering: .relaxed).newValue <= Self.runningCountMax else {
             end(.failure("\(Self.runningCountMax) backups are still being written; check their file systems"))
             return
         }
         DedicatedThread(name: "aviary-backup", niceness: 5) { [self] in
             do throws(EngineError) {
-                try backup.copy(to: FilePath(path))
-                end(ControlMessage(backup.report.fields(file: path)))
+                end(ControlMessage(try writer.write(backup, to: path).fields(file: path)))
             } catch {
                 end(.failure("\(error)"))
             }

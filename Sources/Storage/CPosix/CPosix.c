@@ -264,6 +264,12 @@ int64_t aviary_free_byte_count(const char *path) {
     return (int64_t)status.f_bavail * (int64_t)status.f_frsize;
 }
 
+int64_t aviary_volume_byte_count(const char *path) {
+    struct statvfs status;
+    if (RETRY(statvfs(path, &status)) != 0) return -errno;
+    return (int64_t)status.f_blocks * (int64_t)status.f_frsize;
+}
+
 int aviary_process_id(void) { return (int)getpid(); }
 
 int64_t aviary_descriptor_limit(void) {

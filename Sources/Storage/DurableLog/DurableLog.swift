@@ -24,6 +24,7 @@ package final class DurableLog: @unchecked Sendable {
     /// Whether segments start small. Cached from `LogOptions`, which is too large to copy for each command.
     private let startsSmall: Bool
     private let isClosed = Atomic<Bool>(false)
+    private let wantedByteCount = Atomic(0)
     private let writerThread: DedicatedThread?
     private let preparerThread: DedicatedThread?
     private let archiver: SegmentArchiver?
@@ -258,22 +259,29 @@ package final class DurableLog: @unchecked Sendable {
         let isLong = backlogByteCount > shared.segmentSize.recordByteCountMax
         if !isLong, shared.hasReserve.load(ordering: .relaxed) { return true }
         // An oversized record leaves the prepared segments before it unused, and segments may double meanwhile.
-        if isLong, startsSmall { return isFree(4 * backlogByteCount, andSegmentCount: 4) }
+        if isLong, hasSmallSegments { return isFree(4 * backlogByteCount, andSegmentCount: 4) }
         let lacking = backlogByteCount - shared.locked { shared.freeByteCount(usesReserve: true) }
         return lacking <= 0 || isFree(lacking, andSegmentCount: 1)
     }
 
     private func isFree(_ byteCount: Int, andSegmentCount count: Int) -> Bool {
         let needed = byteCount + count * shared.locked { shared.usualSegmentByteCount }
-        return (try? shared.fileSystem.freeByteCount(shared.directory)).map { $0 >= UInt64(needed) } ?? false
+        guard let free = try? shared.fileSystem.freeByteCount(shared.directory) else { return false }
+        if free < needed { wantedByteCount.max(needed, ordering: .relaxed) }
+        return free >= needed
     }
 
+    /// The free space for lack of which a large record or backlog was refused since the last call; 0 if none was.
+    package func takeWantedByteCount() -> Int { wantedByteCount.exchange(0, ordering: .relaxed) }
+
     /// The space that writes must leave free when the log cannot grow, so that sessions can still open and close on a
-    /// full disk. By default it is 4 MiB, enough for a thousand groups of one disk block each.
+    /// full disk. In full-size segments it is 4 MiB, enough for a thousand groups of one disk block each.
     package var sessionsRoomByteCount: Int {
         let byteCount = shared.segmentSize.byteCount
-        return startsSmall ? byteCount / 2 : byteCount / 8
+        return startsSmall ? min(byteCount / 2, LogOptions.fullSegmentByteCount / 8) : byteCount / 8
     }
+
+    private var hasSmallSegments: Bool { startsSmall && shared.segmentSize.byteCount < LogOptions.fullSegmentByteCount }
 
     /// The number of bytes appended but not yet durable. Thread-safe.
     package var waitingByteCount: Int { shared.locked { shared.pendingByteCount } }
@@ -281,13 +289,13 @@ package final class DurableLog: @unchecked Sendable {
     /// The number of bytes written since the log was opened, including headers and padding. Thread-safe.
     package var writtenByteCount: UInt64 { shared.locked { shared.counters.writtenByteCount } }
 
-    /// Allows obsolete segments to be recycled. A segment is obsolete if none of its slots is above the lower of the
+    /// Turns obsolete segments into history. A segment is obsolete if none of its slots is above the lower of the
     /// store's checkpoint and the newest verified snapshot. A tail of obsolete segments is kept for lagging peers.
     package func retain(checkpoint: Slot, snapshot: Slot) {
         shared.locked {
             shared.catalog.dropIndexes(through: checkpoint)
             let affordable = shared.budget.optionalSegmentCount * shared.usualSegmentByteCount
-            shared.catalog.retire(
+            shared.catalog.release(
                 through: min(checkpoint, snapshot), tailByteCount: min(shared.options.retainedTailByteCount, affordable)
             )
         }
@@ -295,9 +303,18 @@ package final class DurableLog: @unchecked Sendable {
         archiver?.note(snapshot: snapshot)
     }
 
+    /// Recycles the segments of history that have no slot above `slot`.
+    package func discardHistory(through slot: Slot) {
+        shared.locked { shared.catalog.retire(through: slot) }
+        shared.preparerWake.signal()
+    }
+
+    /// Thread-safe.
+    package var extent: LogExtent { shared.locked { LogExtent(shared) } }
+
     /// - Returns: whether the limits have changed. The caller must then call `retain`.
     package func limit(to budget: LogBudget) -> Bool {
-        let abandons = budget.optionalSegmentCount == 0 && archiver?.failure != nil
+        let abandons = !budget.keepsUnarchived && archiver?.failure != nil
         return shared.locked {
             defer { (shared.budget, shared.abandonsUnarchived) = (budget, abandons) }
             return shared.budget != budget || shared.abandonsUnarchived != abandons
@@ -306,16 +323,6 @@ package final class DurableLog: @unchecked Sendable {
 
     /// The size of the next segment. Thread-safe.
     package var segmentByteCount: Int { shared.locked { shared.usualSegmentByteCount } }
-
-    /// The size of the segments that a snapshot of `slot` would make obsolete, and the snapshot of `former` does not.
-    package func byteCount(releasedBy slot: Slot, after former: Slot) -> Int {
-        shared.locked { () throws(Never) -> Int in
-            zip(shared.catalog.live, shared.catalog.live.dropFirst()).reduce(0) { sum, pair in
-                let last = pair.1.highestSlotBefore
-                return former < last && last <= slot ? sum + Int(pair.0.header.segmentByteCount) : sum
-            }
-        }
-    }
 
     /// The size of the full segments that began after `slot` was written.
     package func byteCount(after slot: Slot) -> Int {
@@ -336,10 +343,10 @@ package final class DurableLog: @unchecked Sendable {
     package var lastSequence: LogSequence { shared.locked { shared.lastSequence } }
 
     /// The oldest slot from which the log is complete: it still holds every accepted slot from this one on.
-    /// Thread-safe.
+    /// History does not count, because it can be discarded at any time. Thread-safe.
     package var firstRetainedSlot: Slot {
         shared.locked { () throws(Never) -> Slot in
-            let before = shared.catalog.live.first?.highestSlotBefore ?? .none
+            let before = shared.catalog.needed.first?.highestSlotBefore ?? .none
             return max(before, shared.base?.slot ?? .none).next
         }
     }

@@ -6,7 +6,7 @@ package import SystemPackage
 package struct LogOptions: Sendable {
     /// The size of a new segment: a multiple of 4096, at least 64 KiB. Existing segments of other sizes remain
     /// readable.
-    package var segmentByteCount = 32 * 1_048_576
+    package var segmentByteCount = fullSegmentByteCount
     /// How many times the size of new segments doubles as the log gets longer.
     package var segmentDoublingCount = 0
     /// How groups are synced. Nil selects the fastest mode that the file system supports.
@@ -43,7 +43,15 @@ package struct LogOptions: Sendable {
     /// system's random generator.
     package var randomSeed: UInt64?
 
+    package static let fullSegmentByteCount = 32 * 1_048_576
+
     package init() {}
+
+    /// Lets the segments start at a sixteenth of this size.
+    package mutating func growSegments(to byteCount: Int) {
+        segmentDoublingCount = 4
+        segmentByteCount = byteCount >> segmentDoublingCount
+    }
 
     /// The source of segment generations, which distinguish a segment's groups from stale data in a recycled file.
     func makeGenerator() -> any RandomNumberGenerator {
@@ -57,9 +65,16 @@ package struct LogOptions: Sendable {
     /// The longest payload that fits in every segment.
     package var usualRecordByteCountMax: Int { segmentSize(ordinal: 1).recordByteCountMax }
 
-    /// The usual size of the segment with this ordinal. The size doubles after every fourth segment.
+    /// The usual size of the segment with this ordinal, on a disk with room. It doubles after every fourth segment.
     func segmentByteCount(ordinal: UInt64) -> Int {
         segmentByteCount << min(Int(clamping: (max(ordinal, 1) - 1) / 4), segmentDoublingCount)
+    }
+
+    /// The largest usual size that fits in this segment and suits its ordinal, or else the least one.
+    func usualByteCount(within header: SegmentHeader) -> Int {
+        var byteCount = segmentByteCount(ordinal: header.ordinal)
+        while byteCount > header.segmentByteCount, byteCount > segmentByteCount { byteCount /= 2 }
+        return byteCount
     }
 
     func segmentSize(ordinal: UInt64) -> SegmentSize {

@@ -42,6 +42,9 @@ package protocol FileSystem: AnyObject, Sendable {
 
     /// The free space available to this user on the directory's file system.
     func freeByteCount(_ directory: FilePath) throws(FileError) -> UInt64
+
+    /// The size of the directory's file system; nil if it is unknown.
+    func volumeByteCount(_ directory: FilePath) -> Int?
 }
 
 /// An open file with positional reads and writes. It is closed when its last reference is released.
@@ -116,6 +119,8 @@ extension File {
 
 extension FileSystem {
     package func requireDirectorySync(_ path: FilePath) throws(FileError) {}
+
+    package func volumeByteCount(_ directory: FilePath) -> Int? { nil }
 
     package func removeGradually(_ path: FilePath) throws(FileError) { try remove(path) }
 }

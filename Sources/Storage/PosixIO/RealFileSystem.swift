@@ -79,6 +79,11 @@ package final class RealFileSystem: FileSystem {
     package func freeByteCount(_ directory: FilePath) throws(FileError) -> UInt64 {
         UInt64(unsafe try directory.perform(.freeByteCount, aviary_free_byte_count))
     }
+
+    package func volumeByteCount(_ directory: FilePath) -> Int? {
+        let byteCount = unsafe (try? directory.perform(.byteCount, aviary_volume_byte_count)) ?? 0
+        return byteCount > 0 ? Int(byteCount) : nil
+    }
 }
 
 extension RealFileSystem {

@@ -2,7 +2,7 @@ package import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// A replica's snapshot directory. Names snapshots by slot, lists and verifies them, and keeps the newest few.
+/// A replica's snapshot directory. Names snapshots by slot, and lists, verifies and removes them.
 ///
 /// A name is `snapshot-` plus the slot in 20 decimal digits, so names sort by slot. Other files are ignored. Used by
 /// one thread.
@@ -41,20 +41,14 @@ package struct SnapshotDirectory: Sendable {
         try reader.verify(afterBlock: afterBlock)
     }
 
-    /// Removes all but the newest `count` snapshots, and keeps at least one. The caller must have verified the newest.
-    ///
-    /// - Parameter newest: later snapshots are neither counted nor removed.
-    /// - Returns: the slots whose files were removed.
-    @discardableResult
-    package func keepNewest(_ count: Int, through newest: Slot = Slot(rawValue: .max)) throws(SnapshotError) -> [Slot] {
-        let removed = Array(try slots().filter { $0 <= newest }.dropFirst(max(count, 1)))
+    /// Removes those of these snapshots that exist, in order. Durable on return.
+    package func remove(_ slots: [Slot]) throws(SnapshotError) {
         do throws(FileError) {
-            for slot in removed { try fileSystem.removeGradually(path(of: slot)) }
-            if !removed.isEmpty { try fileSystem.syncDirectory(path) }
+            for file in slots.map(path(of:)) where try fileSystem.exists(file) { try fileSystem.removeGradually(file) }
+            if !slots.isEmpty { try fileSystem.syncDirectory(path) }
         } catch {
             throw SnapshotError(error)
         }
-        return removed
     }
 
     /// Removes the temporary files that an earlier process left. No snapshot may be in progress.

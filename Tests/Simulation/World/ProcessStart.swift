@@ -153,6 +153,8 @@ final class ProcessStart {
         options.scrub = nil
         // Without the reserve, writes continue until the log is full, as they do under a quota.
         options.reservesDiskSpace = world.options.seed % 4 < 2
+        // Most runs keep little or no history, so that they recycle segments.
+        options.recoveryWindowByteCount = [0, 0, 0, 4 * plan.segmentByteCount, nil][Int(world.options.seed % 5)]
         options.journal = world.feed?.journalOptions
         // The first replica keeps whole slots, so that the others are compared with it.
         if world.options.hasSmallSteps, replica.place > 0 || world.replicas.count == 1 {

@@ -33,6 +33,7 @@ final class SnapshotReceiver {
     private var need = (slot: Slot.none, count: 0)
     /// The pieces that the transfer thread has not finished, including those of abandoned transfers.
     private var unwrittenPieceCount = 0
+    private var lackingByteCount: Int?
 
     /// Limits the memory of received pieces. It is enough for the transfer to continue while the new store commits.
     private static let unwrittenPieceCountMax = 16
@@ -233,8 +234,13 @@ final class SnapshotReceiver {
         unwrittenPieceCount -= 1
         guard let installation else { return }
         if wasWriting, !isWriting, installation.phase == .receiving { request(installation) }
-        if let failure { fail(installation, failure.message) }
+        guard let failure else { return }
+        if failure.isOutOfSpace { lackingByteCount = 2 * Int(min(max(installation.name.byteCount, 1), 1 << 50)) }
+        fail(installation, failure.message)
     }
+
+    /// The space for the snapshot and its store, if an attempt has run out of space since the last call.
+    func takeLackingByteCount() -> Int? { lackingByteCount.take() }
 
     private func fail(_ installation: Installation, _ reason: String) {
         diagnostics.counters.failedInstallations += 1
@@ -257,8 +263,10 @@ final class SnapshotReceiver {
         // If later pieces are queued, this store is from an abandoned transfer, and they will replace it.
         guard let installation, installation.phase == .preparing, unwrittenPieceCount == 0 else { return }
         guard prepared.slot > lastUselessSlot(installation) else { return end() }
+        let last = shared.withLock { HistoryPoint(slot: $0.appliedSlot, zxid: $0.lastZxid, time: $0.lastTime) }
         do throws(LogRefusal) {
-            let sequence = try log.append(base: LogBase(slot: prepared.slot, description: []))
+            let sequence = try log.append(
+                base: HistoryGaps(log.extent.base).base(installing: prepared.slot, after: last))
             log.submit()
             installation.phase = .recording(prepared, sequence)
         } catch {

@@ -1,13 +1,10 @@
 internal import CoreTypes
 internal import DurableLog
-internal import PosixIO
 internal import Synchronization
-internal import SystemPackage
 internal import ZnodeTree
 
 /// Feeds the `MaintenanceScheduler` with measurements, and starts the jobs that it calls for.
 final class BackgroundJobs {
-    private let options: EngineOptions
     private let time: DriverClock
     private let diagnostics: Diagnostics
     private let faults: Faults
@@ -23,13 +20,11 @@ final class BackgroundJobs {
     private let scrubber: Scrubber
     let maintainer: StoreMaintainer
     let snapshotter: Snapshotter
+    let history: HistoryKeeper
+    let disk: DiskWatcher
 
     /// The total number of bytes written to the transaction log, as of the last tick.
     private var logByteCount: UInt64 = 0
-    /// When the disk is next measured, and the totals of log and of applied proposals at the last measurement.
-    private var measured = (
-        next: Tick(rawValue: 0), logByteCount: UInt64(0), appliedByteCount: 0
-    )
     /// Whether a job other than a checkpoint may have become due.
     @safe @exclusivity(unchecked) private var needsReview = true
 
@@ -43,9 +38,13 @@ final class BackgroundJobs {
         self.scheduler = scheduler
         self.scrubber = scrubber
         (self.receiver, self.snapshotSender, self.deferred) = (receiver, snapshotSender, deferred)
-        (options, directory, log, store) = (parts.options, parts.directory, parts.log, parts.store)
+        directory = parts.directory
+        log = parts.log
+        store = parts.store
         maintainer = StoreMaintainer(time, diagnostics, faults, slots, scheduler, parts: parts)
         snapshotter = Snapshotter(time, diagnostics, faults, cluster, scheduler, parts: parts)
+        history = HistoryKeeper(time, diagnostics, slots, scheduler, scrubber, parts: parts)
+        disk = DiskWatcher(time, slots, records, scheduler, receiver, history, parts: parts)
         scheduler.reset(
             store.shape, checkpointSlot: parts.replay.storeSlot, snapshotSlot: parts.snapshotSlot, now: time.now)
         // Restarts must not postpone the next snapshot.
@@ -57,16 +56,10 @@ final class BackgroundJobs {
         scheduler.load.activeReplayNanoseconds = isCut ? 0 : parts.replay.replayNanoseconds
     }
 
-    /// Whether no maintenance thread uses the store.
+    /// Whether no maintenance thread uses the store or the snapshots.
     var isIdle: Bool {
-        !maintainer.isStepping && ![.checkpoint, .snapshot, .scrub].contains { scheduler[$0].isRunning }
-    }
-
-    /// The total size of the applied proposals that `MaintenanceScheduler.space` includes.
-    var measuredByteCount: Int { measured.appliedByteCount }
-
-    var fullerDirectory: FilePath {
-        scheduler.space.headroom < scheduler.space.dataHeadroom ? directory.logPath : directory.path
+        !maintainer.isStepping && !history.isRemoving
+            && ![.checkpoint, .snapshot, .scrub].contains { scheduler[$0].isRunning }
     }
 
     // MARK: Requests
@@ -166,7 +159,7 @@ final class BackgroundJobs {
         case .compaction: total = done + shape.backlog.byteCount
         case .snapshot: break
         case .scrub:
-            total = snapshotter.files.reduce(
+            total = history.snapshots.reduce(
                 shape.usedByteCount + shape.packedByteCount + Int(log.status.segmentByteCount)
             ) {
                 $0 + $1.byteCount
@@ -186,9 +179,7 @@ final class BackgroundJobs {
         if let finding = store.tick(now: time.now) { faults.corruptionFound(finding) }
         maintainer.noteProgress()
         scheduler.note(commandCount: diagnostics.counters.commands, now: time.now)
-        if time.now >= measured.next || written - measured.logByteCount > scheduler.space.segmentByteCount / 32 {
-            measureDisk()
-        }
+        if disk.isDue(logByteCount: written) { measureDisk() }
         review()
         guard !snapshotter.waiters.isEmpty || !maintainer.waiters.isEmpty else { return }
         if !records.isAppliedDurable, !records.hasRoomForValues, let shortage = records.shortage {
@@ -209,7 +200,9 @@ final class BackgroundJobs {
             maintainer.writeFrozen(mayHold: false)
             maintainer.windDown()
             // An installation can wait forever, for example on a removed server. Callers must not wait with it.
-            return failRequests("the store is being replaced with a peer's snapshot; try again when it is installed")
+            let cause = receiver.repairReason.map { " (\($0.prefix { $0 != ";" }))" } ?? ""
+            return failRequests(
+                "the store is being replaced with a peer's snapshot\(cause); try again when it is installed")
         }
         if needsReview { noteProgress() }
         if scheduler.isCheckpointDue(now: time.now), records.isAppliedRecorded { maintainer.freeze() }
@@ -219,7 +212,7 @@ final class BackgroundJobs {
         maintainer.startStep()
         let isSending = snapshotSender.status(now: time.now).step != .none
         if scheduler.isDue(.snapshot, now: time.now, isSendingSnapshot: isSending) {
-            snapshotter.start(replacing: scrubber.corruptSnapshots.map(\.slot))
+            snapshotter.start(cleanUp: history.makeCleanUp())
         }
         if scheduler.isDue(.scrub, now: time.now) { scrubber.start() }
     }
@@ -238,28 +231,9 @@ final class BackgroundJobs {
     }
 
     private func measureDisk() {
-        measured = (time.now.adding(milliseconds: 250), logByteCount, slots.pending.appliedByteCount)
-        guard options.reservesDiskSpace, faults.stopReason == nil else { return }
-        func freeByteCount(_ path: FilePath) -> Int {
-            min(Int(clamping: (try? directory.fileSystem.freeByteCount(path)) ?? .max), DiskSpace.unlimited)
-        }
-        let (shape, free) = (scheduler.shape, freeByteCount(directory.path))
-        var space = DiskSpace(
-            freeByteCount: free + (scheduler.isStorePinned ? 0 : shape.retiredByteCount),
-            segmentByteCount: log.segmentByteCount, copyByteCount: shape.copyByteCountMax,
-            deltaByteCount: scheduler.load.deltaByteCount,
-            releasableByteCount: log.byteCount(releasedBy: slots.applied, after: scheduler.snapshotSlot),
-            snapshotByteCounts: snapshotter.files.map(\.byteCount))
-        if scheduler[.snapshot].isRunning {
-            space.freeByteCount += snapshotter.current.control.fileByteCount.load(ordering: .relaxed)
-        }
-        if options.logDirectory != nil {
-            // Volumes with about the same free space may be one, or share a pool.
-            let logFree = freeByteCount(directory.logPath)
-            if abs(logFree - free) > space.segmentByteCount * 3 / 2 { space.logFreeByteCount = logFree }
-        }
-        scheduler.note(space, applied: slots.applied, now: time.now)
-        if log.limit(to: space.logBudget(isCopying: scheduler.isCopying)), !receiver.isInstalling { releaseLog() }
+        guard faults.stopReason == nil else { return }
+        let control = scheduler[.snapshot].isRunning ? snapshotter.current.control : nil
+        disk.update(temporaryByteCount: control?.fileByteCount.load(ordering: .relaxed) ?? 0)
     }
 
     // MARK: Finished work
@@ -276,20 +250,20 @@ final class BackgroundJobs {
         maintainer.stepEnded(step, result)
     }
 
-    func snapshotEnded(_ result: Result<SnapshotReport, MaintenanceFailure>, files: [StoredSnapshot]) {
-        (needsReview, measured.next) = (true, time.now)
+    func snapshotEnded(_ result: Result<SnapshotReport, MaintenanceFailure>, files: [StoredSnapshot]?) {
+        needsReview = true
+        history.note(files: files, verified: try? result.get().slot)
         if case .success(let report) = result {
-            scrubber.snapshotWritten(report.slot, files: files)
             records.release(checkpoint: scheduler.checkpointSlot, snapshot: max(report.slot, scheduler.snapshotSlot))
         }
-        snapshotter.ended(result, files: files)
+        snapshotter.ended(result)
+        measureDisk()
     }
 
     /// Called after a peer's snapshot has replaced the store. That snapshot is now the directory's newest.
     func installed(slot: Slot) {
         scheduler.reset(store.shape, checkpointSlot: slot, snapshotSlot: slot, now: time.now)
-        snapshotter.listFiles()
-        scrubber.snapshotWritten(slot, files: snapshotter.files)
+        history.note(files: StoredSnapshot.all(in: directory.snapshots), verified: slot)
         failRequests("the store was replaced by a peer's snapshot, and is compact")
     }
 

@@ -6,43 +6,78 @@ struct DiskSpace {
     var freeByteCount = DiskSpace.unlimited
     /// Nil if the log is on the same volume.
     var logFreeByteCount: Int?
+    var volumeByteCount = 0
+    /// The history on the data directory's volume, and that on a separate one. It yields its space to writes.
+    var historyByteCount = 0
+    var logHistoryByteCount = 0
     var segmentByteCount = 1
     /// See `StoreShape.copyByteCountMax`.
     var copyByteCount = 0
     var deltaByteCount = 0
     /// The log that a snapshot would release.
     var releasableByteCount = 0
-    /// The sizes of the snapshots, newest first.
-    var snapshotByteCounts: [Int] = []
+    /// Nil if there is no snapshot.
+    var newestSnapshotByteCount: Int?
 
     static let unlimited = 1 << 60
 
     /// The space that deletes, and the jobs that return their space, may need. The deltas will enlarge both the store and its
-    /// copy.
-    var reserveByteCount: Int { copyByteCount + 2 * deltaByteCount + 2 * segmentByteCount }
+    /// copy. Small segments alone would leave no room for a merge step.
+    var reserveByteCount: Int {
+        copyByteCount + 2 * deltaByteCount + max(2 * segmentByteCount, min(copyByteCount, 16 * 1_048_576))
+    }
 
-    /// The free space beyond the reserve, on the data directory's volume.
-    var dataHeadroom: Int { freeByteCount - reserveByteCount }
-    var logHeadroom: Int { logFreeByteCount.map { $0 - 2 * segmentByteCount } ?? dataHeadroom }
+    /// By how much the free space is below the reserve, on the data directory's volume and on the log's.
+    var dataDeficit: Int { reserveByteCount - freeByteCount }
+    var logDeficit: Int { logFreeByteCount.map { 2 * segmentByteCount - $0 } ?? dataDeficit }
+
+    /// The free space and the history beyond the reserve.
+    var dataHeadroom: Int { historyByteCount - dataDeficit }
+    var logHeadroom: Int { logFreeByteCount == nil ? dataHeadroom : logHistoryByteCount - logDeficit }
     var headroom: Int { min(dataHeadroom, logHeadroom) }
 
     var isLow: Bool { headroom < 0 }
 
-    /// Whether the next snapshot must replace all older ones, because it would otherwise use up the reserve.
-    var dropsOldSnapshots: Bool {
-        snapshotByteCounts.reduce(0, +) >= segmentByteCount && dataHeadroom < snapshotByteCounts.first ?? 0
+    /// Whether the headroom will end once the tree has grown by about a third, or other programs have taken a little more.
+    var isFilling: Bool {
+        let releasable = logFreeByteCount == nil ? releasableByteCount : 0
+        return dataHeadroom + releasable < max(copyByteCount, min(volumeByteCount / 10, 1 << 30))
+            || logHeadroom + releasableByteCount < 2 * segmentByteCount
     }
 
-    /// Whether a snapshot would free more than the headroom, in the log or by replacing larger snapshots.
+    /// A snapshot exceeds the previous one by about the log between them.
+    private var nextSnapshotByteCount: Int {
+        min(copyByteCount, newestSnapshotByteCount.map { $0 + 2 * (releasableByteCount + segmentByteCount) } ?? .max)
+    }
+
+    /// The space for writes of a class; negative if there is none.
+    func room(for writeClass: WriteClass) -> Int {
+        let available = freeByteCount + historyByteCount - 2 * deltaByteCount
+        let logAvailable = logFreeByteCount.map { $0 + logHistoryByteCount } ?? Self.unlimited
+        return switch writeClass {
+        case .growth: isLow ? -1 : headroom + segmentByteCount / 2
+        case .overwrite: min(available - nextSnapshotByteCount, logAvailable) - segmentByteCount / 2
+        case .small:
+            min(available - min(nextSnapshotByteCount, max(2 * segmentByteCount, copyByteCount / 4)), logAvailable)
+        }
+    }
+
+    /// Whether a snapshot would free more than the headroom, in the log or by replacing a larger snapshot.
     var needsSnapshot: Bool {
         releasableByteCount > max(logHeadroom, 0)
-            || dataHeadroom < 0 && snapshotByteCounts.reduce(0, +) - copyByteCount >= segmentByteCount
+            || dataHeadroom < 0 && (newestSnapshotByteCount ?? 0) - copyByteCount >= segmentByteCount
     }
 
-    /// - Parameter isCopying: whether a snapshot or a compaction is running. The log must leave it its space.
+    /// The free space that another segment needs, so that it leaves a running snapshot or compaction its space.
+    func byteCountForSegment(isCopying: Bool) -> Int {
+        segmentByteCount + (isCopying && logFreeByteCount == nil ? nextSnapshotByteCount : 0)
+    }
+
+    /// - Parameter isCopying: whether a snapshot or a compaction is running.
     func logBudget(isCopying: Bool) -> LogBudget {
         LogBudget(
-            optionalSegmentCount: min(max(logHeadroom, 0) / segmentByteCount, LogBudget.unlimited.optionalSegmentCount),
-            mayGrow: !isCopying || logFreeByteCount != nil || freeByteCount - copyByteCount >= segmentByteCount)
+            optionalSegmentCount: min(max(-logDeficit, 0) / segmentByteCount, LogBudget.unlimited.optionalSegmentCount),
+            mayGrow: !isCopying || logFreeByteCount != nil || freeByteCount >= byteCountForSegment(isCopying: true),
+            keepsUnarchived: logHeadroom >= segmentByteCount)
     }
 }

@@ -40,6 +40,9 @@ final class MaintenanceScheduler {
     private(set) var snapshotSlot = Slot.none
     /// The size of the store when the last snapshot began, or at startup.
     private var formerStoreByteCount = 0
+    @safe @exclusivity(unchecked) private var historyStepByteCount = Int.max
+    /// How often jobs have failed for lack of space.
+    private(set) var spaceFailureCount = 0
 
     @safe @exclusivity(unchecked) private var checkpoint = JobState()
     private var others = (merge: JobState(), compaction: JobState(), snapshot: JobState(), scrub: JobState())
@@ -129,6 +132,7 @@ final class MaintenanceScheduler {
         let wasFailing = self[job].lastFailure?.isUnexplained == true
         (self[job].isRunning, self[job].lastFailure) = (false, failure)
         guard let failure else { return }
+        if failure.isOutOfSpace { spaceFailureCount += 1 }
         // A disk that fails writes may have lost data too.
         if job == .checkpoint || job == .merge, failure.isUnexplained, !wasFailing, scrubTick != nil { scrubTick = now }
         // A compaction keeps its finished steps, and frees space.
@@ -251,7 +255,7 @@ final class MaintenanceScheduler {
             || load.commandsSinceCheckpoint >= options.commandsPerCheckpointMax
             || load.activeReplayNanoseconds >= staggered(options.replayMillisecondsCheckpoint * 1_000_000)
             // A snapshot makes the log obsolete only up to the last checkpoint.
-            || load.written.sinceCheckpoint >= staggered(options.writtenByteCountPerSnapshotMin / 2)
+            || load.written.sinceCheckpoint >= staggered(writtenByteCountPerSnapshotMin / 2)
             || 2 * load.deltaByteCount >= max(headroom, options.deltaByteCountCheckpoint / 4)
             || now
                 >= checkpoint.beganAt.adding(
@@ -283,7 +287,7 @@ final class MaintenanceScheduler {
     /// Whether another copy of the tree fits only once the temporary files of other jobs are gone.
     private var awaitsTemporaryFiles: Bool {
         let taken = shape.retiredByteCount + (isCopying ? space.copyByteCount : 0)
-        return (isCopying || taken > 0) && space.dataHeadroom < taken
+        return (isCopying || taken > 0) && -space.dataDeficit < taken
     }
 
     func isReleasing(now: Tick) -> Bool { shape.retiredByteCount > 0 && now >= releaseTick }
@@ -300,24 +304,34 @@ final class MaintenanceScheduler {
     /// The merge keeps the runs within their limit, which a tight disk cannot afford.
     private var isCompactionDue: Bool {
         let gain = shape.usedByteCount - shape.packedByteCount
-        return !isCompact && gain > max(space.dataHeadroom, shape.packedByteCount / 8, space.segmentByteCount / 4)
+        return !isCompact && gain > max(-space.dataDeficit, shape.packedByteCount / 8, space.segmentByteCount / 4)
     }
 
     private func isSnapshotDue(now: Tick, logDivisor: Int) -> Bool {
         guard checkpointSlot > snapshotSlot else { return false }
         let padded =
-            load.written.sinceSnapshot >= options.writtenByteCountPerSnapshotMin ? load.written.sinceSnapshot : 0
+            load.written.sinceSnapshot >= writtenByteCountPerSnapshotMin ? load.written.sinceSnapshot : 0
         // A snapshot of a large store costs more than the log it frees, so wait until the log is about as large.
         // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
         let limit = max(
-            options.logByteCountPerSnapshot, min(shape.usedByteCount, formerStoreByteCount) * periodPercent / 100)
+            min(options.logByteCountPerSnapshot, historyStepByteCount),
+            min(shape.usedByteCount, formerStoreByteCount) * periodPercent / 100)
         return max(load.logByteCountSinceSnapshot, padded) / logDivisor >= limit
             || now >= others.snapshot.beganAt.adding(milliseconds: staggered(options.snapshotIntervalMilliseconds))
     }
 
-    /// Takes a measurement of the disk, and requests a snapshot if that frees more than the headroom.
-    func note(_ space: DiskSpace, applied: Slot, now: Tick) {
-        self.space = space
+    /// The window advances from snapshot to snapshot, so the log between two must fit in its budget.
+    func fitSnapshots(to policy: RetentionPolicy, segmentByteCount: Int) {
+        let isUsable = policy.windowMilliseconds > 0 && policy.byteCountMax >= 2 * segmentByteCount
+        historyStepByteCount = isUsable ? policy.byteCountMax / 2 : .max
+    }
+
+    private var writtenByteCountPerSnapshotMin: Int {
+        min(options.writtenByteCountPerSnapshotMin, historyStepByteCount)
+    }
+
+    /// Requests a snapshot if that frees more than the headroom.
+    func requestSnapshotForSpace(applied: Slot, now: Tick) {
         guard space.needsSnapshot, applied > snapshotSlot,
             !others.snapshot.isRunning, others.snapshot.requests.isEmpty, mayTakeSnapshot(now: now)
         else { return }

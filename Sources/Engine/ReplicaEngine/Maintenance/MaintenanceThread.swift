@@ -156,7 +156,9 @@ enum MaintenanceOutcome: Sendable {
     case checkpoint(Slot, Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64)
     case step(StoreStep, Result<StoreWork, MaintenanceFailure>)
     /// The list has the snapshots that remain.
-    case snapshot(Result<SnapshotReport, MaintenanceFailure>, [StoredSnapshot])
+    case snapshot(Result<SnapshotReport, MaintenanceFailure>, [StoredSnapshot]?)
+    /// The list has the snapshots that remain.
+    case snapshotsRemoved([StoredSnapshot]?)
     /// The corruption found by a scrub; nil if it was cancelled.
     case scrub(ScrubFindings?)
     /// A piece of a peer's snapshot was written, or the write failed.

@@ -25,7 +25,7 @@ struct Scrub: Sendable {
             findings.obstacle = error.message
         }
         control.pinsStore.store(false, ordering: .relaxed)
-        findings.ofLog = scrub(log)
+        scrub(log, &findings)
         do throws(SnapshotError) {
             for slot in try snapshots.slots() where !control.isCancelled {
                 try scrub(snapshots, slot, &findings)
@@ -36,18 +36,18 @@ struct Scrub: Sendable {
         return control.isCancelled ? nil : findings
     }
 
-    private func scrub(_ log: DurableLog) -> [String] {
+    private func scrub(_ log: DurableLog, _ findings: inout ScrubFindings) {
         let scrub = log.makeScrub()
-        var findings: [String] = []
         do throws(LogError) {
             while let segment = try scrub.step() {
-                for damage in segment.damages { findings.append(LogError.damaged(damage).description) }
+                for damage in segment.damages { findings.ofLog.append(LogError.damaged(damage).description) }
+                if !segment.damages.isEmpty { findings.lastCorruptSlot = segment.lastSlot }
                 if !rest(afterByteCount: Int(segment.byteCount)) { break }
             }
         } catch {
-            findings.append(error.description)
+            findings.ofLog.append(error.description)
+            findings.lastCorruptSlot = nil
         }
-        return findings
     }
 
     private func scrub(
@@ -83,6 +83,8 @@ struct ScrubFindings: Sendable {
 
     var ofStore: [String] = []
     var ofLog: [String] = []
+    /// An upper bound on the slots that `ofLog` affects, if there is one.
+    var lastCorruptSlot: Slot?
     var ofSnapshots: [OfSnapshot] = []
     /// The reason why a file could not be checked; nil if all were checked.
     var obstacle: String?

@@ -15,7 +15,7 @@ final class Scrubber {
     private let slots: Slots
     private let scheduler: MaintenanceScheduler
     private let options: ScrubOptions?
-    private let record: ScrubRecord
+    private let record: DeadlineRecord
     private let wallClock: @Sendable () -> WallClockTime
 
     /// The control of the last scrub that was begun.
@@ -25,7 +25,7 @@ final class Scrubber {
         [], []
     )
     private(set) var corruptSnapshots: [ScrubFindings.OfSnapshot] = []
-    /// The first finding in the log, and the log's last slot at that time.
+    /// The first finding in the log, and the last slot that any finding can affect.
     private var corruptLog: (text: String, slot: Slot)?
 
     init(
@@ -35,7 +35,7 @@ final class Scrubber {
         (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
         (self.scheduler, log, store, thread) = (scheduler, parts.log, parts.store, parts.maintenance.scrubs)
         (snapshots, options, wallClock) = (parts.directory.snapshots, parts.options.scrub, parts.wallClock)
-        record = ScrubRecord(in: parts.directory.storePath, parts.directory.fileSystem)
+        record = DeadlineRecord("next-scrub", in: parts.directory.storePath, parts.directory.fileSystem)
         guard let options else { return }
         let members = parts.consensus.memberships.last?.membership
         let firstDelay = { (wasClean: Bool) in
@@ -54,12 +54,17 @@ final class Scrubber {
 
     /// A finding in a snapshot or a segment that is still in use.
     var corruptFile: String? {
-        corruptSnapshots.first?.text ?? corruptLog.flatMap { log.firstRetainedSlot > $0.slot ? nil : $0.text }
+        corruptSnapshots.first?.text ?? corruptLog.flatMap { log.extent.start >= $0.slot ? nil : $0.text }
     }
 
+    /// The log after this slot has no known corruption.
+    var corruptLogSlot: Slot { corruptLog?.slot ?? .none }
+
     /// Forgets the findings in snapshots that were removed or overwritten.
-    func snapshotWritten(_ slot: Slot, files: [StoredSnapshot]) {
-        corruptSnapshots.removeAll { finding in finding.slot == slot || !files.contains { $0.slot == finding.slot } }
+    func snapshotWritten(_ slot: Slot, files: [StoredSnapshot]?) {
+        corruptSnapshots.removeAll { finding in
+            finding.slot == slot || files?.contains { $0.slot == finding.slot } == false
+        }
     }
 
     func request(done: @escaping JobWaiters<[String]>.Completion) {
@@ -102,7 +107,7 @@ final class Scrubber {
         diagnostics.counters.scrubFindings = all
         for finding in all.prefix(8) { diagnostics.log("scrub found corruption", ["finding": finding]) }
         corruptSnapshots = findings.ofSnapshots
-        corruptLog = findings.ofLog.first.map { ($0, slots.pending.lastSlot) }
+        corruptLog = findings.ofLog.first.map { ($0, findings.lastCorruptSlot ?? slots.pending.lastSlot) }
         if let finding = findings.ofStore.first { return faults.corruptionFound(finding) }
         // The store may now be the only intact copy of the tree.
         if !all.isEmpty { scheduler.request(.snapshot, after: slots.applied) }

@@ -228,7 +228,7 @@ final class LeaderPolicy {
         if consensus.state.isDamaged(slots.applied.next) { return .corruptValue }
         if admission.needsSuccessor { return .losesVote }
         if !consensus.state.mayVote { return .hasNoVote }
-        if capacity.isSidelined, let successor = capacity.peers.ableVoters.first(where: isFitToLead) {
+        if capacity.isSidelined, let successor = capacity.peers.ableVoters(for: .growth).first(where: isFitToLead) {
             return .diskFull(successor)
         }
         if let successor = comparison.successor { return .slowLinks(successor) }

@@ -12,7 +12,6 @@ final class RecordLog {
     private let options: EngineOptions
     private let faults: Faults
     private let log: DurableLog
-    private let journal: Journal?
     private let consensus: ConsensusDriver
     private let slots: Slots
     private let cluster: ClusterView
@@ -31,10 +30,13 @@ final class RecordLog {
     private let noBytes = ByteBuilder()
 
     init(
-        _ options: EngineOptions, _ faults: Faults, _ log: DurableLog, _ journal: Journal?,
+        _ options: EngineOptions, _ faults: Faults, _ log: DurableLog,
         _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, _ versions: CommandVersions
     ) {
-        (self.options, self.faults, self.log, self.journal, self.consensus) = (options, faults, log, journal, consensus)
+        self.options = options
+        self.faults = faults
+        self.log = log
+        self.consensus = consensus
         (self.slots, self.cluster, self.versions) = (slots, cluster, versions)
         recordedChosenSlot = slots.chosen
     }
@@ -100,7 +102,6 @@ final class RecordLog {
     /// Releases obsolete segments, and tells consensus the first slot that peers can still fetch.
     func release(checkpoint: Slot, snapshot: Slot) {
         log.retain(checkpoint: checkpoint, snapshot: snapshot)
-        journal?.logBegins(at: log.firstRetainedSlot)
         consensus.state.retained(from: log.firstRetainedSlot)
     }
 

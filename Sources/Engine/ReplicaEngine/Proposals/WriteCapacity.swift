@@ -1,5 +1,7 @@
 internal import CoreTypes
 internal import DurableLog
+internal import ZnodeTree
+internal import ZooKeeperWire
 
 /// Decides whether the log and the deltas have room for a command or a batch.
 final class WriteCapacity {
@@ -17,6 +19,7 @@ final class WriteCapacity {
     @safe @exclusivity(unchecked) private var growthLimit = Int.max
     /// See `PeerSpace.needsShortPeer`; as of the last tick.
     @safe @exclusivity(unchecked) private(set) var needsShortPeer = false
+    private var allowance = GrowthAllowance()
     /// Since when this replica has had no room for a large write.
     private var fullSince: Tick?
     /// Whether this replica leaves its clients and the leadership to the others, because only they can write.
@@ -33,34 +36,55 @@ final class WriteCapacity {
     }
 
     func tick(now: Tick) {
-        // The log, the store and its copy must each hold a write.
         let space = scheduler.space
-        growthLimit = space.isLow ? -1 : jobs.measuredByteCount + (space.headroom + space.segmentByteCount / 2) / 3
+        growthLimit = limit(for: .growth)
+        if space.isLow ? peers.othersSuffice(for: .growth) : !needsShortPeer { allowance.renew() }
         guard cluster.isClustered else { return }
         let isFull = refusesWrites(behind: log.sessionsRoomByteCount / 4)
         fullSince = isFull ? fullSince ?? now : nil
-        peers.tick(isShort: isFull || scheduler.space.isLow)
-        needsShortPeer = peers.needsShortPeer
+        peers.tick(room: isFull ? nil : WriteClass.allCases.last { space.room(for: $0) >= 0 })
+        needsShortPeer = peers.needsShortPeer(for: .growth)
         isSidelined =
-            fullSince.map { now >= $0.adding(milliseconds: Self.sidelineMilliseconds) && peers.othersSuffice } ?? false
+            fullSince.map {
+                now >= $0.adding(milliseconds: Self.sidelineMilliseconds) && peers.othersSuffice(for: .growth)
+            } ?? false
     }
 
-    /// Whether the tree may grow by `byteCount` bytes that have no slot yet.
+    /// The total size of the proposals up to which this disk has room. The log, the store and its copy must each hold a write.
+    private func limit(for writeClass: WriteClass) -> Int {
+        let room = scheduler.space.room(for: writeClass)
+        return room < 0 ? -1 : jobs.disk.appliedByteCount + room / 3
+    }
+
+    /// Whether the disk reserve admits a write, after `queuedByteCount` bytes that have no slot yet.
     @inline(__always)
-    func admitsGrowth(byteCount: Int) -> Bool {
-        let fits = slots.pending.appliedByteCount + slots.pending.byteCount + byteCount <= growthLimit
-        return fits ? !needsShortPeer : peers.othersSuffice
+    func admits(_ operation: OpCode, _ body: RawSpan, behind queuedByteCount: Int, tree: SharedTree) -> Bool {
+        let total = slots.pending.appliedByteCount + slots.pending.byteCount + queuedByteCount + body.byteCount
+        return total <= growthLimit && !needsShortPeer
+            || admitsDuringShortage(operation, body, total: total, tree: tree)
+    }
+
+    private func admitsDuringShortage(_ operation: OpCode, _ body: RawSpan, total: Int, tree: SharedTree) -> Bool {
+        guard !peers.othersSuffice(for: .growth),
+            let writeClass = tree.withLock({ allowance.classify(operation, body, in: &$0) })
+        else { return true }
+        return total <= limit(for: writeClass)
+            ? !peers.needsShortPeer(for: writeClass) : peers.othersSuffice(for: writeClass)
     }
 
     /// Why growth is refused, and the remedy.
     var lowSpaceText: String {
         let remedy = "delete znodes, which still works, or free space on the volume"
-        if needsShortPeer, !scheduler.space.isLow {
-            return "the disks of too many voters are nearly full, so creates and sets are refused; \(remedy)"
+        let space = scheduler.space
+        let isExhausted = space.room(for: .small) < 0 || peers.needsShortPeer(for: .small)
+        let refused =
+            isExhausted ? "creates and sets are refused" : "creates and sets are refused beyond a small allowance"
+        if needsShortPeer, !space.isLow {
+            return "the disks of too many voters are nearly full, so \(refused); \(remedy)"
         }
-        let effect = peers.othersSuffice ? "this server may soon fall behind" : "creates and sets are refused"
+        let effect = peers.othersSuffice(for: .growth) ? "this server may soon fall behind" : refused
         return
-            "the disk of \(jobs.fullerDirectory) is full except for a reserve of up to \(scheduler.space.reserveByteCount >> 20) MiB, so \(effect); \(remedy)"
+            "the disk of \(jobs.disk.fullerDirectory) has less free space than its reserve (disk_reserve_bytes), so \(effect); \(remedy)"
     }
 
     /// Whether the deltas are at their limit, and wait for the running checkpoint.

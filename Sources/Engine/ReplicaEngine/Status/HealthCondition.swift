@@ -19,6 +19,8 @@ package struct HealthCondition: Equatable, Sendable, CustomStringConvertible {
         case fileCorrupt = "file_corrupt"
         case diskFull = "disk_full"
         case lowDiskSpace = "low_disk_space"
+        case diskFilling = "disk_filling"
+        case historyShortened = "history_shortened"
         case writesRefused = "writes_refused"
         case checkpointFailing = "checkpoint_failing"
         case mergeFailing = "merge_failing"
@@ -90,7 +92,7 @@ extension HealthCondition.Kind {
             .critical
         case .notMember, .installingSnapshot, .lagging, .awaitingVote, .compactionFailing, .snapshotFailing,
             .scrubFailing, .archiveFailing, .installationFailing, .aclsSkipped, .aclMismatch, .cacheProbeFailing,
-            .upgradeHeld, .draining:
+            .upgradeHeld, .draining, .diskFilling, .historyShortened:
             .warning
         }
     }

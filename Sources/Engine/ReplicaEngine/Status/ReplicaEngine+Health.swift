@@ -43,7 +43,7 @@ extension ReplicaEngine {
             condition.blocksReadiness = isSidelined
             add(condition)
         }
-        if scheduler.space.isLow || capacity.needsShortPeer { add(.lowDiskSpace, capacity.lowSpaceText) }
+        add(spaceCondition)
         func error(of job: Job) -> String? {
             scheduler[job].lastFailure.flatMap { $0.isCancellation ? nil : $0.message }
         }
@@ -54,6 +54,12 @@ extension ReplicaEngine {
         add(.scrubFailing, error(of: .scrub))
         add(.archiveFailing, log.status.archiveFailure.map { "cannot archive the transaction log: \($0)" })
         add(.installationFailing, receiver.lastFailure)
+        if jobs.history.isShortened {
+            add(
+                .historyShortened,
+                "old snapshots or log segments were removed early, because writes needed their space",
+                remedy: "check recovery_window_start, and free space on the volume or enlarge it")
+        }
         // During an outage, this replica may not have applied the leader's setting yet.
         if outage == nil || skipsACLs { add(aclStatus.condition) }
         add(.cacheProbeFailing, replay.storeWarning)
@@ -74,12 +80,24 @@ extension ReplicaEngine {
         return healthMonitor.update(found)
     }
 
+    private var spaceCondition: HealthCondition? {
+        let space = scheduler.space
+        if space.isLow || capacity.needsShortPeer {
+            return HealthCondition(.lowDiskSpace, error: capacity.lowSpaceText)
+        }
+        guard space.isFilling else { return nil }
+        return HealthCondition(
+            .diskFilling,
+            cause: "the disk of \(jobs.disk.fullerDirectory) has little space left for the tree to grow",
+            remedy: "delete znodes, or free space on the volume or enlarge it")
+    }
+
     private var currentOutage: HealthCondition? {
         if let hostOutage = healthMonitor.hostOutage { return hostOutage() }
         return outage(ageMax: Self.embeddedAgeMillisecondsMax)
     }
 
-    /// Free space, and the age of the newest snapshot. The archive is not measured, because its share may hang.
+    /// Free space, the age of the newest snapshot, and the recovery window. The archive is not measured, because its share may hang.
     package func diskMetrics() -> [Metric] {
         func freeByteCount(_ path: FilePath) -> Int64 {
             (try? directory.fileSystem.freeByteCount(path)).map { Int64(clamping: $0) } ?? -1
@@ -93,10 +111,13 @@ extension ReplicaEngine {
                 "Free bytes on the file system of the transaction log; -1 if unknown."),
             .gauge(
                 "disk_reserve_bytes", options.reservesDiskSpace ? scheduler.space.reserveByteCount : 0,
-                "Free bytes below which creates and sets are refused."),
+                "Free bytes below which history yields its space, and then the tree cannot grow."),
             .gauge(
                 "snapshot_age_seconds", healthMonitor.snapshotAgeSeconds ?? -1,
                 "Age of the newest snapshot in the data directory; -1 if there is none."),
-        ]
+        ] + jobs.history.metrics
     }
+
+    /// Nil if nothing can be restored yet.
+    package var recoveryWindow: RecoveryWindow? { jobs.history.window }
 }

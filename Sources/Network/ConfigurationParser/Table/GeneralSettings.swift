@@ -74,6 +74,12 @@ enum GeneralSettings {
             .number(2...1_000_000_000, "a number of commands") { $0.commandsPerCheckpointMax = $1 }.orProperty,
             note: "The number of commands after which a checkpoint is written."),
         .honored("enforceQuota", .flag { $0.enforcesQuotas = $1 }.orProperty),
+        .own(
+            "aviary.recoveryWindowMinutes",
+            .number(0...5_256_000, "a number of minutes, by default 1440") { $0.recoveryWindowMinutes = $1 }),
+        .own(
+            "aviary.recoveryWindowMegabytes",
+            .number(1...1_048_576, "a number of megabytes") { $0.recoveryWindowMegabytes = $1 }),
         .own("aviary.reserveDiskSpace", .flag { $0.reservesDiskSpace = $1 }),
         .own(
             "aviary.zookeeperSessionPasswords",

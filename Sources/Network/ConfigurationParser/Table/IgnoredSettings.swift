@@ -39,7 +39,7 @@ enum IgnoredSettings {
             "a server with an empty data directory never votes in an existing cluster before it has caught up"),
         .ignored("forceSync", "writes are always synced before they are acknowledged"),
         .ignored(
-            "preAllocSize txnLogSizeLimitInKb", "the transaction log preallocates and recycles segments of a fixed size"
+            "preAllocSize txnLogSizeLimitInKb", "the transaction log preallocates and recycles its own segments"
         ),
         .ignored(
             "flushDelay maxWriteQueuePollTime maxBatchSize",

@@ -34,8 +34,16 @@ extension ZooKeeperServer {
                 engine.isRollbackPossible.map { $0 ? "possible" : "only with this command version" } ?? "unknown"
             ),
         ])
+        addRecoveryWindow(to: &page)
         addUsage(by: measure, to: &page)
         return page.html(title: title, refreshSeconds: 2)
+    }
+
+    private func addRecoveryWindow(to page: inout Page) {
+        guard let window = engine.recoveryWindow else { return }
+        page.heading("Recovery window")
+        page.paragraph(html: "The oldest restorable point in time is \(window.start).")
+        for gap in window.gaps { page.paragraph(html: "A snapshot installation left a gap from \(gap).") }
     }
 
     private var title: String {

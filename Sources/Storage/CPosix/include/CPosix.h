@@ -54,6 +54,7 @@ ssize_t aviary_list(const char *path, char **names);
 void aviary_free(void *memory);
 int aviary_lock_exclusively(int descriptor);
 int64_t aviary_free_byte_count(const char *path);
+int64_t aviary_volume_byte_count(const char *path);
 int aviary_process_id(void);
 
 // Decompresses a file with gzip(1) into a new file. Returns gzip's exit status, or a negated errno.

@@ -20,10 +20,14 @@ struct ArchiveSource {
     /// queue behind an archive write for long.
     private static let pieceByteCount = 1 << 20
 
-    /// Fills and syncs an empty file. Returns false if cancelled.
-    func copy(to target: any File, while shouldContinue: () -> Bool) throws(FileError) -> Bool {
+    /// Fills and syncs an empty file, or appends to an earlier copy. Returns false if cancelled.
+    ///
+    /// - Parameter range: the bytes to copy.
+    func copy(_ range: Range<UInt64> = 0..<UInt64.max, to target: any File, while shouldContinue: () -> Bool)
+        throws(FileError) -> Bool
+    {
         let buffer = AlignedBuffer(byteCount: Self.pieceByteCount)
-        for piece in try pieces() where !piece.isUnused {
+        for piece in try pieces(in: range) where !piece.isUnused {
             guard shouldContinue() else { return false }
             let count = try file.read(0..<piece.count, of: buffer, at: piece.offset)
             try target.write(buffer.bytes(0..<count), at: piece.offset)
@@ -61,10 +65,12 @@ struct ArchiveSource {
     }
 
     /// Splits the file so that each piece is either inside or outside `unused`.
-    private func pieces() throws(FileError) -> [(offset: UInt64, count: Int, isUnused: Bool)] {
+    private func pieces(in wanted: Range<UInt64> = 0..<UInt64.max) throws(FileError) -> [(
+        offset: UInt64, count: Int, isUnused: Bool
+    )] {
         let end = try file.byteCount()
         let hole = (unused ?? end..<end).clamped(to: 0..<end)
-        return [0..<hole.lowerBound, hole, hole.upperBound..<end].flatMap { range in
+        return [0..<hole.lowerBound, hole, hole.upperBound..<end].map { $0.clamped(to: wanted) }.flatMap { range in
             stride(from: range.lowerBound, to: range.upperBound, by: Self.pieceByteCount).map { offset in
                 (offset, min(Int(range.upperBound - offset), Self.pieceByteCount), hole.contains(offset))
             }

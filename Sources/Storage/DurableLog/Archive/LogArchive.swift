@@ -5,8 +5,8 @@ package import SystemPackage
 /// Copies of a log's segments, which preserve its complete history.
 ///
 /// Many servers can share one archive. Each incarnation has its own subdirectory, because segment numbers restart with
-/// each incarnation. A file gets its final name only when it is complete and durable. It is replaced only by a
-/// later copy of the same segment that contains all its groups.
+/// each incarnation. A file gets its final name only when it is complete and durable. After that, only the copy of the
+/// active segment changes: it receives further groups, or is replaced by a copy that contains all its groups.
 package struct LogArchive: Sendable {
     package let folder: FilePath
     private let fileSystem: any FileSystem
@@ -29,13 +29,44 @@ package struct LogArchive: Sendable {
         return try keep(ArchiveSource(file: try fileSystem.open(source, [])), as: name, while: shouldContinue)
     }
 
-    /// Copies a segment, with zeros in place of the last `unusedByteCount` bytes of its area for groups.
-    func keep(_ segment: LiveSegment, unusedByteCount: UInt64, while shouldContinue: () -> Bool) throws(FileError)
-        -> Bool
+    /// Copies a segment, with zeros in place of its groups from `end` on.
+    ///
+    /// - Parameter copiedEnd: the `end` of this process's last copy of the segment. Only later groups are then written.
+    func keep(_ segment: LiveSegment, from copiedEnd: UInt64?, to end: UInt64, while shouldContinue: () -> Bool)
+        throws(FileError) -> Bool
     {
-        let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
-        let source = ArchiveSource(file: segment.file, unused: end - unusedByteCount..<end)
-        return try keep(source, as: SegmentName.log(segment.ordinal).string, while: shouldContinue)
+        // The segment may itself have come from an archive, with a marker.
+        let source = ArchiveSource(
+            file: try ArchivedSegment(segment.file, usesMarker: false), unused: end..<segment.groupsEnd)
+        let target = path(of: segment.ordinal)
+        let marker = end < segment.groupsEnd ? end : nil
+        if let copiedEnd, copiedEnd <= end, let copy = try? fileSystem.open(target, .write),
+            ArchivedSegment.end(of: copy) == copiedEnd, try copy.byteCount() == segment.header.segmentByteCount
+        {
+            if copiedEnd == end { return true }
+            guard try source.copy(copiedEnd..<end, to: copy, while: shouldContinue) else { return false }
+            try ArchivedSegment.mark(copy, end: marker)
+            return true
+        }
+        guard try keep(source, as: SegmentName.log(segment.ordinal).string, while: shouldContinue) else { return false }
+        // A file system that cannot change a file in place gets a whole copy each time.
+        if let marker { try? ArchivedSegment.mark(fileSystem.open(target, .write), end: marker) }
+        return true
+    }
+
+    /// Removes the end marker of a complete copy, because releases up to 0.4 would set a marked file aside.
+    func unmark(_ ordinal: UInt64) { try? ArchivedSegment.mark(fileSystem.open(path(of: ordinal), .write), end: nil) }
+
+    /// Whether an earlier process has archived all of a segment. It then went on to the successor, whose first group
+    /// depends on every group before it.
+    func hasAll(of segment: LiveSegment, successor: LiveSegment) -> Bool {
+        func firstGroup(_ file: (any File)?) -> [UInt8]? {
+            try? file?.read(byteCountMax: Layout.blockByteCount, at: Layout.firstGroupOffset)
+        }
+        guard let copy = try? fileSystem.open(path(of: segment.ordinal), []), ArchivedSegment.end(of: copy) == nil,
+            (try? copy.byteCount()) == segment.header.segmentByteCount, let own = firstGroup(successor.file)
+        else { return false }
+        return own == firstGroup(try? fileSystem.open(path(of: successor.ordinal), []))
     }
 
     private func keep(_ source: ArchiveSource, as name: String, while shouldContinue: () -> Bool) throws(FileError)
@@ -45,7 +76,10 @@ package struct LogArchive: Sendable {
         if try fileSystem.exists(target) {
             var relation: ArchiveSource.Relation? = .different
             if let copy = try? fileSystem.open(target, []) {
-                relation = try source.relation(of: copy, while: shouldContinue)
+                let isSegment = source.unused != nil
+                relation = try source.relation(of: isSegment ? ArchivedSegment(copy) : copy, while: shouldContinue)
+                // The remains of an interrupted append may follow a marker.
+                if relation == .same, isSegment, ArchivedSegment.end(of: copy) != nil { relation = .earlier }
             }
             switch relation {
             case nil: return false
@@ -94,8 +128,6 @@ package struct LogArchive: Sendable {
     }
 
     // MARK: Archived segments
-
-    func contains(_ segment: LiveSegment) throws(FileError) -> Bool { try fileSystem.exists(path(of: segment.ordinal)) }
 
     /// Returns the slot after which the archived segments lead up to `active` without a gap.
     func logStart(before active: LiveSegment) throws(LogError) -> Slot {

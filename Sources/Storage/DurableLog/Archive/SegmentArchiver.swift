@@ -19,8 +19,8 @@ final class SegmentArchiver: Sendable {
         var due = Tick(rawValue: 0)
         /// The last durable group and the time when the last successful synchronization began.
         var synchronized: (group: UInt64?, tick: Tick) = (nil, MonotonicClock.tick)
-        /// The last group in the archived copy of the active segment.
-        var copiedGroup: UInt64?
+        /// How far the active segment has been copied; nil during a copy, and after one has failed.
+        var copied: (ordinal: UInt64, end: UInt64)?
         /// The slot after which this process has copied the log without a gap, and the segment that continues it. An
         /// earlier segment may be in the archive only in part, if it left the log before its last copy.
         var run: (start: Slot, nextOrdinal: UInt64) = (.none, 0)
@@ -107,6 +107,7 @@ final class SegmentArchiver: Sendable {
             let (phase, due, isAttached) = state.withLock { ($0.phase, $0.due, $0.supplement != nil) }
             if isAttached, phase == .finishing || MonotonicClock.tick >= due { synchronize() }
             if phase == .running, step() { continue }
+            if phase == .finishing, let copied = state.withLock({ $0.copied }) { archive.unmark(copied.ordinal) }
             state.withLock { $0.progressTick = nil }
             guard phase == .running else { return }
             _ = shared.archiverWake.wait(nanoseconds: Self.retryMilliseconds * 1_000_000)
@@ -122,7 +123,8 @@ final class SegmentArchiver: Sendable {
             return false
         }
         do throws(FileError) {
-            guard try archive.keep(segment, unusedByteCount: 0, while: { isWanted(segment) }) else { return proceed() }
+            let isCopied = isArchived(segment) ? true : try copy(segment, to: segment.groupsEnd)
+            guard isCopied else { return proceed() }
         } catch {
             guard isWanted(segment) else { return proceed() }
             state.withLock { $0.segmentFailure = "\(error)" }
@@ -147,7 +149,7 @@ final class SegmentArchiver: Sendable {
             return (active, unused, shared.durableGroup, shared.base?.slot ?? .none)
         }
         do {
-            if let active, try copyLog(through: active, unusedByteCount, group) {
+            if let active, try copyLog(through: active, unusedByteCount) {
                 try archive.setAside(try archive.segments(after: active))
                 let logStart = max(base, state.withLock { $0.run.start }, try archive.logStart(before: active))
                 try supplement?.update(archive, logStart: logStart, snapshot: snapshot, while: proceed)
@@ -160,7 +162,7 @@ final class SegmentArchiver: Sendable {
     }
 
     /// Copies the full segments before `active`, and then its durable groups. Returns false if that must be retried.
-    private func copyLog(through active: LiveSegment, _ unusedByteCount: UInt64, _ group: UInt64) throws(FileError)
+    private func copyLog(through active: LiveSegment, _ unusedByteCount: UInt64) throws(FileError)
         -> Bool
     {
         while let next = shared.locked({ shared.catalog.firstFull(after: shared.archivedOrdinal) }),
@@ -168,15 +170,25 @@ final class SegmentArchiver: Sendable {
         {
             guard step() else { return false }
         }
-        if state.withLock({ $0.copiedGroup }) == group, try archive.contains(active) { return true }
-        guard try archive.keep(active, unusedByteCount: unusedByteCount, while: { isWanted(active) }) else {
-            return false
-        }
-        state.withLock {
-            $0.copiedGroup = group
-            $0.noteCopy(of: active, isFull: false)
-        }
+        guard try copy(active, to: active.groupsEnd - unusedByteCount) else { return false }
+        state.withLock { $0.noteCopy(of: active, isFull: false) }
         return true
+    }
+
+    private func copy(_ segment: LiveSegment, to end: UInt64) throws(FileError) -> Bool {
+        let copied = state.withLock { $0.copied.take() }
+        let start = copied?.ordinal == segment.ordinal ? copied?.end : nil
+        guard try archive.keep(segment, from: start, to: end, while: { isWanted(segment) }) else { return false }
+        state.withLock { $0.copied = (segment.ordinal, end) }
+        return true
+    }
+
+    /// Spares a start the comparison of the whole history. Segments that recovery has indexed are always compared.
+    private func isArchived(_ segment: LiveSegment) -> Bool {
+        let successor = shared.locked {
+            segment.index == nil ? shared.catalog.live.first { $0.ordinal == segment.ordinal + 1 } : nil
+        }
+        return successor.map { archive.hasAll(of: segment, successor: $0) } ?? false
     }
 
     /// The preparer recycles an unarchived segment only after it has given up on archiving it, by advancing

@@ -1,4 +1,4 @@
-internal import CoreTypes
+package import CoreTypes
 internal import PosixIO
 
 /// Rereads the whole log, one segment at a time, to find corruption before the data is needed. Meant for one
@@ -7,6 +7,8 @@ package final class LogScrub {
     /// The result of scrubbing one segment.
     package struct Finding: Sendable, Equatable {
         package var segmentOrdinal: UInt64
+        /// An upper bound on the segment's slots; nil for the active segment.
+        package var lastSlot: Slot?
         package var byteCount: UInt64
         package var damages: [LogDamage]
     }
@@ -46,6 +48,7 @@ package final class LogScrub {
         // If the segment was retired during the scan, its file may have been recycled and overwritten. That looks like
         // corruption but loses nothing, so discard the findings.
         if !shared.locked({ shared.catalog.live.contains { $0 === segment } }) { finding.damages = [] }
+        finding.lastSlot = shared.locked { target.0?.highestSlotBefore }
         return finding
     }
 

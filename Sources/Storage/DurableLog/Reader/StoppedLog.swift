@@ -65,6 +65,8 @@ package final class StoppedLog {
             recovered: recovery.log, catalog: catalog, onProgress: {})
     }
 
+    package var extent: LogExtent { shared.locked { LogExtent(shared) } }
+
     /// Creates a reader that returns the effective record of each slot.
     package func makeReader() -> LogReader { LogReader(shared) }
 

@@ -53,7 +53,7 @@ struct LogFiles {
         }
         if let archive {
             for (path, ordinal) in try Self.archived(fileSystem, archive, before: names) {
-                try add(fileSystem, directory, path, ordinal, false)
+                try add(fileSystem, directory, path, ordinal, false, isArchived: true)
             }
         }
         for name in names {
@@ -84,7 +84,8 @@ struct LogFiles {
     }
 
     private mutating func add(
-        _ fileSystem: any FileSystem, _ directory: FilePath, _ path: FilePath, _ ordinal: UInt64, _ isSyncing: Bool
+        _ fileSystem: any FileSystem, _ directory: FilePath, _ path: FilePath, _ ordinal: UInt64, _ isSyncing: Bool,
+        isArchived: Bool = false
     ) throws(LogError) {
         if let last = segments.last?.header.ordinal, case let next = max(last, faults.last?.ordinal ?? 0) + 1,
             ordinal != next
@@ -92,7 +93,8 @@ struct LogFiles {
             let missing = directory.appending(SegmentName.log(next).string)
             try tolerate(LogDamage(path: missing, offset: 0, part: .missingSegment, wasDurable: false), next)
         }
-        let file = try LogError.mapping { () throws(FileError) in
+        let file = try LogError.mapping { () throws(FileError) -> any File in
+            if isArchived { return try ArchivedSegment(fileSystem.open(path, [])) }
             if isSyncing { try fileSystem.open(path, .write).syncAll() }
             return try fileSystem.open(path, [])
         }

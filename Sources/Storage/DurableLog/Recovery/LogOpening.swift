@@ -25,8 +25,7 @@ struct LogOpening {
         if let flaw = options.flaw { throw .options(flaw) }
         let start = MonotonicClock.nanoseconds
         var random = options.makeGenerator()
-        let files = try LogFiles(
-            fileSystem, directory, isSyncing: options.syncMode != .unsafeNoSync, tolerance: .strict)
+        let files = try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .strict)
         let owner = try Self.owner(of: files, expected: identity) ?? LogIdentity(using: &random)
         var recovery = LogRecovery(
             policy: options.policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
@@ -36,13 +35,25 @@ struct LogOpening {
         if log.report.isNew, !options.mayCreate { throw .missing(directory: directory) }
         if options.policy == .alone { try checkSlots(log) }
         do throws(FileError) {
-            if options.syncMode != .unsafeNoSync { try recovery.lastGroup?.settle(fileSystem) }
+            if options.syncMode != .unsafeNoSync {
+                try sync(files, after: log.report)
+                try recovery.lastGroup?.settle(fileSystem)
+            }
             log.report.cut = try cutTail(recovery.position) ?? log.report.cut
             var finished = try act(recovery, log, files, random)
             finished.recovered.report.durationNanoseconds = MonotonicClock.nanoseconds - start
             return finished
         } catch {
             throw .file(error)
+        }
+    }
+
+    /// Syncs the names and the segments that recovery has read, which a killed process may have left only in the kernel's
+    /// cache. The writer synced each earlier segment before it began the next, so a long history costs no syncs.
+    private func sync(_ files: LogFiles, after report: RecoveryReport) throws(FileError) {
+        try fileSystem.syncDirectory(directory)
+        for segment in files.segments.suffix(report.wasUnsafeNoSync ? .max : report.scannedSegmentCount) {
+            try fileSystem.open(segment.path, .write).syncAll()
         }
     }
 
@@ -161,7 +172,7 @@ struct LogOpening {
         // Prepared segments whose size differs from the configured size become spare files again. Rename the newest
         // first, so that a crash leaves no gap in the segment numbers.
         while let last = catalog.prepared.last,
-            last.header.segmentByteCount != UInt64(options.segmentByteCount(ordinal: last.header.ordinal))
+            last.header.segmentByteCount != UInt64(options.usualByteCount(within: last.header))
         {
             catalog.spares.append(try rename(last.path, .spare(last.header.ordinal)))
             catalog.prepared.removeLast()

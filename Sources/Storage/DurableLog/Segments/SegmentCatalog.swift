@@ -6,6 +6,8 @@ internal import SystemPackage
 struct SegmentCatalog {
     /// The segments of the log, ascending; the last one is written to.
     var live: [LiveSegment] = []
+    /// How many of the oldest live segments are kept only for point-in-time recovery.
+    private(set) var historyCount = 0
     /// Segments that are ready for the writer, in ascending order.
     var prepared: [PreparedSegment] = []
     /// Segments that have left the log and wait for the preparer to retire them, oldest first.
@@ -30,13 +32,24 @@ struct SegmentCatalog {
         return segment
     }
 
-    /// Retires the oldest segments that have no slot above `slot`, as long as the newer full segments still hold
-    /// `tailByteCount` bytes. Never retires the active segment.
-    mutating func retire(through slot: Slot, tailByteCount: Int) {
-        while live.count > 1, live[1].highestSlotBefore <= slot {
-            let kept = live.dropFirst().dropLast().reduce(UInt64(0)) { $0 + $1.header.segmentByteCount }
-            guard kept >= UInt64(tailByteCount) else { return }
+    /// The segments that recovery or a lagging peer may need. Those before them are only history.
+    var needed: ArraySlice<LiveSegment> { live.dropFirst(historyCount) }
+
+    /// Turns the oldest segments that have no slot above `slot` into history, as long as the newer full segments still hold
+    /// `tailByteCount` bytes. The active segment is always needed.
+    mutating func release(through slot: Slot, tailByteCount: Int) {
+        var kept = needed.dropFirst().dropLast().reduce(0) { $0 + $1.byteCount }
+        while needed.count > 1, live[historyCount + 1].highestSlotBefore <= slot, kept >= tailByteCount {
+            historyCount += 1
+            kept -= live[historyCount].byteCount
+        }
+    }
+
+    /// Retires the oldest segments of history that have no slot above `slot`.
+    mutating func retire(through slot: Slot) {
+        while historyCount > 0, live[1].highestSlotBefore <= slot {
             retiring.append(live.removeFirst())
+            historyCount -= 1
         }
     }
 
@@ -84,6 +97,8 @@ final class LiveSegment: @unchecked Sendable {
     }
 
     var ordinal: UInt64 { header.ordinal }
+    var groupsEnd: UInt64 { Layout.groupsEnd(segmentByteCount: header.segmentByteCount) }
+    var byteCount: Int { Int(header.segmentByteCount) }
 
     /// Returns whether the segment may hold a proposal for a slot. There are no false negatives.
     func mayHold(_ slot: Slot) -> Bool {

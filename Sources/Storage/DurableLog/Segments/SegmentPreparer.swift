@@ -166,7 +166,7 @@ final class SegmentPreparer: @unchecked Sendable {
     /// anyway, so that clients can keep writing. The archive then lacks that segment.
     private func takeForRetirement() -> LiveSegment? {
         guard let segment = shared.catalog.retiring.first else { return nil }
-        if shared.options.archive == nil || segment.ordinal <= shared.archivedOrdinal { return segment }
+        if shared.isReusable(segment) { return segment }
         let isFull = shared.shortage?.isOutOfSpace == true && shared.budget.mayGrow
         guard isFull || shared.abandonsUnarchived, shared.catalog.spares.isEmpty else { return nil }
         shared.archivedOrdinal = segment.ordinal
@@ -208,6 +208,7 @@ final class SegmentPreparer: @unchecked Sendable {
 
     /// Creates or recycles the next segment, and renames it to its final name.
     private func makeNext() throws(FileError) -> (PreparedSegment, isRecycled: Bool) {
+        shared.locked { shared.growSegments() }
         let (ordinal, spare, byteCount) = shared.locked {
             (shared.catalog.nextOrdinal, shared.catalog.spares.first, shared.nextSegmentByteCount)
         }

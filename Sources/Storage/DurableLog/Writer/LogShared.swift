@@ -58,6 +58,8 @@ final class LogShared: @unchecked Sendable {
     var activeOrdinal: UInt64 = 0 { didSet { if activeOrdinal != oldValue { noteActiveSegment() } } }
     /// The least size of the segments from the active one on. Atomic, because each command is checked against it.
     private let leastSegmentByteCount: Atomic<Int>
+    /// The size that new segments have reached.
+    private var grownByteCount: Int
     private let stateByteCountMax: Int
     /// How groups are made durable.
     var syncMode: SyncMode
@@ -91,6 +93,8 @@ final class LogShared: @unchecked Sendable {
         self.directory = directory
         self.options = options
         leastSegmentByteCount = Atomic(options.segmentByteCount)
+        let newest = catalog.prepared.last?.header ?? catalog.live.last?.header
+        grownByteCount = newest.map(options.usualByteCount) ?? options.segmentByteCount
         stateByteCountMax = options.stateByteCountMax
         self.syncMode = syncMode
         self.identity = recovered.identity
@@ -105,13 +109,24 @@ final class LogShared: @unchecked Sendable {
     }
 
     private func noteActiveSegment() {
-        leastSegmentByteCount.store(options.segmentByteCount(ordinal: activeOrdinal), ordering: .relaxed)
+        let next = catalog.prepared.reduce(grownByteCount) { min($0, options.usualByteCount(within: $1.header)) }
+        leastSegmentByteCount.store(min(options.segmentByteCount(ordinal: activeOrdinal), next), ordering: .relaxed)
+    }
+
+    /// Doubles the size of new segments if that is due, and the disk has room.
+    func growSegments() {
+        guard budget.allowsLargerSegments, shortage == nil else { return }
+        grownByteCount = max(
+            grownByteCount, min(2 * grownByteCount, options.segmentByteCount(ordinal: catalog.nextOrdinal)))
     }
 
     /// The limits for new records. They only grow. Needs no lock.
     var segmentSize: SegmentSize {
         SegmentSize(byteCount: leastSegmentByteCount.load(ordering: .relaxed), stateByteCountMax: stateByteCountMax)
     }
+
+    /// Whether the archive no longer needs a segment. Requires the lock.
+    func isReusable(_ segment: LiveSegment) -> Bool { options.archive == nil || segment.ordinal <= archivedOrdinal }
 
     private func noteShortage() {
         hasShortage.store(writerShortage != nil || preparerShortage != nil, ordering: .releasing)
@@ -225,10 +240,10 @@ extension LogShared {
 
     /// The size of the next segment, unless an oversized record needs more.
     var usualSegmentByteCount: Int {
-        let byteCount = options.segmentByteCount(ordinal: catalog.nextOrdinal)
-        // Each live segment holds a file descriptor, so a long log gets segments of the default size.
-        let isLong = options.segmentDoublingCount > 0 && catalog.live.count >= 96
-        return isLong ? max(byteCount, LogOptions().segmentByteCount) : byteCount
+        // Each live segment holds a file descriptor, so a long log gets segments of the full size.
+        let isGrown = options.segmentDoublingCount > 0 && grownByteCount == options.segmentByteCount(ordinal: .max)
+        return isGrown && catalog.live.count >= 96
+            ? max(grownByteCount, LogOptions.fullSegmentByteCount) : grownByteCount
     }
 
     /// Whether an oversized record waits for a segment that is not yet prepared.

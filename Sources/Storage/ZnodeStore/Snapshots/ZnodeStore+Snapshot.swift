@@ -42,9 +42,12 @@ extension ZnodeStore {
         guard let meta = try view.meta() else {
             throw StoreError(.notAStore, self.path, "snapshot: the store has no checkpoint yet")
         }
+        // The recovery window can start at this time, so no write may be later. A leader's clock can be slightly ahead, but a
+        // wrong timestamp must not keep the snapshot from aging.
+        let isSkewed = meta.lastTime > origin.time && meta.lastTime.rawValue - 600_000 < origin.time.rawValue
         let header = SnapshotHeader(
             cluster: origin.cluster, incarnation: origin.incarnation, slot: meta.appliedSlot, zxid: meta.lastZxid,
-            time: origin.time, stateMachineVersion: origin.stateMachineVersion)
+            time: isSkewed ? meta.lastTime : origin.time, stateMachineVersion: origin.stateMachineVersion)
         let writer = try StoreError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotWriter(path(meta.appliedSlot), header: header, fileSystem: fileSystem, pace: pace)
         }

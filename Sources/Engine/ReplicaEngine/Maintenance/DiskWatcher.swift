@@ -1,0 +1,135 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import SystemPackage
+internal import ZnodeTree
+
+/// Measures the disk, and divides its space among the writes, the jobs, the log and the history.
+final class DiskWatcher {
+    private let options: EngineOptions
+    private let time: DriverClock
+    private let directory: DataDirectory
+    private let log: DurableLog
+    private let slots: Slots
+    private let records: RecordLog
+    private let scheduler: MaintenanceScheduler
+    private let receiver: SnapshotReceiver
+    private let history: HistoryKeeper
+
+    private var dataDemand = SpaceDemand()
+    private var logDemand = SpaceDemand()
+    private var dueTick = Tick(rawValue: 0)
+    /// The totals at the last measurement.
+    private var logByteCount: UInt64 = 0
+    private var jobFailureCount = 0
+    /// The total size of the applied proposals that `MaintenanceScheduler.space` includes.
+    private(set) var appliedByteCount = 0
+    private var segmentByteCount = 0
+    private var hasReleasedLog = false
+    /// Whether a write was refused for lack of space since the last measurement.
+    var hasRefused = false
+
+    init(
+        _ time: DriverClock, _ slots: Slots, _ records: RecordLog, _ scheduler: MaintenanceScheduler,
+        _ receiver: SnapshotReceiver, _ history: HistoryKeeper, parts: EngineParts
+    ) {
+        self.time = time
+        self.slots = slots
+        self.records = records
+        self.scheduler = scheduler
+        self.receiver = receiver
+        self.history = history
+        options = parts.options
+        directory = parts.directory
+        log = parts.log
+    }
+
+    var fullerDirectory: FilePath {
+        scheduler.space.headroom < scheduler.space.dataHeadroom ? directory.logPath : directory.path
+    }
+
+    func isDue(logByteCount written: UInt64) -> Bool {
+        time.now >= dueTick || written - logByteCount > segmentByteCount / 32
+    }
+
+    /// - Parameter temporaryByteCount: the size of the snapshot that is being written.
+    func update(temporaryByteCount: Int) {
+        dueTick = time.now.adding(milliseconds: 250)
+        appliedByteCount = slots.pending.appliedByteCount
+        segmentByteCount = log.segmentByteCount
+        var space = measure()
+        space.freeByteCount += temporaryByteCount
+        let hasNewBudget = options.reservesDiskSpace && log.limit(to: space.logBudget(isCopying: scheduler.isCopying))
+        if hasNewBudget || !hasReleasedLog, !receiver.isInstalling {
+            hasReleasedLog = true
+            records.release(checkpoint: scheduler.checkpointSlot, snapshot: scheduler.snapshotSlot)
+        }
+        if history.trim(shortage(space), volumeByteCount: directory.fileSystem.volumeByteCount(directory.logPath)) {
+            dataDemand.paid(now: time.now)
+            logDemand.paid(now: time.now)
+        }
+        scheduler.fitSnapshots(to: history.policy, segmentByteCount: segmentByteCount)
+        guard options.reservesDiskSpace else { return }
+        let isIdleShortage =
+            max(space.dataDeficit, space.logDeficit) > 0 && !dataDemand.hasWriters && !logDemand.hasWriters
+        scheduler.space = space
+        if !isIdleShortage { scheduler.requestSnapshotForSpace(applied: slots.applied, now: time.now) }
+    }
+
+    private func measure() -> DiskSpace {
+        func freeByteCount(_ path: FilePath) -> Int {
+            min(Int(clamping: (try? directory.fileSystem.freeByteCount(path)) ?? .max), DiskSpace.unlimited)
+        }
+        let shape = scheduler.shape
+        let extent = log.extent
+        let free = freeByteCount(directory.path)
+        var space = DiskSpace(
+            freeByteCount: free + (scheduler.isStorePinned ? 0 : shape.retiredByteCount),
+            volumeByteCount: directory.fileSystem.volumeByteCount(directory.path) ?? 0,
+            segmentByteCount: segmentByteCount, copyByteCount: options.reservesDiskSpace ? shape.copyByteCountMax : 0,
+            deltaByteCount: scheduler.load.deltaByteCount,
+            releasableByteCount: extent.byteCount(after: scheduler.snapshotSlot, through: slots.applied),
+            newestSnapshotByteCount: history.snapshots.first?.byteCount)
+        if options.logDirectory != nil {
+            // Volumes with the same free space are one, or share a pool. It can change between the measurements.
+            let logFree = freeByteCount(directory.logPath)
+            let distance = max(abs(freeByteCount(directory.path) - free), 65_536)
+            if abs(logFree - free) > distance { space.logFreeByteCount = logFree }
+        }
+        let sizes = history.byteCounts
+        space.logHistoryByteCount = sizes.log + extent.spareByteCount
+        space.historyByteCount = sizes.snapshots + (space.logFreeByteCount == nil ? space.logHistoryByteCount : 0)
+        return space
+    }
+
+    /// The space that history must yield now.
+    private func shortage(_ space: DiskSpace) -> RetentionPolicy.Shortage {
+        let written = log.writtenByteCount
+        var ofLog = SpaceDemand.Activity(
+            writtenByteCount: Int(written - exchange(&logByteCount, with: written)),
+            hasRefused: exchange(&hasRefused, with: false))
+        var ofData = ofLog
+        if ofLog.hasRefused && log.hasShortage
+            || !log.hasRoom(forByteCount: log.sessionsRoomByteCount + segmentByteCount / 4)
+        {
+            ofLog.awaitedByteCount = space.byteCountForSegment(isCopying: scheduler.isCopying)
+        }
+        // The engine also probes the log while no client writes.
+        let wantedByteCount = log.takeWantedByteCount()
+        if ofLog.hasRefused { ofLog.awaitedByteCount = max(ofLog.awaitedByteCount, wantedByteCount) }
+        let failureCount = scheduler.spaceFailureCount
+        ofData.hasJobFailed = exchange(&jobFailureCount, with: failureCount) != failureCount
+        ofData.isJobFailing = Job.allCases.contains { scheduler[$0].lastFailure?.isOutOfSpace == true }
+        if scheduler.isStuck, ofData.isJobFailing { ofData.awaitedByteCount = space.reserveByteCount }
+        if let byteCount = receiver.takeLackingByteCount() { ofData.awaitedByteCount = byteCount }
+        if space.logFreeByteCount == nil {
+            ofData.awaitedByteCount = max(ofData.awaitedByteCount, ofLog.awaitedByteCount)
+        }
+        return RetentionPolicy.Shortage(
+            dataByteCount: dataDemand.note(
+                ofData, free: space.freeByteCount, deficit: space.dataDeficit, now: time.now),
+            logByteCount: space.logFreeByteCount.map {
+                logDemand.note(ofLog, free: $0, deficit: space.logDeficit, now: time.now)
+            })
+    }
+}

@@ -1,0 +1,55 @@
+package import CoreTypes
+
+/// Which slots the files of a log hold, and how much space they take.
+package struct LogExtent: Sendable {
+    package struct Segment: Sendable {
+        /// An upper bound on its slots, and on those of all earlier segments.
+        package var lastSlot: Slot
+        package var byteCount: Int
+        /// Whether neither recovery nor a lagging peer needs it.
+        package var isHistory: Bool
+    }
+
+    /// The log has every accepted slot after this one.
+    package var start = Slot.none
+    /// The full segments, oldest first.
+    package var segments: [Segment] = []
+    /// The segments after this slot would be kept for lagging peers if the disk had room.
+    package var tailStart = Slot(rawValue: .max)
+    package var base: LogBase?
+    /// The approximate size of the files that have left the log, and wait only to be reused or removed.
+    package var spareByteCount = 0
+
+    /// The size of the segments whose last slot is in this range.
+    package func byteCount(after first: Slot, through last: Slot) -> Int {
+        segments.reduce(0) { $0 + (first < $1.lastSlot && $1.lastSlot <= last ? $1.byteCount : 0) }
+    }
+
+    /// The size of the history that has no slot above `slot`.
+    package func historyByteCount(through slot: Slot) -> Int {
+        segments.reduce(0) { $0 + ($1.isHistory && $1.lastSlot <= slot ? $1.byteCount : 0) }
+    }
+}
+
+extension LogExtent {
+    /// Requires the lock.
+    init(_ shared: LogShared) {
+        let catalog = shared.catalog
+        start = catalog.live.first?.highestSlotBefore ?? .none
+        segments = catalog.live.indices.dropLast().map { place in
+            Segment(
+                lastSlot: catalog.live[place + 1].highestSlotBefore, byteCount: catalog.live[place].byteCount,
+                isHistory: place < catalog.historyCount)
+        }
+        var tailByteCount = 0
+        tailStart = start
+        for segment in segments.reversed() {
+            if tailByteCount >= shared.options.retainedTailByteCount { tailStart = max(tailStart, segment.lastSlot) }
+            tailByteCount += segment.byteCount
+        }
+        base = shared.base
+        spareByteCount = catalog.retiring.filter(shared.isReusable).reduce(
+            catalog.spares.count * shared.segmentSize.byteCount
+        ) { $0 + $1.byteCount }
+    }
+}

@@ -1,0 +1,109 @@
+import CoreTypes
+import Testing
+
+@testable import DurableLog
+@testable import ReplicaEngine
+
+@Suite("Retention of the history")
+struct RetentionTests {
+    /// Slot `n` is written at time `n`, and has a segment of 10 bytes. Snapshots have 5 bytes.
+    private func files(_ snapshots: [UInt64], logStart: UInt64 = 0, base: LogBase? = nil) -> HistoryFiles {
+        let segments = (logStart..<(snapshots.last ?? 0)).map {
+            LogExtent.Segment(lastSlot: Slot(rawValue: $0 + 1), byteCount: 10, isHistory: true)
+        }
+        return HistoryFiles(
+            snapshots: snapshots.map { StoredSnapshot(slot: Slot(rawValue: $0), byteCount: 5, point: point($0)) },
+            log: LogExtent(start: Slot(rawValue: logStart), segments: segments, base: base), origin: point(0))
+    }
+
+    private func point(_ slot: UInt64) -> HistoryPoint {
+        HistoryPoint(
+            slot: Slot(rawValue: slot), zxid: Zxid(rawValue: 2 * slot), time: WallClockTime(rawValue: Int64(slot)))
+    }
+
+    /// The start of the log, and the obsolete snapshots.
+    private func plan(
+        _ files: HistoryFiles, window: Int64 = 1_000, budget: Int = 100_000, count: Int = 1,
+        shortage: RetentionPolicy.Shortage = .init()
+    ) -> (UInt64, [UInt64]) {
+        let newest = files.snapshots[0].slot
+        let plan = RetentionPolicy(windowMilliseconds: window, byteCountMax: budget, snapshotCountKept: count)
+            .plan(files, newest: newest, now: point(newest.rawValue).time, shortage: shortage)
+        return (plan.logStart.rawValue, plan.obsoleteSnapshots.map(\.rawValue))
+    }
+
+    @Test("frequent snapshots neither shorten the window, nor pile up, nor keep it from advancing")
+    func window() {
+        var snapshots: [UInt64] = []
+        var start: UInt64 = 0
+        for now in UInt64(1)...200 {
+            snapshots.append(now)
+            let (next, obsolete) = plan(files(snapshots, logStart: start), window: 24, count: 3)
+            start = next
+            snapshots.removeAll(where: obsolete.contains)
+            #expect(files(snapshots, logStart: start).window()?.start == point(start))
+            #expect((min(now, 24)...48).contains(now - start) && (min(Int(now), 3)...5).contains(snapshots.count))
+        }
+    }
+
+    @Test("the budget takes the oldest history, but no counted snapshot")
+    func budget() {
+        let files = files([10, 20, 30, 40])
+        #expect(plan(files, budget: 210) == (20, [10]))
+        #expect(plan(files, budget: 209) == (30, [10, 20]))
+        #expect(plan(files, budget: 0, count: 3) == (40, [10]))
+        #expect(plan(files, window: 0, count: 2) == (40, [10, 20]))
+    }
+
+    @Test("the log for peers is not charged when a full disk turns it into history")
+    func tail() {
+        let all = files([10, 20, 30, 40])
+        var log = all.log
+        log.tailStart = Slot(rawValue: 20)
+        #expect(plan(HistoryFiles(snapshots: all.snapshots, log: log, origin: point(0)), budget: 215) == (0, []))
+    }
+
+    @Test("a shortage takes only what it needs, from its own volume, and never the newest snapshot")
+    func shortage() {
+        let files = files([10, 20, 30, 40], logStart: 20)
+        #expect(plan(files, count: 9, shortage: .init(dataByteCount: 5)) == (20, [10]))
+        #expect(plan(files, count: 9, shortage: .init(dataByteCount: 100)) == (30, [10, 20]))
+        #expect(plan(files, count: 9, shortage: .init(logByteCount: 100)) == (30, []))
+        #expect(plan(files, count: 9, shortage: .init(dataByteCount: .max)) == (40, [10, 20, 30]))
+    }
+
+    @Test("a gap has the golden bytes, and keeps the snapshot that ends it")
+    func gap() {
+        let base = HistoryGaps(nil).base(installing: Slot(rawValue: 20), after: point(12))
+        #expect(base.description == [1, 0, 0, 0] + [0, 12, 24, 12, 20].flatMap { [UInt8($0), 0, 0, 0, 0, 0, 0, 0] })
+        let files = files([10, 20, 30, 40], base: base)
+        #expect(files.window() == RecoveryWindow(start: point(0), gaps: [.init(start: point(12), end: point(20))]))
+        #expect(plan(files) == (0, [10, 30]))
+    }
+
+    @Test("the window begins after the gaps that are not recorded")
+    func unknownGaps() {
+        var base = LogBase(slot: Slot(rawValue: 20), description: [])
+        #expect(files([10, 20, 30], base: base).window() == RecoveryWindow(start: point(20)))
+        for slot in UInt64(21)...86 {
+            base = HistoryGaps(base).base(installing: Slot(rawValue: slot), after: point(slot - 1))
+        }
+        #expect(HistoryGaps(base).floor.rawValue == 22 && HistoryGaps(base).gaps.count == 64)
+    }
+
+    @Test("a full disk takes history only for writes")
+    func demand() {
+        var demand = SpaceDemand()
+        func note(_ activity: SpaceDemand.Activity, at seconds: UInt64) -> Int {
+            demand.note(activity, free: 0, deficit: 500 << 20, now: Tick(rawValue: seconds * 1_000))
+        }
+        let failure = SpaceDemand.Activity(hasJobFailed: true, isJobFailing: true)
+        #expect(note(.init(writtenByteCount: 9 << 20), at: 0) == 0)
+        #expect(note(failure, at: 1_000) == 0)
+        #expect(note(.init(writtenByteCount: 1 << 19), at: 1_001) == 0)
+        #expect(note(.init(writtenByteCount: 1 << 19), at: 1_002) == 4 << 20)
+        #expect(note(.init(awaitedByteCount: 32 << 20), at: 1_003) == 32 << 20)
+        #expect(note(failure, at: 1_030) == 0)
+        #expect(note(failure, at: 1_031) == 1)
+    }
+}
