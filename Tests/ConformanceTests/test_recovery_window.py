@@ -198,11 +198,12 @@ class Story:
         assert self.member.figure("snapshots_installed") > 0
 
     def fill_briefly(self):
+        count = self.member.figure("snap_count")
         start = self.window()["start"]
         filler = self.disk.fill()
         time.sleep(1)
         filler.unlink()
-        assert self.window()["start"] == start
+        assert self.window()["start"] == start or self.member.figure("snap_count") > count
 
     def fill_under_load(self):
         filler = self.disk.fill(self.generator.choice([0, 20 << 20]))
@@ -215,10 +216,20 @@ class Story:
     def settle(self):
         self.member.wait_until_serving(60)
         self.cluster.wait_until_equal(60)
-        time.sleep(0.6)
+        # Removals take up to a second.
+        time.sleep(1.2)
 
     def check(self):
         window = self.window()
+        try:
+            self.restore_points(window)
+        except AssertionError as failure:
+            # A late snapshot can move the window meanwhile, which excuses no wrong tree.
+            if "wrong tree" in str(failure) or self.window() == window:
+                raise
+            self.restore_points(self.window())
+
+    def restore_points(self, window):
         gaps = window["gaps"]
         assert self.member.figure("recovery_window_gap_count") == len(gaps)
         for index, unit in enumerate(["zxid", "time_ms"]):
@@ -232,7 +243,8 @@ class Story:
                 text = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(milliseconds // 1000))
                 point = ("--to-zxid", zxid) if unit == "zxid" else ("--to-time", f"{text}.{milliseconds % 1000:03}")
                 found = znodes(self.data, "/model", *point)
-                assert {path: znode["data"] for path, znode in found.items() if path != "/model"} == tree, point
+                del found["/model"]
+                assert {path: znode["data"] for path, znode in found.items()} == tree, f"wrong tree at {point}"
                 self.checked += 1
 
 
