@@ -74,6 +74,18 @@ struct TornLogTests {
         #expect(absent.has("/lost") == !isTorn)
     }
 
+    @Test("a leader that is being removed still reports the slot that it cannot decide")
+    func leavingLeader() throws {
+        let cluster = try TestCluster.serving()
+        let (holders, other) = try crashDuringWrite(cluster, "/torn")
+        #expect(holders[0].damageLog(at: "/torn"))
+        for replica in [holders[0], other] { try replica.start(now: cluster.now) }
+        cluster.pass(milliseconds: 3_000)
+        let leader = try #require(cluster.replicas.compactMap(\.engine).first { $0.tornWrites != nil })
+        leader.cluster.noteReportedRemoval(asOf: leader.appliedSlot.next, at: cluster.now)
+        #expect(leader.isLeftOut && leader.outage(ageMax: 1_000)?.kind == .undecidedSlot)
+    }
+
     @Test("a value that was chosen survives when every later copy of it is torn")
     func tornAboveChosen() throws {
         let cluster = try TestCluster.serving()

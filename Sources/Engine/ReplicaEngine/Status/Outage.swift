@@ -9,6 +9,8 @@ extension ReplicaEngine {
     package func outage(ageMax: UInt64) -> HealthCondition? {
         guard isClustered else { return nil }
         if isLeftOut {
+            // A voter that is being removed can still lead, and only the leader knows why the cluster waits.
+            if let undecidedSlot { return undecidedSlot }
             return HealthCondition(
                 .notMember, cause: "this server is not a member of the cluster",
                 remedy: "add it with aviaryctl cluster add on a member, or stop it")
