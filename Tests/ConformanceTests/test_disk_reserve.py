@@ -126,7 +126,7 @@ def test_overwrites_on_a_full_volume_leave_the_way_out(server):
         for _ in range(DISK_BYTES // 200_000):
             wait_until(lambda: wire.set(generator.choice(paths), generator.randbytes(200_000)).error == 0, 60, "a set")
         for path in paths:
-            wait_until(lambda: wire.delete(path).error == 0, 30, "a delete")
+            wait_until(lambda path=path: wire.delete(path).error == 0, 30, "a delete")
     wait_until_writable(server)
 
 

@@ -238,7 +238,8 @@ def test_a_member_rebuilds_a_missing_store_from_its_own_snapshot(cluster):
 @pytest.mark.parametrize("lists_all", [True, False])
 def test_the_first_server_without_store_snapshots_and_early_log_does_not_take_the_lead(cluster, lists_all):
     for server in cluster:
-        server.settings |= {"aviary.peerLogMegabytes": 1, "aviary.snapshotMegabytes": 1, "aviary.recoveryWindowMinutes": 0}
+        server.settings |= {"aviary.peerLogMegabytes": 1, "aviary.snapshotMegabytes": 1}
+        server.settings["aviary.recoveryWindowMinutes"] = 0
     first = grow(cluster)
     oldest = min((first.data / "log").glob("log-*"))
     with kazoo(first) as client:

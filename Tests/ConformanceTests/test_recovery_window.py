@@ -287,7 +287,8 @@ def test_random_points_of_the_window_match_a_model(tmp_path, disk, rounds, reque
     seed = request.config.getoption("--seed") or random.randrange(1 << 40)
     report(f"recovery window: seed {seed}")
     with story(tmp_path, disk, seed) as told:
-        steps = [told.back_up, told.back_up, told.restart, told.install, told.fill_briefly, told.fill_under_load] * rounds
+        steps = [told.back_up, told.back_up, told.restart, told.install, told.fill_briefly, told.fill_under_load]
+        steps *= rounds
         told.generator.shuffle(steps)
         for step in steps:
             step()
