@@ -28,6 +28,7 @@ class Condition:
 #: By condition and measure, why Aviary may be worse.
 DEMANDED: dict[str, dict[Literal["pause", "disconnections", "expiries"], Literal["lock safety", "read freshness"]]] = {
     # Each reconnection is a commit, which voids any expiry that the former leader has decided.
+    "kill_700ms": {"pause": "lock safety"},
     "kill_3s": {"pause": "lock safety"},
 }
 
