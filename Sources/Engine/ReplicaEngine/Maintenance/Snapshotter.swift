@@ -58,8 +58,8 @@ final class Snapshotter {
         case .failure(let failure):
             if !failure.isCancellation { diagnostics.counters.failedSnapshots += 1 }
             scheduler.ended(.snapshot, failure: failure, now: time.now)
-            // History may yield its space to the next attempt.
-            if failure.isOutOfSpace, scheduler.space.historyByteCount > 0 {
+            // History may yield its space to the next attempt, and writes may be waiting for the log that it frees.
+            if failure.isOutOfSpace, scheduler.space.historyByteCount > 0 || scheduler.space.needsSnapshot {
                 scheduler.retry(.snapshot, by: time.now.adding(milliseconds: 10_000))
             }
         }
