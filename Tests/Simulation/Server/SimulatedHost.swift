@@ -14,6 +14,8 @@ final class SimulatedHost: GatewayHost {
     private var ownGateway: WireGateway?
     /// The connections that the gateway has accepted, and that are still open.
     var sockets: [SimulatedSocket] = []
+    /// The connections whose credentials are being verified. Their sockets may have closed meanwhile.
+    var logins: Set<ObjectIdentifier> = []
     private var timers: [Int: () -> Void] = [:]
     private var timerCount = 0
     private var areReadsDue = false
@@ -72,9 +74,7 @@ final class SimulatedHost: GatewayHost {
         gateway.tick()
         world.counters.withheldMessages += gateway.withheld.count
         for socket in sockets { socket.tick(gateway) }
-        let lost = gateway.lostWakeUp { connection in
-            sockets.contains { $0.connection === connection && $0.isLoggingIn }
-        }
+        let lost = gateway.lostWakeUp { logins.contains(ObjectIdentifier($0)) }
         if let lost { world.fail(.liveness, "lost wake-up at \(replica): \(lost)") }
     }
 

@@ -39,7 +39,6 @@ final class SimulatedSocket: ClientSocket {
     var isMuted = false
     /// The client has stopped without closing the connection.
     var isFrozen = false
-    private(set) var isLoggingIn = false
 
     private var inFlight: [Segment] = []
     private var unread: [Segment] = []
@@ -229,9 +228,9 @@ final class SimulatedSocket: ClientSocket {
             return replies.accept(header)
         }
         replies.beginCheck()
-        isLoggingIn = true
+        replica.host?.logins.insert(ObjectIdentifier(connection))
         replica.host?.schedule(after: 10 * delay()) { [self] in
-            isLoggingIn = false
+            replica.host?.logins.remove(ObjectIdentifier(connection))
             replica.host?.gateway.noteTime()
             replies.endCheck()
             if credentials.elementsEqual("super".utf8) { _ = connection.identities.add(.init("super", "")) }
