@@ -115,7 +115,8 @@ def test_an_upgrade_to_the_reserve_stops_only_growth(server, disk):
         aviaryctl(command, disk.view / "data")
     time.sleep(2)
     disk.fill(leaving=150 << 20)
-    server.wait_for_output("low_disk_space")
+    # The server log can have this condition from before the compaction.
+    wait_until(lambda: "condition_low_disk_space" in aviaryctl("status", disk.view / "data"), 60, "the reserve is reached")
     use_the_allowance(server, "/0")
 
 

@@ -10,7 +10,7 @@ from kazoo.exceptions import NotReadOnlyCallError
 
 from support.clients import kazoo
 from support.cluster import Cluster
-from support.control import aviaryctl
+from support.control import aviaryctl, znodes
 from support.java import CLASSPATH
 from support.jute import Writer
 from support.server import ENDS_WITH_THE_TESTS, free_port, wait_until
@@ -221,6 +221,8 @@ def test_an_untrusted_tree_is_not_served(tmp_path, fault, reason):
             # A later group must record that the value is chosen. In the last group, its corruption looks like a tear.
             client.create("/conf", value)
             wait_until_logged(victim, value)
+            # A timer appends that record, and the next write syncs it.
+            wait_until(lambda: client.set("/conf", b"") and "/conf" in znodes(victim.data), 60, "it is logged as chosen")
             client.set("/conf", later)
             wait_until_logged(victim, later)
         if fault == "removed":
