@@ -65,7 +65,11 @@ swift_build() {
 # start a service.
 need_unpacked() {
     PATH=$PATH:$PWD/.build/$1/usr/bin
-    command -v "$1" >/dev/null && return 0
+    command -v "$1" >/dev/null || unpack "$@"
+}
+
+# unpack NAME PACKAGE: extracts a Debian package into .build/NAME.
+unpack() {
     mkdir -p ".build/$1" && (
         cd ".build/$1" &&
             { apt-get download -q "$2" || { apt-get update -q && apt-get download -q "$2"; }; } &&

@@ -176,6 +176,7 @@ def commands(program: str) -> dict[str, dict[str, str]]:
     def walk(command: dict, parents: list[str]):
         path = [*parents, command["commandName"]]
         children = [child for child in command.get("subcommands", []) if child["commandName"] != "help"]
+        children = [child for child in children if child["shouldDisplay"]]
         for child in children:
             yield from walk(child, path)
         if not children:
@@ -221,7 +222,7 @@ def test_examples_use_existing_commands_and_options():
         (page.name, line)
         for page in DOCS.rglob("*.md")
         for block in re.findall(r"```sh\n(.*?)```", page.read_text(), re.DOTALL)
-        for line in re.findall(r"(?:^ *|\| |\$\()(aviary(?:d|ctl) [^|)\n]+)", block, re.MULTILINE)
+        for line in re.findall(r"(?:^ *|\| |\$\()(aviary(?:d|ctl) [^|)\n]+)", block.replace("\\\n", ""), re.MULTILINE)
     ]
     assert len(examples) > 40
     for page, line in examples:

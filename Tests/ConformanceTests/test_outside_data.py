@@ -84,3 +84,27 @@ def test_a_large_znode_is_restored_or_nothing_is(tmp_path):
         # The exact size of the request.
         server.start(["--max-frame-bytes", str(1_500_000 + 73)])
         assert "2 created" in aviaryctl(*command)
+
+
+def test_a_line_without_czxid_keeps_its_other_fields(tmp_path):
+    line = {"path": "/a", "version": 7, "aversion": 2, "ctime_ms": 1_000, "mtime_ms": 2_000, "mzxid": 9}
+    aviaryctl("import", "-", tmp_path, input=lines(line, line))
+    assert line.items() <= znodes(tmp_path)["/a"].items()
+
+
+def test_two_different_lines_for_one_path_are_refused(tmp_path):
+    (dump := tmp_path / "dump").write_text(lines({"path": "/a", "data": "1"}, {"path": "/a", "data": "2"}))
+    assert "two different lines" in aviaryctl("import", dump, tmp_path / "imported", status=65)
+    with serving(tmp_path) as (server, client):
+        assert "line 2: two different" in aviaryctl("restore-subtree", dump, "/a", "-s", server.hosts, status=65)
+        assert not client.exists("/a")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_credentials_may_have_any_line_ends(tmp_path, encoding):
+    (auth := tmp_path / "auth").write_bytes("\r\ndigest:app:secret\r\n\r\n".encode(encoding))
+    (login := tmp_path / "login").write_bytes("\r\napp:secret\r\n".encode(encoding))
+    with serving(tmp_path) as (server, _):
+        aviaryctl("create", "/private", "--acl", "auth::cdrwa", "--login", login, "-s", server.hosts)
+        aviaryctl("import-zookeeper", "--live", server.hosts, tmp_path / "copy", "--auth-file", auth)
+    assert "/private" in znodes(tmp_path / "copy")

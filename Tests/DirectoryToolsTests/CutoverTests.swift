@@ -42,7 +42,8 @@ struct CutoverTests {
     {
         do throws(EngineError) {
             let plan = try CutoverPlan(
-                tails, known: [known ?? three], position: zxid(position), digest: 0, now: WallClockTime(rawValue: now))
+                tails, known: [known ?? three], position: zxid(position), digest: ZooKeeperDigest(),
+                now: WallClockTime(rawValue: now))
             return "\(plan.missing.map { $0.zxid.epoch * 100 + $0.zxid.counter })"
         } catch {
             return error.description
@@ -138,6 +139,55 @@ struct CutoverTests {
             #expect(try copy.tree().znode(at: Array("/n3".utf8)) == nil)
             #expect(throws: tail.outdated) { try copy.plan([tail], quorum: nil) }
         }
+    }
+
+    @Test("a fence matches its golden file, and is not read as a log")
+    func fence() async throws {
+        try await withScratchDirectory { scratch in
+            let files = try ZooKeeperFiles("\(scratch)/zookeeper")
+            try files.writeLog([1, 2, 3])
+            let source = ZooKeeperDirectory(files.folder, logSource: nil)
+            let fence = ZooKeeperFence(in: source)
+            let copies = ["1", "f"].map { String(repeating: $0, count: 32) }
+            try fence.begin(copies: copies)
+            try fence.place(copies: copies)
+            let golden = FilePath(#filePath).removingLastComponent().appending("Golden/fence-1.txt")
+            let texts = try [golden, FilePath(fence.name)].map {
+                try RealFileSystem().readFile($0, byteCountMax: 4_096)
+            }
+            #expect(texts[0] == texts[1])
+            let tail = try ZooKeeperTail(of: source, isStandalone: true, from: zxid(2))
+            #expect(tail.records.map(\.zxid) == [zxid(2), zxid(3)])
+            #expect(try fence.read() == (.fenced, copies))
+            try fence.lift()
+            #expect(try fence.read() == (.lifted, copies))
+        }
+    }
+
+    @Test("a rehearsal tells copies apart at a zxid that they have passed")
+    func rehearsal() async throws {
+        var fingerprints: [UInt64?] = []
+        for (pzxid, log) in [(1, [3]), (1, [3, 4]), (2, [3])] as [(Int64, [Int64])] {
+            try await withScratchDirectory { scratch in
+                let files = try ZooKeeperFiles("\(scratch)/zookeeper")
+                try files.writeSnapshot(zxid: 2, [.init(path: "/p", pzxid: pzxid)])
+                let new = NewDirectory("\(scratch)/new", logDirectory: nil)
+                let feed = FollowFeed(byteCountMax: 4_096)
+                let copy = try FollowedDirectory(new, feed: feed)
+                let source = ZooKeeperDirectory(files.folder, logSource: nil)
+                let follower = ZooKeeperLogFollower(feed, after: nil, time: .zero, folder: new.followPath)
+                try follower.poll(source)
+                try copy.advance()
+                try files.writeLog(log)
+                var tail = try ZooKeeperTail(of: source, isStandalone: true, from: try copy.mark())
+                tail.readAt = WallClock.now
+                #expect(try copy.rehearse([tail], quorum: nil, at: zxid(3)) == nil)
+                try follower.poll(source)
+                try copy.advance()
+                fingerprints.append(try copy.rehearse([tail], quorum: nil, at: zxid(3)))
+            }
+        }
+        #expect(fingerprints[0] == fingerprints[1] && fingerprints[0] != fingerprints[2])
     }
 
     @Test("a tail matches its golden file, and any changed byte is refused")

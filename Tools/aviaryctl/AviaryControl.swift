@@ -1,4 +1,5 @@
 import ArgumentParser
+import ConfigurationParser
 import CoreTypes
 import PosixIO
 import ReplicaEngine
@@ -15,7 +16,7 @@ enum Main {
         WorkProgress.setHandler { activity, done, total, unit in
             reporters.withLock { $0[activity, default: ProgressReporter()].note(activity, done, of: total, unit) }
         }
-        await AviaryControl.main()
+        await AviaryControl.main(SystemProperty.separate(in: CommandLine.arguments.dropFirst()))
     }
 }
 
@@ -54,8 +55,9 @@ struct AviaryControl: AsyncParsableCommand {
             CommandGroup(
                 name: "ZooKeeper",
                 subcommands: [
-                    ImportZooKeeperCommand.self, CheckZooKeeperCommand.self, TailZooKeeperCommand.self,
-                    CutoverCommand.self, ExportZooKeeperCommand.self,
+                    MigrateCommand.self, ImportZooKeeperCommand.self, CheckZooKeeperCommand.self,
+                    TailZooKeeperCommand.self,
+                    CutoverCommand.self, ExportZooKeeperCommand.self, MigrationAgentCommand.self,
                 ]),
             CommandGroup(
                 name: "Server",

@@ -36,10 +36,10 @@ struct ServerOptions: ParsableArguments {
         options.readOnlyServers = readOnly ? .accept : .report
         options.tls = tls.map { access($0 + "/.", F_OK) == 0 ? TLSFiles(directory: $0) : TLSFiles(trustStore: $0) }
         for login in login {
-            guard let text = try SecretFile(login).read() else {
+            guard let lines = try SecretFile(login).lines() else {
                 throw ValidationError("--login: the file \(login) does not exist")
             }
-            options.credentials += [("digest", String(text.prefix { !$0.isNewline }))]
+            options.credentials += [("digest", lines.first ?? "")]
         }
         return options
     }

@@ -14,7 +14,7 @@ struct ImportCommand: ParsableCommand {
         abstract: "Create a data directory from JSON lines, one znode per line.",
         discussion: """
             The format is that of "aviaryctl store dump --json". Only the path is required. A znode without zxids \
-            gets a new zxid and the current time, and missing parents are created. Ephemeral znodes are skipped, \
+            or times gets new ones, and missing parents are created. Ephemeral znodes are skipped, \
             because their sessions have ended. New zxids continue after a gap, as after a restore.
 
             Example:
@@ -37,9 +37,7 @@ struct ImportCommand: ParsableCommand {
             let new = NewDirectory(directory, logDirectory: logDirectory)
             let base = try TreeMaker.make(new, now: now) { maker throws(EngineError) in
                 var lines = try LineReader(file)
-                while let line = try lines.next() {
-                    if line.allSatisfy(\.isWhitespace) { continue }
-                    let znode = try ZnodeLine.read(line, at: lines.place)
+                while let znode = try ZnodeLine.next(in: &lines) {
                     if znode.session != nil {
                         ephemeralCount += 1
                         continue
@@ -47,8 +45,7 @@ struct ImportCommand: ParsableCommand {
                     let data = try znode.bytes(at: lines.place)
                     try maker.add(
                         Array(znode.path.utf8), data, try znode.validACL(at: lines.place), owner: znode.owner,
-                        znode.stat,
-                        counter: znode.counter)
+                        znode.stat, counter: znode.counter, amend: znode.amend)
                     count += 1
                     progress.note("importing", UInt64(count), of: nil, "znodes")
                 }

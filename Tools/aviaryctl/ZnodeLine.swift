@@ -6,8 +6,8 @@ import ZnodeTree
 import ZooKeeperWire
 
 /// One line in the format that `ZnodeRecord` writes. Only the path is required.
-struct ZnodeLine: Decodable {
-    struct Access: Decodable {
+struct ZnodeLine: Decodable, Hashable {
+    struct Access: Decodable, Hashable {
         var scheme: String
         var id: String
         var permissions: String
@@ -53,7 +53,15 @@ struct ZnodeLine: Decodable {
         }
     }
 
-    static func read(_ line: String, at place: String) throws(EngineError) -> ZnodeLine {
+    /// Skips blank lines. Returns nil at the end of the file.
+    static func next(in lines: inout LineReader) throws(EngineError) -> ZnodeLine? {
+        while let text = try lines.next() {
+            if !text.allSatisfy(\.isWhitespace) { return try read(text, at: lines.place) }
+        }
+        return nil
+    }
+
+    private static func read(_ line: String, at place: String) throws(EngineError) -> ZnodeLine {
         let flaw: String
         do {
             let decoder = JSONDecoder()
@@ -131,7 +139,19 @@ struct ZnodeLine: Decodable {
         return SequenceCounter.of(cversion: cversion, childCount: Int(children ?? max(cversion, 0)))
     }
 
-    /// The imported Stat, or nil if the line has no zxids and the znode gets a new Stat.
+    /// Sets the fields that a line without `czxid` gives. No znode is changed before its creation.
+    func amend(_ stat: inout ImportedStat) {
+        guard czxid == nil else { return }
+        if let version { stat.version = version }
+        if let aversion { stat.aversion = aversion }
+        if let time = ctimeMs ?? mtimeMs { stat.ctime = WallClockTime(rawValue: time) }
+        if let time = mtimeMs ?? ctimeMs { stat.mtime = WallClockTime(rawValue: time) }
+        if let mzxid { stat.mzxid = Zxid(rawValue: mzxid) }
+        if let pzxid { stat.pzxid = Zxid(rawValue: pzxid) }
+        stat.czxid = min(stat.czxid, stat.mzxid, stat.pzxid)
+    }
+
+    /// The imported Stat, or nil if the line has no `czxid` and the znode gets a new Stat.
     var stat: ImportedStat? {
         guard let czxid else { return nil }
         return ImportedStat(

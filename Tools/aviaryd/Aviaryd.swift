@@ -1,4 +1,5 @@
 import ArgumentParser
+import ConfigurationParser
 import CoreTypes
 import Glibc
 import Logging
@@ -40,13 +41,7 @@ struct Aviaryd: AsyncParsableCommand {
             """,
         version: "aviaryd \(Release.version), protocol of ZooKeeper 3.9")
 
-    static func main() async {
-        // Split `-Dname=value`, because ArgumentParser would take `-Dname` for the option's name.
-        let arguments = CommandLine.arguments.dropFirst().flatMap { argument in
-            argument.hasPrefix("-D") && argument != "-D" ? ["-D", String(argument.dropFirst(2))] : [argument]
-        }
-        await main(arguments)
-    }
+    static func main() async { await main(SystemProperty.separate(in: CommandLine.arguments.dropFirst())) }
 
     @OptionGroup(title: "Configuration and storage") var place: StorageOptions
     @OptionGroup(title: "Clients") var clients: ClientOptions
@@ -61,6 +56,13 @@ struct Aviaryd: AsyncParsableCommand {
     @Flag(help: "Run as root in another user's data directory. That user cannot open the new files.")
     var allowRoot = false
 
+    @Flag(
+        help: "Check the configuration and its files as the data directory's owner, print the main settings, and exit.")
+    var check = false
+
+    /// For `aviaryctl migrate`: with `--check`, also connect to the peers, on ports that are higher by this number.
+    @Option(help: .private) var probePeers: Int?
+
     func run() async throws {
         let output = LogOutput(format: messages.logFormat, level: messages.logLevel)
         var audit = output
@@ -74,6 +76,11 @@ struct Aviaryd: AsyncParsableCommand {
         DescriptorLimit.raise()
         do {
             var settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
+            if check {
+                if !allowRoot { try DirectoryOwner.assume(of: settings.dataDirectory) }
+                settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
+                return try await StartCheck(settings: settings, logger: logger).run(peerPortOffset: probePeers)
+            }
             if !allowRoot { try DirectoryOwner.check(settings.dataDirectory) }
             audit = output.forAudit(file: try settings.server.security.auditPath.map(openAuditFile))
             settings.protection.auditLogger = Logger(label: "audit") { [audit] _ in audit }

@@ -44,12 +44,8 @@ struct StorageOptions: ParsableArguments {
             valueName: "GiB"))
     var storeGigabytes: Int?
 
-    /// The system properties, in the order in which zkServer.sh passes them to Java.
     var systemProperties: [SystemProperty] {
-        let variables = ["SERVER_JVMFLAGS", "JVMFLAGS"].flatMap { name in
-            getenv(name).map { SystemProperty.all(in: String(cString: $0), source: name) } ?? []
-        }
-        return variables + properties.map { SystemProperty($0, source: "-D") }
+        SystemProperty.all(options: properties) { getenv($0).map { String(cString: $0) } }
     }
 }
 

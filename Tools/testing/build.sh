@@ -49,5 +49,8 @@ need_real_clients() {
     need_etcd
     need_newer_peers
     need_unpacked promtool prometheus
+    # An installed sshd would listen on this machine.
+    need_packages openssh-client libwrap0 procps
+    [ -x .build/sshd/usr/sbin/sshd ] || unpack sshd openssh-server
     need_pytest && .venv/bin/python -m pip install -q --disable-pip-version-check kerberos==1.3.1 </dev/null
 }

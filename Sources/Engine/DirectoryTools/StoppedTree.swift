@@ -28,6 +28,8 @@ package final class StoppedTree {
     let store: ZnodeStore
     /// Whether the store is a temporary copy that may be written.
     private let isScratch: Bool
+    /// The free space that every checkpoint requires.
+    var reserve: SpaceReserve?
     /// Supplies the proposals that are applied after the checkpoint. Nil if there is no log.
     let source: (any ProposalSource)?
     /// The error that made the log after the checkpoint unusable. It is recorded here instead of thrown only if the
@@ -292,6 +294,7 @@ package final class StoppedTree {
     /// Writes the changes since the last checkpoint to the scratch store.
     func writeCheckpoint() throws(EngineError) {
         guard isScratch else { return }
+        try reserve?.require(treeByteCount: UInt64(store.usedByteCount))
         let delta = tree.freeze()
         // Release the previous checkpoint's pages, so that they do not add to the peak memory of this one.
         store.trimResidentPages()

@@ -109,11 +109,15 @@ package struct ConfigurationFile: Equatable, Sendable {
     }
 
     private init(unvalidated text: String, file: String, properties: [SystemProperty]) {
+        self.init(unvalidated: PropertiesText(parsing: text).entries, file: file, properties: properties)
+    }
+
+    init(unvalidated lines: [PropertiesText.Entry], file: String, properties: [SystemProperty]) {
         self.file = file
         source = file
         for property in properties where property.isOfServer || property.source == "-D" { take(property) }
         source = file
-        for entry in PropertiesText(parsing: text).entries {
+        for entry in lines {
             if let earlier = lineOfKey[entry.key], !ConfigurationKey.name(of: entry.key).hasPrefix("server.") {
                 warn(entry.line, "\(entry.key) is already set on line \(earlier); this line overrides it")
             }

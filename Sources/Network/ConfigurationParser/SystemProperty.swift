@@ -20,14 +20,31 @@ package struct SystemProperty: Equatable, Sendable {
         words(of: flags).filter { $0.hasPrefix("-D") }.map { SystemProperty(String($0.dropFirst(2)), source: source) }
     }
 
+    /// The properties of the environment and of `-D` options, in the order in which zkServer.sh passes them to Java.
+    package static func all(options: [String], environment: (String) -> String?) -> [SystemProperty] {
+        ["SERVER_JVMFLAGS", "JVMFLAGS"].flatMap { all(in: environment($0) ?? "", source: $0) }
+            + options.map { SystemProperty($0, source: "-D") }
+    }
+
+    /// Splits each `-Dname=value` of a command line, because the parser would take `-Dname` for the option's name.
+    package static func separate(in arguments: ArraySlice<String>) -> [String] {
+        let options = arguments.prefix { $0 != "--" }
+        return options.flatMap { $0.hasPrefix("-D") && $0 != "-D" ? ["-D", String($0.dropFirst(2))] : [$0] }
+            + arguments.dropFirst(options.count)
+    }
+
+    /// Whether ZooKeeper reads this setting from a property without the prefix `zookeeper.`.
+    static func isUnprefixed(_ name: String) -> Bool {
+        ["jute.maxbuffer", SecuritySettings.jaasKey, "readonlymode.enabled"].contains(name)
+            || name.hasPrefix("znode.container.")
+    }
+
     /// Whether this is a ZooKeeper server property, other than those for logging and JMX.
     var isOfServer: Bool {
         let others = [
             "zookeeper.log.", "zookeeper.root.", "zookeeper.console.", "zookeeper.tracelog.", "zookeeper.jmx.",
         ]
-        let unprefixed = ["jute.maxbuffer", SecuritySettings.jaasKey, "readonlymode.enabled"]
-        return unprefixed.contains(name) || name.hasPrefix("znode.container.")
-            || name.hasPrefix("zookeeper.") && !others.contains { name.hasPrefix($0) }
+        return Self.isUnprefixed(name) || name.hasPrefix("zookeeper.") && !others.contains { name.hasPrefix($0) }
     }
 
     private static func words(of text: String) -> [String] {

@@ -46,6 +46,12 @@ final class BlockingSocket {
         }
     }
 
+    /// Whether input arrives, or the peer closes the connection, within this time.
+    func waitForInput(milliseconds: Int) -> Bool {
+        var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        return poll(&request, 1, Int32(milliseconds)) > 0
+    }
+
     /// Returns no bytes at the end of the stream.
     func receive() throws -> [UInt8] {
         try [UInt8](unsafeUninitializedCapacity: 65_536) { buffer, count in

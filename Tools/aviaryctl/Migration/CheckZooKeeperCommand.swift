@@ -25,13 +25,22 @@ struct CheckZooKeeperCommand: AsyncParsableCommand {
     @Argument(help: "A data directory that follows ZooKeeper, or was imported from it.") var directory: String
     @Option(name: .customLong("log-dir"), help: "The transaction log directory (dataLogDir) of an imported directory.")
     var logDirectory: String?
-    @OptionGroup var properties: PropertyOptions
+    @Option(
+        help: ArgumentHelp(
+            "Aviary's configuration, which aviaryd --check reads. (default: assume a copy of ZooKeeper's)",
+            valueName: "zoo.cfg"))
+    var aviaryConfig: String?
+    @OptionGroup var zooKeeper: ZooKeeperOptions
     @Flag(help: "Print one JSON object.") var json = false
 
     func run() async throws {
         try await exitingOnMigrationError {
-            let settings = try ZooKeeperConfiguration(path: config, properties: properties.all)
-            let problems = try await settings.problems.map(\.description) + znodeProblems(settings)
+            let source = try ZooKeeperSource(config, zooKeeper)
+            let status = source.ownStatus
+            let settings = try source.reread(version: status?.version ?? []).configuration
+            var problems = settings.problems.map(\.description)
+            problems += await changes(from: settings) + fileProblems(source, status)
+            problems += try await znodeProblems(settings)
             let notes = settings.remarks.map(\.description)
             if json {
                 print(
@@ -44,6 +53,26 @@ struct CheckZooKeeperCommand: AsyncParsableCommand {
                 print("\(problems.count) problems, \(notes.count) notes")
             }
             if !problems.isEmpty { throw ExitCode(1) }
+        }
+    }
+
+    private func changes(from settings: ZooKeeperConfiguration) -> [String] {
+        guard let aviaryConfig else { return settings.problemsOfCopy.map(\.description) }
+        do {
+            return settings.behavior.changes(in: try AviarySettings(aviaryConfig).behavior)
+        } catch {
+            return ["\(error)"]
+        }
+    }
+
+    private func fileProblems(_ source: ZooKeeperSource, _ status: ZooKeeperStatus?) async -> [String] {
+        guard let status, status.isServing else { return [] }
+        do {
+            try source.requireMode(of: status)
+            _ = try await source.liveTail(from: status.zxid, reported: status.zxid)
+            return []
+        } catch {
+            return ["\(error)"]
         }
     }
 

@@ -24,6 +24,7 @@ struct TailZooKeeperCommand: AsyncParsableCommand {
 
     @Argument(help: "This server's zoo.cfg.") var config: String
     @Option(help: "How much of the log to include, in MiB. It must cover the lag of every copy.") var megabytes = 4
+    @OptionGroup var zooKeeper: ZooKeeperOptions
 
     func validate() throws {
         guard (1...1_024).contains(megabytes) else { throw ValidationError("--megabytes must be from 1 to 1024") }
@@ -32,13 +33,12 @@ struct TailZooKeeperCommand: AsyncParsableCommand {
     func run() async throws {
         if isatty(STDOUT_FILENO) == 1 { throw ValidationError("the output is binary; redirect it to a file or a pipe") }
         try await exitingOnMigrationError {
-            let settings = try ZooKeeperConfiguration(path: config, properties: [])
-            try settings.requireOwnServerStopped()
-            var tail = try ZooKeeperTail(
-                of: try settings.directory(), isStandalone: settings.servers.isEmpty, byteCount: megabytes << 20)
-            try settings.requireOwnServerStopped()
-            tail.server = try settings.ownEntry()?.member.id.rawValue ?? 0
-            (tail.quorum, tail.readAt) = (settings.quorum, WallClock.now)
+            let source = try ZooKeeperSource(config, zooKeeper)
+            let files = try source.directory()
+            try source.requireOwnServerStopped()
+            let tail = try source.labelled(
+                ZooKeeperTail(of: files, isStandalone: source.isStandalone, byteCount: megabytes << 20))
+            try source.requireOwnServerStopped()
             var output = LineBuffer()
             output.write(tail.encoded)
             printError(

@@ -3,6 +3,7 @@ import ConfigurationParser
 import ControlSocket
 import CoreTypes
 import DirectoryTools
+import Glibc
 import NIOCore
 import NIOPosix
 import PosixIO
@@ -29,11 +30,11 @@ final class FollowProcess: Sendable {
 
     /// Returns after the cutover.
     func run(into new: NewDirectory, json: Bool) async throws {
-        let configuration = try source.configuration()
+        let configuration = source.zooKeeper.configuration
         if let refusal = configuration.saslRefusal { throw ConfigurationError(problems: [refusal]) }
         _ = try configuration.quorumTLS().map(TLSKeys.load)
         let isStandalone = configuration.servers.isEmpty
-        if isStandalone { _ = try configuration.directory() }
+        if isStandalone { _ = try source.zooKeeper.directory() }
         let directory = try FollowedDirectory(new, feed: feed)
         let listener = try await ControlListener.start(in: source.folder.string, on: loop) { self.enqueue($0) }
         DedicatedThread(name: "receiver") { [source, position = directory.position, time = directory.time] in
@@ -43,7 +44,12 @@ final class FollowProcess: Sendable {
                 source.followLeaders(after: position)
             }
         }.detach()
-        DedicatedThread(name: "status") { [feed] in FollowReport(json: json).run(feed) }.detach()
+        if !isStandalone { DedicatedThread(name: "parents") { [source] in source.findParents() }.detach() }
+        DedicatedThread(name: "status") { [source] in
+            if !source.isSupervised { FollowReport(json: json).run(source.feed) }
+            while readLine() != nil {}
+            kill(getpid(), SIGTERM)
+        }.detach()
         let result = Result { try serve(directory) }
         // The event loop sends the last response before it closes the listener.
         await listener.stop()
@@ -52,7 +58,16 @@ final class FollowProcess: Sendable {
     }
 
     private func enqueue(_ message: ControlMessage) -> EventLoopFuture<ControlResponse> {
-        guard !feed.status.isLoading else {
+        var status = feed.status
+        if message["command"] == "status" {
+            // A copy that waits for a second snapshot makes no progress without a leader.
+            if status.link == .disconnected, !status.unlistedCloses.isEmpty { status.isLoading = false }
+            let answer = ControlMessage(
+                ("state", status.phase.rawValue), ("line", FollowReport.line(status)),
+                ("znodes", "\(status.znodeCount)"), ("lag_ms", "\(status.lagMilliseconds)"))
+            return loop.makeSucceededFuture(ControlResponse(answer))
+        }
+        guard !status.isLoading || message["command"] == "barrier" else {
             let error = EngineError(
                 .stopped, "the copy is still being loaded; try again when the import has finished loading")
             return loop.makeSucceededFuture(ControlResponse(ControlMessage(error)))
@@ -71,7 +86,7 @@ final class FollowProcess: Sendable {
             var isFinal = false
             do {
                 guard request["command"] == "cutover" else {
-                    response.succeed(ControlResponse(try check(request, directory)))
+                    response.succeed(ControlResponse(try query(request, directory)))
                     continue
                 }
                 let plan = try plan(request, directory)
@@ -96,14 +111,41 @@ final class FollowProcess: Sendable {
     }
 
     private func plan(_ request: ControlMessage, _ directory: FollowedDirectory) throws -> CutoverPlan {
-        let configuration = try source.configuration()
-        try configuration.refuseRunningServers()
-        let tails = try ZooKeeperTail.all(in: source.folder.appending(request["tails"] ?? ""))
+        let zooKeeper = try source.zooKeeper.reread()
+        // The stop of a fenced server was verified, and its failing restarts open its ports for a moment.
+        if request["fenced"] != "true" { try zooKeeper.refuseRunningServers() }
+        if !zooKeeper.isStandalone { try requireNoLeader() }
+        let tails = try tails(of: request)
         // A new machine has no ZooKeeper directory.
-        if let own = try? configuration.ownEntry(), let files = try? configuration.directory() {
+        if let own = try? zooKeeper.configuration.ownEntry(), let files = try? zooKeeper.directory() {
             for tail in tails where tail.server == own.member.id.rawValue { try tail.requireCurrent(in: files) }
         }
-        return try directory.plan(tails, quorum: configuration.quorum)
+        return try directory.plan(tails, quorum: zooKeeper.quorum)
+    }
+
+    /// Waits briefly, because the receiver may not have noticed yet that the leader has stopped.
+    private func requireNoLeader() throws {
+        let end = ContinuousClock.now + .seconds(2)
+        while case let status = feed.status, status.link != .disconnected {
+            if .now > end { throw ZooKeeperSource.running("at \(status.detail), to which this import is connected") }
+            usleep(10_000)
+        }
+    }
+
+    private func tails(of request: ControlMessage) throws -> [ZooKeeperTail] {
+        try ZooKeeperTail.all(in: source.folder.appending(request["tails"] ?? ""))
+    }
+
+    private func query(_ request: ControlMessage, _ directory: FollowedDirectory) throws -> ControlMessage {
+        switch request["command"] {
+        case "barrier": return ControlMessage()
+        case "mark": return ControlMessage(("zxid", "\(try directory.mark().rawValue)"))
+        case "rehearse":
+            let quorum = try source.zooKeeper.reread().quorum
+            let fingerprint = try directory.rehearse(try tails(of: request), quorum: quorum, at: request.zxid)
+            return ControlMessage(fingerprint.map { [("fingerprint", hexadecimal($0))] } ?? [])
+        default: return try check(request, directory)
+        }
     }
 
     private func check(_ request: ControlMessage, _ directory: FollowedDirectory) throws -> ControlMessage {
@@ -138,6 +180,8 @@ final class FollowProcess: Sendable {
 }
 
 extension ControlMessage {
+    var zxid: Zxid { Zxid(rawValue: self["zxid"].flatMap { UInt64($0) } ?? 0) }
+
     fileprivate init(_ error: any Error) {
         self.init(("failure", "\(error)"), ("status", "\(ExitCode(migration: error).rawValue)"))
     }

@@ -14,11 +14,11 @@ struct FollowReport {
             let isSame = (status.phase, status.detail, status.digest) == (last.phase, last.detail, last.digest)
             if isSame, .now < due { continue }
             (last, due) = (status, .now + .seconds(json ? 1 : 10))
-            print(json ? object(status) : line(status))
+            print(json ? object(status) : Self.line(status))
         }
     }
 
-    private func line(_ status: FollowFeed.Status) -> String {
+    static func line(_ status: FollowFeed.Status) -> String {
         let lag = "lag \(status.pendingCount) transactions and \(status.lagMilliseconds) ms"
         let copy = "zxid \(hexadecimal(status.zxid.rawValue)), \(status.znodeCount) znodes, digest \(status.digest)"
         return switch status.phase {

@@ -49,7 +49,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     var follow = false
     @Option(help: "With --follow: disconnect while this many MiB of transactions wait in memory.")
     var maxLagMegabytes = 256
-    @OptionGroup var properties: PropertyOptions
+    @OptionGroup var zooKeeper: ZooKeeperOptions
+    /// For `aviaryctl migrate`: print no status, and end when standard input closes.
+    @Flag(help: .private) var supervised = false
     @Flag(help: "Copy from running servers as a client, without sessions.")
     var live = false
     @Option(
@@ -66,23 +68,23 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             """)
     var typeSource: String?
     @Option(
-        name: .customLong("zookeeper-log-dir"),
-        help: "ZooKeeper's dataLogDir, if it has one. Repeat it for each dataDir.")
-    var logSources: [String] = []
-    @Option(
         name: .customLong("log-dir"), help: "A separate directory for the new transaction log (dataLogDir).")
     var logDirectory: String?
     @OptionGroup var scratch: ScratchOptions
     @Flag(help: "Print one JSON object; with --follow, one every second.")
     var json = false
 
+    private var logSources: [String] { zooKeeper.zookeeperLogDir }
     private var source: String { paths[0] }
     private var directory: String { paths[paths.count - 1] }
 
     func validate() throws {
-        if follow, live || !logSources.isEmpty || authFile != nil {
+        if follow, live || authFile != nil {
             throw ValidationError(
-                "--follow reads zoo.cfg, and cannot be used with --live, --zookeeper-log-dir or --auth-file")
+                "--follow reads zoo.cfg, and cannot be used with --live or --auth-file")
+        }
+        if !follow, zooKeeper.zookeeperDir != nil || zooKeeper.address != nil {
+            throw ValidationError("--zookeeper-dir and --zookeeper-address need --follow")
         }
         guard paths.count == 2 || paths.count > 2 && !live && !follow else {
             throw ValidationError(
@@ -118,10 +120,10 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     }
 
     private func keepCurrent() async throws {
-        let (new, path, properties) = (NewDirectory(directory, logDirectory: logDirectory), paths[0], properties.all)
+        let new = NewDirectory(directory, logDirectory: logDirectory)
         let source = FollowSource(
-            configuration: { try ZooKeeperConfiguration(path: path, properties: properties) },
-            feed: FollowFeed(byteCountMax: maxLagMegabytes << 20), folder: new.followPath)
+            zooKeeper: try ZooKeeperSource(paths[0], zooKeeper), feed: FollowFeed(byteCountMax: maxLagMegabytes << 20),
+            folder: new.followPath, isSupervised: supervised)
         try await FollowProcess(source).run(into: new, json: json)
     }
 
@@ -184,15 +186,15 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
 
     private func credentials() throws -> [(scheme: String, secret: String)] {
         guard let authFile else { return [] }
-        var (reader, found) = (try LineReader(authFile), [(scheme: String, secret: String)]())
-        while let line = try reader.next() {
+        let file = SecretFile(authFile)
+        guard let lines = try file.lines() else { throw file.failure("the file cannot be read: it does not exist") }
+        return try lines.map { line in
             let parts = line.split(separator: ":", maxSplits: 1)
             guard parts.count == 2 else {
                 throw ValidationError("--auth-file: \(authFile): each line must have the form digest:user:password")
             }
-            found.append((String(parts[0]), String(parts[1])))
+            return (String(parts[0]), String(parts[1]))
         }
-        return found
     }
 
     private func lines(_ report: ZooKeeperImport.Report) -> [String] {
@@ -238,13 +240,13 @@ struct ExportZooKeeperCommand: ParsableCommand {
             "Write a snapshot for Apache ZooKeeper, with the same znodes, ACLs and versions.",
         discussion: """
             Sessions that were imported from ZooKeeper are preserved, as are those that were opened under \
-            aviary.zookeeperSessionPasswords. Other sessions end, and their ephemeral \
-            znodes are omitted. Container znodes need ZooKeeper 3.5 or later, and TTL znodes need its \
+            aviary.zookeeperSessionPasswords. ZooKeeper expires the other sessions after \
+            their timeouts. Container znodes need ZooKeeper 3.5 or later, and TTL znodes need its \
             extendedTypesEnabled setting.
 
             Example:
               aviaryctl export-zookeeper /var/lib/aviary /var/lib/zookeeper
-            Then start ZooKeeper with that dataDir. For a cluster, export on every server, and give all \
+            Then start ZooKeeper with that dataDir, and an empty dataLogDir. For a cluster, export on every server, and give all \
             snapshots to every ZooKeeper server, which loads the newest.
             """)
 
@@ -288,7 +290,8 @@ struct ExportZooKeeperCommand: ParsableCommand {
                     """
                         + "starts, or it deletes them")
             }
-            print("\(written.sessionCount) sessions are kept; \(endedCount) end, and lose their ephemeral znodes")
+            print(
+                "\(written.sessionCount) sessions are kept; \(endedCount) will expire, and lose their ephemeral znodes")
             print("\(written.path): \(written.znodeCount) znodes up to zxid \(hexadecimal(written.lastZxid.rawValue))")
         }
     }

@@ -1,9 +1,9 @@
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import PosixIO
 import SystemPackage
 import ToolOutput
+import ZooKeeperServer
 
 /// A small text file that only its owner may read. An error is printed and converted to an exit code.
 struct SecretFile {
@@ -13,11 +13,19 @@ struct SecretFile {
 
     /// Returns the contents, or nil if the file does not exist.
     func read() throws -> String? {
-        if access(path, F_OK) != 0, errno == ENOENT { return nil }
-        guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
-            throw failure("the file cannot be read as UTF-8")
+        do {
+            return TextEncoding.characters(of: try InputFile.bytes(of: path))
+        } catch Errno.noSuchFileOrDirectory {
+            return nil
+        } catch {
+            throw failure("the file cannot be read: \(error)")
         }
-        return text
+    }
+
+    /// The lines that are not blank, without their line ends; nil if the file does not exist.
+    func lines() throws -> [String]? {
+        try read()?.split { ["\n", "\r\n", "\r"].contains($0) }.filter { !$0.allSatisfy(\.isWhitespace) }
+            .map(String.init)
     }
 
     /// Replaces the file atomically, so that a server never reads a partial file. Preserves its owner and mode.

@@ -95,12 +95,16 @@ struct SavedSubtree {
 
     private func dumpReader() throws -> () throws -> SavedZnode? {
         var lines = try LineReader(file)
+        // The hash of each line, by the hash of its path.
+        var seen: [Int: Int] = [:]
         return {
-            while let text = try lines.next() {
-                if text.allSatisfy(\.isWhitespace) { continue }
+            while let line = try ZnodeLine.next(in: &lines) {
                 let place = lines.place
-                let line = try ZnodeLine.read(text, at: place)
                 guard line.session == nil, let path = moved(line.path) else { continue }
+                if let earlier = seen.updateValue(line.hashValue, forKey: Array(path.utf8).hashValue) {
+                    if earlier == line.hashValue { continue }
+                    throw EngineError(.damaged, "\(place): two different lines have this path; remove one of them")
+                }
                 return SavedZnode(
                     path, try line.bytes(at: place), try line.validACL(at: place), line.owner,
                     counter: line.counter)

@@ -21,7 +21,7 @@ package struct CutoverPlan {
     ///   - digest: ZooKeeper's digest of the copy.
     /// - Throws: unless the result is certain to hold every acknowledged write.
     init(
-        _ tails: [ZooKeeperTail], known: [ZooKeeperQuorum], position: Zxid, digest: UInt64, now: WallClockTime
+        _ tails: [ZooKeeperTail], known: [ZooKeeperQuorum], position: Zxid, digest: ZooKeeperDigest, now: WallClockTime
     ) throws(EngineError) {
         let voting = tails.filter { $0.quorum?.voters.contains($0.server) ?? true }
         guard let tail = voting.max(by: { $0.isBehind($1) }) else {
@@ -57,7 +57,7 @@ package struct CutoverPlan {
         }
     }
 
-    private func checkOverlap(_ position: Zxid, digest: UInt64) throws(EngineError) {
+    private func checkOverlap(_ position: Zxid, digest: ZooKeeperDigest) throws(EngineError) {
         let copy = "the copy is at zxid \(position.text), but the tail of server \(tail.server)"
         guard position <= tail.end, position.epoch <= tail.currentEpoch else {
             throw EngineError(
@@ -70,7 +70,8 @@ package struct CutoverPlan {
                     + "ZooKeeper and let the copy catch up")
         }
         let last = try tail.records.last { $0.zxid <= position }?.decoded()
-        guard position.counter == 0 || last?.zxid ?? position == position, last?.digest ?? digest == digest else {
+        guard position.counter == 0 || last?.zxid ?? position == position, last?.digest.map(digest.matches) ?? true
+        else {
             throw EngineError(
                 .damaged,
                 "\(copy) has another history or digest there; check that the tails are from the ZooKeeper that was "

@@ -1,5 +1,6 @@
 package import CoreTypes
 internal import PosixIO
+package import ReplicaEngine
 internal import Synchronization
 internal import SystemPackage
 
@@ -12,6 +13,10 @@ package final class FollowFeed: Sendable {
         case transaction(ZooKeeperLog.Record)
         /// The preceding events give an exact state, which includes all earlier epochs.
         case synced(epoch: UInt64, ZooKeeperQuorum?)
+        /// The znodes whose `pzxid` is one of `Status.unlistedCloses`, with that zxid.
+        case parents([[UInt8]: Zxid], ofCloses: Set<Zxid>)
+        /// Ends the import.
+        case failure(EngineError)
 
         /// An estimate of its memory.
         var byteCount: Int { if case .transaction(let record) = self { record.bytes.count + 96 } else { 0 } }
@@ -29,6 +34,11 @@ package final class FollowFeed: Sendable {
         package var znodeCount: UInt64 = 0
         package var digest = ZooKeeperDigest.Verdict.none
         package var snapshotCount = 0
+        package var storeByteCount = 0
+        /// The transactions that closed a session during a leader's snapshot, and do not list its ephemeral znodes.
+        package var unlistedCloses: Set<Zxid> = []
+        /// The zxid that a standalone server has last reported.
+        package var reportedZxid = Zxid.zero
         /// The transactions that were received but not applied.
         package var pendingCount = 0
         var pendingByteCount = 0
@@ -49,7 +59,7 @@ package final class FollowFeed: Sendable {
         var status = Status()
     }
 
-    let byteCountMax: Int
+    package let byteCountMax: Int
     private let state = Mutex(State())
 
     package init(byteCountMax: Int) { self.byteCountMax = byteCountMax }
@@ -58,6 +68,8 @@ package final class FollowFeed: Sendable {
     package var isFull: Bool { status.pendingByteCount > byteCountMax }
 
     package func update(_ body: (inout Status) -> Void) { state.withLock { body(&$0.status) } }
+
+    package func fail(_ error: EngineError) { push([.failure(error)]) }
 
     func push(_ events: [Event]) {
         state.withLock { state in

@@ -1,6 +1,7 @@
 package import CoreTypes
 internal import PosixIO
 package import ReplicaEngine
+internal import ZnodeStore
 internal import ZnodeTree
 
 /// An incomplete data directory whose store is kept current with a running ZooKeeper.
@@ -24,7 +25,13 @@ package final class FollowedDirectory {
     package private(set) var time = WallClockTime.zero
     /// The epoch of the last leader; nil while the copy is fuzzy.
     private var syncedEpoch: UInt64?
+    /// See `FollowFeed.Status.unlistedCloses`. Some `pzxid` may be too low until this is empty.
+    private var unlistedCloses: Set<Zxid> = []
     private var checkpointDue: Tick?
+    private var history: CopyHistory?
+
+    private var isExact: Bool { syncedEpoch != nil && unlistedCloses.isEmpty }
+    private var reserve: SpaceReserve { SpaceReserve(folder: new.followPath) }
 
     /// Bounds the changes that remain to be written at the cutover.
     private static let checkpointMilliseconds: UInt64 = 1_000
@@ -41,23 +48,44 @@ package final class FollowedDirectory {
         feed.update { $0.isLoading = true }
     }
 
-    /// Applies the feed's events. After an error, the copy must not be used.
+    /// Applies the feed's events. After an error, the copy must not be used. A lack of space also deletes it.
     package func advance() throws(EngineError) {
+        do throws(EngineError) {
+            try applyEvents()
+        } catch {
+            builder = nil
+            if error.kind == .diskFull { try new.removeStore(of: directory) }
+            throw error
+        }
+    }
+
+    private func applyEvents() throws(EngineError) {
         if mustResume { try resume() }
         try feed.drain { events throws(EngineError) in
             for event in events { try apply(event) }
-            guard let builder, let position, syncedEpoch != nil else { return }
+            feed.update { $0.unlistedCloses = syncedEpoch == nil ? [] : unlistedCloses }
+            guard let builder, let position, isExact else { return }
             try builder.settle()
-            let (count, verdict) = (builder.imported.stored.tree.nodeCount, builder.digest.verdict)
-            feed.update { ($0.isLoading, $0.zxid, $0.znodeCount, $0.digest) = (false, position, count, verdict) }
+            feed.update {
+                $0.isLoading = false
+                $0.zxid = position
+                $0.znodeCount = builder.imported.stored.tree.nodeCount
+                $0.storeByteCount = builder.imported.stored.store.usedByteCount
+                $0.digest = builder.digest.verdict
+            }
         }
         guard let checkpointDue, MonotonicClock.tick >= checkpointDue else { return }
         try builder?.imported.stored.writeCheckpoint()
         self.checkpointDue = nil
     }
 
-    private func resume() throws(EngineError) {
+    private func openBuilder() throws(EngineError) {
         builder = try ZooKeeperTreeBuilder(try ImportedTree(in: directory.storePath), ids: StableNodeIDs())
+        builder?.imported.stored.reserve = reserve
+    }
+
+    private func resume() throws(EngineError) {
+        try openBuilder()
         builder?.quorum = savedQuorum
         mustResume = false
     }
@@ -67,8 +95,10 @@ package final class FollowedDirectory {
         case .snapshot(let path, let zxid, _):
             feed.update { ($0.isLoading, $0.snapshotCount) = (true, $0.snapshotCount + 1) }
             (builder, syncedEpoch, time) = (nil, nil, .zero)
+            unlistedCloses = []
+            history = nil
             try new.removeStore(of: directory)
-            builder = try ZooKeeperTreeBuilder(try ImportedTree(in: directory.storePath), ids: StableNodeIDs())
+            try openBuilder()
             try builder?.add(ZooKeeperSnapshot(path: path), lastZxid: zxid)
             try builder?.imported.stored.writeCheckpoint()
             position = zxid
@@ -77,13 +107,24 @@ package final class FollowedDirectory {
             try builder?.add(transaction)
             position = record.zxid
             time = record.time
+            if syncedEpoch == nil, case .closeSession(nil)? = transaction.changes.first {
+                unlistedCloses.insert(record.zxid)
+            }
         case .synced(let epoch, let quorum):
             try builder?.settle()
             builder?.quorum = quorum
             syncedEpoch = epoch
             seenTails = seenTails.mapValues { ($0.readAt, true) }
+            // A standalone server has one copy, which equals what that server would load from the same files.
+            if epoch == 0 { unlistedCloses = [] }
+        case .parents(let parents, let closes):
+            guard closes == unlistedCloses else { break }
+            for (path, zxid) in parents { try builder?.raiseChildZxid(of: path, to: zxid) }
+            unlistedCloses = []
+        case .failure(let error): throw error
         }
-        if let position, syncedEpoch != nil {
+        if let position, isExact {
+            if history != nil { try recordHistory() }
             builder?.imported.stored.tree.markImport(at: position, time: time)
             checkpointDue = checkpointDue ?? MonotonicClock.tick.adding(milliseconds: Self.checkpointMilliseconds)
         }
@@ -91,7 +132,7 @@ package final class FollowedDirectory {
     }
 
     private func exactCopy() throws(EngineError) -> (builder: ZooKeeperTreeBuilder, position: Zxid) {
-        guard let builder, let position, let syncedEpoch else {
+        guard let builder, let position, let syncedEpoch, isExact else {
             throw EngineError(.stopped, "there is no complete copy yet; wait until the import reports \"following\"")
         }
         return (builder, max(position, Zxid(epoch: syncedEpoch)))
@@ -99,6 +140,46 @@ package final class FollowedDirectory {
 
     /// The copy, for reading.
     package func tree() throws(EngineError) -> StoppedTree { try exactCopy().builder.imported.stored }
+
+    private func recordHistory() throws(EngineError) {
+        let copy = try exactCopy()
+        history?.record(copy.builder.imported.stored, at: copy.position)
+    }
+
+    /// Begins a rehearsal, and returns the zxid from which it needs the tails.
+    package func mark() throws(EngineError) -> Zxid {
+        let copy = try exactCopy()
+        history = CopyHistory(start: copy.position, digest: copy.builder.digest)
+        try recordHistory()
+        return copy.position
+    }
+
+    /// Checks a cutover of the marked state, with the tails of running servers.
+    ///
+    /// - Returns: a checksum of all znodes and sessions at `zxid`; nil if the copy has not reached it.
+    package func rehearse(_ tails: [ZooKeeperTail], quorum: ZooKeeperQuorum?, at zxid: Zxid) throws(EngineError)
+        -> UInt64?
+    {
+        let (builder, position) = try exactCopy()
+        if position < zxid { return nil }
+        guard let history = history.take(), let fingerprint = history[zxid] else {
+            throw EngineError(
+                .stopped, "the copy never had zxid \(zxid.text); check that all imports follow the same ZooKeeper")
+        }
+        try builder.refuseOverlongPaths()
+        guard builder.digest.verdict != .differs else {
+            throw EngineError(
+                .damaged, "the copy does not match ZooKeeper's digest; follow again into an empty directory")
+        }
+        try reserve.require(treeByteCount: UInt64(builder.imported.stored.store.usedByteCount))
+        _ = try CutoverPlan(
+            tails, known: quorums(quorum), position: history.start, digest: history.digest, now: WallClock.now)
+        return fingerprint
+    }
+
+    private func quorums(_ configured: ZooKeeperQuorum?) -> [ZooKeeperQuorum] {
+        configured.map { [$0, builder?.quorum ?? $0] } ?? []
+    }
 
     /// Decides how to cut over, or refuses. Leaves the copy unchanged. No server may be running.
     ///
@@ -111,9 +192,9 @@ package final class FollowedDirectory {
             if let seen, seen.isOutdated, tail.readAt <= seen.readAt { throw tail.outdated }
         }
         for tail in tails { seenTails[tail.server] = (tail.readAt, false) }
-        let known = quorum.map { [$0, builder.quorum ?? $0] } ?? []
         let plan = try CutoverPlan(
-            tails, known: known, position: position, digest: builder.digest.sum, now: WallClock.now)
+            tails, known: quorums(quorum), position: position, digest: builder.digest, now: WallClock.now)
+        try ZooKeeperDirectory.require(plan.tail.end, reaches: feed.status.reportedZxid)
         if time != .zero, let twin = plan.tail.records.last(where: { $0.zxid == self.position }), twin.time != time {
             throw EngineError(
                 .damaged, "the copy has a transaction that ZooKeeper has lost; follow again into an empty directory")
@@ -154,6 +235,7 @@ package final class FollowedDirectory {
 
     private func finishStore(_ plan: CutoverPlan) throws(EngineError) -> (base: RestoredBase, sessionCount: Int) {
         let builder = try exactCopy().builder
+        builder.imported.stored.reserve = nil
         let time = plan.tail.records.last?.time ?? .zero
         builder.imported.note(plan.tail.end)
         builder.imported.lastTime = time

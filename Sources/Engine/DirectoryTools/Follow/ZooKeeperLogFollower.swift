@@ -52,6 +52,7 @@ package final class ZooKeeperLogFollower {
             position = nil
             throw EngineError(.damaged, "the log no longer has transaction \(last.text); loading a snapshot")
         }
+        try ZooKeeperDirectory.require(last, reaches: feed.status.reportedZxid)
         // A standalone server logs a transaction before it applies it, so the log now covers the snapshot.
         if !isSynced { feed.push([.synced(epoch: 0, nil)]) }
         isSynced = true
@@ -59,6 +60,11 @@ package final class ZooKeeperLogFollower {
     }
 
     private func loadSnapshot(_ directory: ZooKeeperDirectory) throws(EngineError) -> Zxid {
+        if let newest = try directory.files("snapshot.", in: directory.snapshots).last?.path {
+            // A compressed snapshot is unpacked first. With this factor, the reserve covers a ratio of 10.
+            let factor: UInt64 = ["gz", "snappy"].contains(newest.extension) ? 5 : 1
+            try SpaceReserve(folder: folder).require(treeByteCount: factor * ZooKeeperStream(newest).remainingByteCount)
+        }
         let scratch = try ScratchDirectory(folder.appending("snapshot"))
         guard let file = try directory.newestSnapshot(scratch, { _ in }) else {
             throw EngineError(

@@ -2,6 +2,7 @@ package import CoreTypes
 internal import PosixIO
 package import ReplicaEngine
 package import SystemPackage
+internal import ZnodeTree
 internal import ZooKeeperWire
 
 /// A blocking connection to the quorum port of ZooKeeper's leader.
@@ -45,6 +46,7 @@ package final class ZooKeeperObserver {
     /// Follows one leader until the connection must be closed, and throws the reason.
     package func follow(_ leader: any LeaderConnection) throws(EngineError) -> Never {
         let stream = ZooKeeperStream(name: leader.name) { _ throws(EngineError) in try leader.receive() }
+        if position == nil { try SpaceReserve(folder: folder).require(treeByteCount: 0) }
         let epoch = try register(leader, stream)
         feed.update { ($0.link, $0.detail) = (.syncing, leader.name) }
         var last = try sync(leader, stream, epoch: epoch)
@@ -69,6 +71,21 @@ package final class ZooKeeperObserver {
             }
             feed.update { $0.transitMilliseconds = UInt64(clamping: transit) }
         }
+    }
+
+    /// Reads a second snapshot, without storing it, for the parents whose last change was one of `closes`.
+    package func findParents(ofCloses closes: Set<Zxid>, at leader: any LeaderConnection) throws(EngineError) {
+        let stream = ZooKeeperStream(name: leader.name) { _ throws(EngineError) in try leader.receive() }
+        _ = try register(leader, stream)
+        let first = try read(leader, stream)
+        guard first.kind == .snapshot, closes.allSatisfy({ $0 <= first.zxid }) else {
+            throw EngineError(.stopped, "the leader sent no current snapshot")
+        }
+        var parents: [[UInt8]: Zxid] = [:]
+        try ZooKeeperSnapshot.readContents(
+            stream, onSession: { _, _ in },
+            onNode: { if closes.contains($0.stat.pzxid) { parents[$0.path] = $0.stat.pzxid } })
+        feed.push([.parents(parents, ofCloses: closes)])
     }
 
     /// - Returns: the leader's epoch.
@@ -133,7 +150,9 @@ package final class ZooKeeperObserver {
         let (scratch, purpose) = (try ScratchDirectory(folder.appending("snapshot")), "cannot save the snapshot")
         let path = scratch.path.appending("snapshot." + String(zxid.rawValue, radix: 16))
         let output = try EngineError.ofFiles(purpose) { () throws(FileError) in try ZooKeeperOutput(path) }
+        let reserve = SpaceReserve(folder: folder)
         try stream.observe { bytes throws(EngineError) in
+            try reserve.require(treeByteCount: output.byteCount)
             unsafe output.bytes.append(bytes.span.bytes)
             try EngineError.ofFiles(purpose) { () throws(FileError) in try output.writeIfLarge() }
         }

@@ -18,9 +18,10 @@ package struct ZooKeeperTail: Equatable, Sendable {
 
     private static let magic: Int32 = 0x4156_5A54
     private static let version: Int32 = 1
+    private static let byteCountMax = 256 << 20
 
     /// The history covers all epochs before the current one, even if that has no transaction yet.
-    var end: Zxid { max(last, Zxid(epoch: currentEpoch)) }
+    package var end: Zxid { max(last, Zxid(epoch: currentEpoch)) }
     var start: Zxid { records.first.map { Zxid(rawValue: $0.zxid.rawValue - 1) } ?? last }
 
     /// Reads about `byteCount` bytes of transactions, and no snapshot.
@@ -52,6 +53,18 @@ package struct ZooKeeperTail: Equatable, Sendable {
                 "\(directory.snapshots): this server cannot vouch for any write, because it has no data or no valid "
                     + "currentEpoch; check the path, or use the other servers")
         }
+    }
+
+    /// Reads only the transactions that a copy at `position` needs: its own last one, and all later ones.
+    package init(of directory: ZooKeeperDirectory, isStandalone: Bool, from position: Zxid) throws(EngineError) {
+        var byteCount = 1 << 20
+        var tail = try Self(of: directory, isStandalone: isStandalone, byteCount: byteCount)
+        while tail.start > position, byteCount < Self.byteCountMax {
+            byteCount *= 4
+            tail = try Self(of: directory, isStandalone: isStandalone, byteCount: byteCount)
+        }
+        tail.records.removeFirst(tail.records.lastIndex { $0.zxid <= position } ?? 0)
+        self = tail
     }
 
     /// ZooKeeper's election order. Of two equally advanced tails, the longer one wins.

@@ -9,6 +9,8 @@ package struct TreeMaker {
     private let now: WallClockTime
     /// The znodes whose sequence counter the list gives. Only children without a Stat can change it.
     private var counted: Set<NodeID> = []
+    /// The paths that exist although the list has not had them: missing ancestors, and the znodes of an empty tree.
+    private var unlisted = Set(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"].map { Array($0.utf8) })
 
     /// - Parameters:
     ///   - now: the creation time of znodes that have no Stat.
@@ -28,13 +30,16 @@ package struct TreeMaker {
         self.now = now
     }
 
-    /// Adds a znode and its missing ancestors, or replaces an existing znode.
+    /// Adds a znode and its missing ancestors. Refuses a path that was added before with other contents.
     ///
     /// - Parameters:
     ///   - given: the imported Stat, or nil to generate one.
     ///   - counter: the sequence counter, or nil to derive it from the children.
+    ///   - amend: sets the given fields of a generated Stat.
     package mutating func add(
-        _ path: [UInt8], _ data: [UInt8]?, _ acl: [ACLEntry], owner: ZnodeOwner, _ given: ImportedStat?, counter: Int32?
+        _ path: [UInt8], _ data: [UInt8]?, _ acl: [ACLEntry], owner: ZnodeOwner, _ given: ImportedStat?,
+        counter: Int32?,
+        amend: (inout ImportedStat) -> Void = { _ in }
     ) throws(EngineError) {
         try path.validatePath()
         var (missing, ancestor) = ([[UInt8]](), path.parentPath)
@@ -43,11 +48,25 @@ package struct TreeMaker {
             ancestor = ancestor.parentPath
         }
         for ancestor in missing.reversed() { try add(ancestor, [], [], owner: .none, nil, counter: nil) }
+        unlisted.formUnion(missing)
         var stat = given ?? ImportedStat(zxid: tree.lastZxid.next, time: now, owner: owner)
+        amend(&stat)
         guard max(stat.czxid, stat.mzxid, stat.pzxid) <= ImportedTree.zxidMax else {
             throw EngineError(.damaged, "\(path.pathText): a zxid is above 2^62; correct or remove the znode's zxids")
         }
         let former = try tree.stored.znode(at: path)
+        if let former, unlisted.remove(path) == nil {
+            var repeated = given ?? ImportedStat(former)
+            amend(&repeated)
+            repeated.owner = owner
+            repeated.createCount = counter ?? former.createCount
+            if repeated == ImportedStat(former), try tree.stored.contents(of: path).data == data,
+                try ACL(tree.stored.acl(of: path)).stored == ACL(acl).stored
+            {
+                return
+            }
+            throw EngineError(.damaged, "\(path.pathText): two different lines have this path; remove one of them")
+        }
         if let former, former.owner != owner {
             guard former.owner == .none, former.czxid > .zero else {
                 throw EngineError(.damaged, "\(path.pathText): the znode exists with another type; remove this line")

@@ -79,7 +79,7 @@ final class ZooKeeperRecording: Recording {
         case .setData(let path, let data, _): candidates = [.init(kind: .set, path: path, data: data)]
         case .delete(let path): candidates = [.init(kind: .delete, path: path)]
         case .closeSession(let paths):
-            let owned = (ephemerals.removeValue(forKey: transaction.session) ?? []).union(paths)
+            let owned = (ephemerals.removeValue(forKey: transaction.session) ?? []).union(paths ?? [])
             candidates = owned.sorted { $0.lexicographicallyPrecedes($1) }.map { .init(kind: .delete, path: $0) }
         case .openSession, .setAccess: break
         }

@@ -13,12 +13,18 @@ struct QuotaTally {
     private var usages: [[UInt8]: Usage] = [:]
     private var uncounted: Set<[UInt8]> = []
 
+    /// Whether `write` supplies this znode's data. Until then it is empty, so that copies can be compared.
+    static func isUsage(_ path: [UInt8]) -> Bool {
+        path.count > prefix.count + suffix.count && path.starts(with: prefix) && path[prefix.count] == suffix[0]
+            && path.suffix(suffix.count).elementsEqual(suffix)
+    }
+
     /// - Parameter sign: 1 to add a znode, -1 to remove it.
     mutating func count(_ path: [UInt8], byteCount: Int, sign: Int64) {
-        if path.starts(with: Self.prefix), path.suffix(Self.suffix.count).elementsEqual(Self.suffix) {
+        if Self.isUsage(path) {
             let covered = Array(path.dropFirst(Self.prefix.count).dropLast(Self.suffix.count))
             usages[covered] = nil
-            if sign > 0, covered.starts(with: [UInt8].rootPath) {
+            if sign > 0 {
                 uncounted.insert(covered)
             } else {
                 uncounted.remove(covered)

@@ -1,13 +1,13 @@
-internal import CoreTypes
+package import CoreTypes
 internal import PosixIO
-internal import ReplicaEngine
-internal import SystemPackage
+package import ReplicaEngine
+package import SystemPackage
 
 /// The snapshots, transaction logs and epoch files of one ZooKeeper server. They are only read.
 package struct ZooKeeperDirectory: Sendable {
     package let name: String
     let snapshots: FilePath
-    let logs: FilePath
+    package let logs: FilePath
     private let isLogNamed: Bool
     private let fileSystem = RealFileSystem()
 
@@ -40,15 +40,23 @@ package struct ZooKeeperDirectory: Sendable {
     }
 
     /// Lists the transaction logs, and throws if they seem to be in another directory.
-    func requireLogs() throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
+    @discardableResult
+    package func requireLogs() throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
         let found = try files("log.", in: logs)
-        guard found.isEmpty, !isLogNamed, try files("snapshot.", in: snapshots).last?.zxid ?? 0 > 0 else {
-            return found
-        }
+        guard found.isEmpty, !isLogNamed, try files("snapshot.", in: snapshots).last != nil else { return found }
         throw EngineError(
             .directoryNotUsable,
             "\(logs): there is a snapshot but no log, so the newest writes would be missing; specify ZooKeeper's "
                 + "dataLogDir with --zookeeper-log-dir, or this directory if there is none")
+    }
+
+    /// Throws if a server's files end before the zxid that it has reported.
+    package static func require(_ end: Zxid, reaches reported: Zxid) throws(EngineError) {
+        if end >= reported { return }
+        throw EngineError(
+            .stopped,
+            "writes would be missing: ZooKeeper has reported zxid \(reported.text), but its files end at \(end.text); "
+                + "correct dataDir and dataLogDir, or pass --zookeeper-dir and --zookeeper-log-dir")
     }
 
     /// The newest intact snapshot, and the transaction logs that continue it.

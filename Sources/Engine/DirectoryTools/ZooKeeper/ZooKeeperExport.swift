@@ -14,19 +14,20 @@ package struct ZooKeeperExport {
         package var lastZxid: Zxid
         /// The number of TTL znodes, which ZooKeeper deletes at startup unless `extendedTypesEnabled` is set.
         package var expiringCount: UInt64 = 0
+        /// The sessions whose clients can reconnect, because ZooKeeper derives the same password from the session ID.
         package var sessionCount: Int
     }
 
     private let tree: StoppedTree
     private let fileSystem = RealFileSystem()
 
-    /// The sessions whose password equals the one that ZooKeeper derives from the session ID. ZooKeeper does not store
-    /// passwords, so the client of any other session could not reconnect.
+    /// Includes the sessions whose clients cannot reconnect. ZooKeeper expires those, and so fires the watches on their
+    /// ephemeral znodes.
     private let sessions: [Session]
 
     package init(_ tree: StoppedTree) {
         self.tree = tree
-        sessions = tree.tree.openSessions.filter { $0.password == SessionPassword(derivedFrom: $0.id) }
+        sessions = tree.tree.openSessions
     }
 
     /// - Parameter target: ZooKeeper's `dataDir`, which must not contain data.
@@ -50,7 +51,8 @@ package struct ZooKeeperExport {
             try fileSystem.syncDirectory(directory)
             return Written(
                 path: path, znodeCount: count.znodeCount, byteCount: output.byteCount,
-                lastZxid: tree.tree.lastZxid, expiringCount: count.expiringCount, sessionCount: sessions.count)
+                lastZxid: tree.tree.lastZxid, expiringCount: count.expiringCount,
+                sessionCount: sessions.count { $0.password == SessionPassword(derivedFrom: $0.id) })
         } catch let error as EngineError {
             throw error
         } catch let error as FileError {
@@ -74,10 +76,8 @@ package struct ZooKeeperExport {
             unsafe output.bytes.append(list.span.bytes)
         }
         var (count, expiringCount) = (0 as UInt64, 0 as UInt64)
-        let kept = Set(sessions.map(\.id))
         var walk = try ZnodeWalk(tree, from: [UInt8(ascii: "/")])
         while let place = try walk.next() {
-            if place.node.owner.isEphemeral, !kept.contains(place.node.owner.session) { continue }
             if place.node.owner.isTTL { expiringCount += 1 }
             let list = try ACL(tree.acl(of: place.path)).stored
             var data = try tree.contents(of: place.path).data

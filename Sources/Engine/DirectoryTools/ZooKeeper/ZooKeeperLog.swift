@@ -51,7 +51,7 @@ struct ZooKeeperLog {
     enum Change {
         case openSession(timeoutMilliseconds: UInt32)
         /// `paths` lists the session's ephemeral znodes, if the record includes them.
-        case closeSession(paths: [[UInt8]])
+        case closeSession(paths: [[UInt8]]?)
         /// `parentCount` is the number of children created under the parent so far. It is nil in old files.
         case create(path: [UInt8], data: [UInt8]?, acl: [UInt8], owner: ZnodeOwner, parentCount: Int32?)
         case delete(path: [UInt8])
@@ -171,10 +171,9 @@ struct ZooKeeperLog {
             var paths: [[UInt8]] = []
             var ahead = reader
             let isDigest = try reader.remaining == 12 && ahead.int32() == ZooKeeperDigest.version
-            if reader.remaining > 0, !isDigest {
-                for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
-                    paths.append([UInt8](copying: try reader.string()))
-                }
+            if reader.remaining == 0 || isDigest { return [.closeSession(paths: nil)] }
+            for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
+                paths.append([UInt8](copying: try reader.string()))
             }
             return [.closeSession(paths: paths)]
         case .create, .create2, .createContainer, .createTTL: return [try create(type, &reader, session)]

@@ -89,10 +89,8 @@ final class ZooKeeperTreeBuilder {
         case .openSession(let timeout): open(by.session, timeoutMilliseconds: timeout)
         case .closeSession(let paths):
             try close(by.session, by.zxid)
-            // Also delete the listed ephemerals by path, regardless of their current owner. The fuzzy snapshot may
-            // already hold a later znode at such a path, which replaying the earlier transactions has overwritten. A
-            // later transaction creates that znode again.
-            for path in paths { try delete(path, by.zxid) }
+            // The fuzzy snapshot may lack an ephemeral, although its parent's `pzxid` is from before the deletion.
+            for path in paths ?? [] { try delete(path, by.zxid) }
         case .create(let path, let data, let acl, let owner, let parentCount):
             // A missing parent was deleted before the snapshot reached it. The log contains that deletion later.
             guard try tree.znode(at: path.parentPath) != nil else { return }
@@ -108,9 +106,22 @@ final class ZooKeeperTreeBuilder {
             }
         case .delete(let path): try delete(path, by.zxid)
         case .setData(let path, let data, let version):
+            guard try existed(path, at: by.zxid) else { return }
             try set(path, data: .some(data)) { ($0.version, $0.mzxid, $0.mtime) = (version, by.zxid, by.time) }
-        case .setAccess(let path, let acl, let version): try set(path, acl: acl) { $0.aversion = version }
+        case .setAccess(let path, let acl, let version):
+            guard try existed(path, at: by.zxid) else { return }
+            try set(path, acl: acl) { $0.aversion = version }
         }
+    }
+
+    /// False if the fuzzy snapshot holds a later znode at this path.
+    private func existed(_ path: [UInt8], at zxid: Zxid) throws(EngineError) -> Bool {
+        try tree.znode(at: path).map { $0.czxid <= zxid } ?? false
+    }
+
+    /// Records that a child of this znode was deleted at `zxid`.
+    func raiseChildZxid(of path: [UInt8], to zxid: Zxid) throws(EngineError) {
+        try set(path) { $0.pzxid = max($0.pzxid, zxid) }
     }
 
     private func open(_ id: SessionID, timeoutMilliseconds: UInt32) {
@@ -144,6 +155,7 @@ final class ZooKeeperTreeBuilder {
         if stat.owner.isEphemeral, tree.tree.session(stat.owner.session) == nil {
             open(stat.owner.session, timeoutMilliseconds: 0)
         }
+        let data = QuotaTally.isUsage(path) ? [] : data
         guard try imported.put(path, stat, acl: acl, data: data, id: try ids?.take(for: path, czxid: stat.czxid)) else {
             throw EngineError(.damaged, "\(path.pathText): the znode has no parent")
         }
@@ -157,6 +169,7 @@ final class ZooKeeperTreeBuilder {
         if path == Self.config, let data { quorum = ZooKeeperQuorum(configuration: data ?? []) }
         guard path != Self.config, let node = try tree.znode(at: path) else { return }
         let former = try tree.contents(of: path).data
+        let data = QuotaTally.isUsage(path) ? .none : data
         var stat = ImportedStat(node)
         count(path, stat, former, sign: -1)
         change(&stat)
@@ -174,7 +187,7 @@ final class ZooKeeperTreeBuilder {
         }
         // Update the parent's `pzxid` even if the child was already missing. The fuzzy snapshot may have recorded the
         // parent before the deletion, and its children afterwards.
-        try set(path.parentPath) { $0.pzxid = max($0.pzxid, zxid) }
+        try raiseChildZxid(of: path.parentPath, to: zxid)
     }
 
     private func countSubtree(_ root: [UInt8], sign: Int64) throws(EngineError) {

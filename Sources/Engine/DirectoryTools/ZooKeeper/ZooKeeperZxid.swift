@@ -1,4 +1,4 @@
-internal import CoreTypes
+package import CoreTypes
 
 /// ZooKeeper's zxids: the leader's epoch in the high 32 bits, and a counter that starts at 1 in the low 32 bits.
 ///
@@ -12,7 +12,7 @@ extension Zxid {
     /// The zxid that precedes the first transaction of an epoch.
     init(epoch: UInt64) { self.init(rawValue: epoch << 32) }
 
-    var text: String { "0x" + String(rawValue, radix: 16) }
+    package var text: String { "0x" + String(rawValue, radix: 16) }
     var epoch: UInt64 { rawValue >> 32 }
     var counter: UInt64 { rawValue & 0xFFFF_FFFF }
 

@@ -36,6 +36,9 @@ package struct NewDirectory {
     /// The folder whose presence marks the incomplete store as a copy of a running ZooKeeper.
     package var followPath: FilePath { path.appending("following") }
 
+    /// The folder that identifies this directory to `aviaryctl migrate`.
+    package var migrationPath: FilePath { path.appending("migration") }
+
     /// Locks the directory, and marks it as incomplete. The caller builds the store, calls `complete`, and releases the
     /// directory.
     ///
@@ -81,13 +84,27 @@ package struct NewDirectory {
         }
     }
 
+    /// Undoes `complete`, and an interrupted first start. Refuses a directory that may have served. Durable on return.
+    package func invalidate(_ directory: DataDirectory) throws(EngineError) {
+        guard case .restored(let identity, let base)? = try directory.readState() else {
+            throw EngineError(.stopped, "\(path): the directory is not an unused copy, so it was not invalidated")
+        }
+        if base == nil, (try? fileSystem.exists(followPath)) == true { return }
+        try directory.discardUnusedLog()
+        try directory.write(.restored(ReplicaIdentity(replica: .none, incarnation: identity.incarnation), nil))
+        try removeStore(of: directory)
+        for name in ["life", "peers", "journal"] { try? fileSystem.removeAll(path.appending(name)) }
+    }
+
     private static func newIdentity() -> ReplicaIdentity {
         var random = SystemRandomNumberGenerator()
         return ReplicaIdentity(replica: .none, incarnation: Incarnation(Identifier128(using: &random)))
     }
 
     /// Files that hold no data, and may therefore exist in the target directory.
-    private static let harmless: Set<String> = ["LOCK", "identity.new", "identity.copy", "identity.copy.new", "myid"]
+    private static let harmless: Set<String> = [
+        "LOCK", "identity.new", "identity.copy", "identity.copy.new", "myid", "migration",
+    ]
 
     /// Whether a name is of the kind that file systems and network storage appliances put on an empty volume, such as
     /// `.snapshot`, `.zfs`, `#recycle` or `@eaDir`. No file of a data directory has such a name.

@@ -93,9 +93,9 @@ package struct ServerConfiguration: Sendable, Equatable {
 
     package init() {}
 
-    typealias ClientEndpoint = (address: String, port: Int, isSecure: Bool)
+    package typealias ClientEndpoint = (address: String, port: Int, isSecure: Bool)
 
-    var clientEndpoints: [ClientEndpoint] {
+    package var clientEndpoints: [ClientEndpoint] {
         (hasPlainPort ? [(clientAddress, clientPort, false)] : [])
             + (security.securePort.map { [(security.secureAddress ?? clientAddress, $0, true)] } ?? [])
     }
