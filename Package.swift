@@ -212,7 +212,7 @@ let tools: [Target] = [
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ReplicaEngine", "DirectoryTools",
             "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", "ToolOutput", argumentParser, system,
-            "ZooKeeperServer", "ConfigurationParser", nioCore, nioPosix,
+            "ZooKeeperServer", "ConfigurationParser", "Clustering", "HTTPPort", nioCore, nioPosix,
         ],
         path: "Tools/aviaryctl",
         swiftSettings: standard),

@@ -103,6 +103,7 @@ def test_digests_are_for_those_who_may_change_them(server):
 def test_snapshots_are_for_the_owner(server):
     """CVE-2024-51504 (an address that a header claims) and CVE-2025-58457 (some right at the root is enough)."""
     login = {"Authorization": f"digest {LOGIN.decode()}"}
+    server.settings["aviary.rootOwnersAdminister"] = "true"
     with client(server.start(), LOGIN) as owner:
         assert ask(server, "/commands/snapshot", login)[0] == 403, "a root that is open has no owner"
         owner.set_acl("/", [(31, "ip", "192.0.2.1"), (31, "ip", "127.0.0.1"), (17, *OWN[0][1:])])

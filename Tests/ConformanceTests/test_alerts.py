@@ -23,7 +23,7 @@ def scrape(server) -> dict[str, str]:
 def scenario(samples: dict[str, str], firing: list[str], by="alertname, severity", minutes=10) -> dict:
     """Expects exactly the label sets `firing` after `minutes`. A value "a+b" or "a-b" changes by b per minute."""
     series, rules = [], RULES.read_text()
-    for key, value in samples.items():
+    for key, value in ({"up": "1"} | samples).items():
         name, _, labels = key.rstrip("}").partition("{")
         if name in rules:
             series.append({"series": f'{name}{{job="aviary",instance="one",{labels}}}', "values": f"{value}x{minutes}"})
@@ -65,6 +65,14 @@ def test_each_condition_is_documented_and_fires_an_alert_of_its_severity(healthy
         else:
             scenarios.append(scenario(healthy | {f"health_condition{labels}": "1"}, [labels], by="condition, severity"))
     evaluate(tmp_path, *scenarios)
+
+
+def test_vanished_targets_and_broken_links(tmp_path):
+    evaluate(
+        tmp_path,
+        scenario({"up": "_"}, alert("TargetsMissing", "critical")),
+        scenario({"broken_links": "1"}, alert("LinkBroken", "warning")),
+    )
 
 
 def test_every_alert_has_a_severity():

@@ -1,5 +1,6 @@
 """The Helm chart on a real Kubernetes control plane, with its pods in namespaces. See `Tools/test chart`."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -13,8 +14,9 @@ import pytest
 from support.control import aviaryctl
 from support.kubernetes.control_plane import ADDRESS, ZONES, ControlPlane, self_signed
 from support.kubernetes.nodes import Nodes
-from support.kubernetes.pod_network import node_network
+from support.kubernetes.pod_network import Interface, node_network
 from support.kubernetes.release import CHART, Load, Release
+from support.machines.site import Site, Witness, manual
 from support.server import CHECKOUT
 
 MANUAL = CHECKOUT / "docs/getting-started/kubernetes.md"
@@ -29,10 +31,16 @@ def plane(request, tmp_path_factory):
 
 @pytest.fixture
 def release(plane, tmp_path):
+    with namespace(plane, tmp_path) as release:
+        yield release
+
+
+@contextlib.contextmanager
+def namespace(plane, folder):
     labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
     name = f"test-{secrets.token_hex(3)}"
     plane.call("POST", "/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
-    with Nodes(plane, name, tmp_path) as nodes:
+    with Nodes(plane, name, folder) as nodes:
         release = Release(nodes.start())
         for path in ("serviceaccounts/default", "configmaps/kube-root-ca.crt"):
             release.wait(lambda path=path: nodes.call("GET", path, tolerating=(404,)), "the controllers run")
@@ -60,6 +68,11 @@ def test_objects_are_valid(plane, release):
         "storage": {"className": "fast"},
         "tolerations": [{"operator": "Exists"}],
         "podAnnotations": {"team": "a"},
+        "podLabels": {"team": "b", "app.kubernetes.io/name": "other"},
+        "extraVolumes": [{"name": "extra", "emptyDir": {}}],
+        "extraVolumeMounts": [{"name": "extra", "mountPath": "/extra"}],
+        "networkPolicy": {"enabled": True},
+        "global": {"imageRegistry": "registry.example.com", "storageClass": "slow"},
         "monitoring": {"enabled": True, "labels": {"release": "prometheus"}},
         "backup": {"enabled": True, "reader": True},
     }
@@ -71,6 +84,14 @@ def test_objects_are_valid(plane, release):
     (container,) = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     assert {"jute.maxbuffer=4194304", "aviary.holdUpgrades=false"} < set(container["env"][-1]["value"].split())
     assert container["image"].split(":")[1] in aviaryctl("--version").replace(",", "").split()
+    assert container["image"].startswith("registry.example.com/aviary:")
+    assert container["volumeMounts"][-1]["mountPath"] == "/extra"
+    servers, policy = objects["StatefulSet"]["spec"], objects["NetworkPolicy"]["spec"]
+    assert servers["template"]["metadata"]["labels"] == servers["selector"]["matchLabels"] | {"team": "b"}
+    assert servers["volumeClaimTemplates"][0]["spec"]["storageClassName"] == "fast"
+    assert objects["PersistentVolumeClaim"]["spec"]["storageClassName"] == "slow"
+    assert policy["ingress"][0] == {"from": [{"podSelector": servers["selector"]}]}
+    assert [rule["ports"][0]["port"] for rule in policy["ingress"][1:]] == [2281, 7000]
 
     monitor, rules = objects["ServiceMonitor"]["spec"], objects["PrometheusRule"]["spec"]
     services, labels = (item for item in items if item["kind"] == "Service"), monitor["selector"]["matchLabels"]
@@ -82,7 +103,7 @@ def test_objects_are_valid(plane, release):
     count = (CHECKOUT / "Tools/monitoring/alerts.yml").read_text().count("- alert:")
     assert f"{count + 1} rules found" in release.shell("promtool check rules rules.json")
 
-    for wrong in ("replicas=-1", "replicaCount=5", "backup.keep=0", "config.dataDir=/tmp"):
+    for wrong in ("replicas=-1", "replicaCount=5", "backup.keep=0", "config.dataDir=/tmp", "maintenance={b-1}"):
         assert re.search(r"(\w+)=", wrong)[1] in release.refusal(f"helm template a {CHART} --set {wrong}")
     for name in re.findall(r"^(\w+):", (CHECKOUT / CHART / "values.yaml").read_text(), re.M):
         assert f"`{name}" in MANUAL.read_text()
@@ -111,9 +132,11 @@ def test_life_cycle_under_load(release, report):
         release.shell("helm rollback aviary")
         release.settle(3)
 
+        began = time.monotonic()
         with release.logging("the server is drained", 0, 1, 2):
             release.helm("--set config.maxClientCnxns=100")
         release.settle(3)
+        report(f"chart: a rollout paused writes for {load.longest_pause(began):.2f} s, including 0.2 s between writes")
         assert not first & set(nodes.pods.values())
         assert nodes.call("GET", "secrets/aviary")["data"] == secret
         for command in ("rebalance /data/aviary", "finalize /data/aviary --yes"):
@@ -312,3 +335,98 @@ def test_tls(release):
         release.wait(lambda: (release.metric(0, "certificate_seconds_left") or 0) > 86400, "the new key is in use")
         release.scale(1)
         load.verify()
+
+
+def test_the_chart_replaces_a_zookeeper_subchart(release):
+    parent = release.folder / "parent"
+    shutil.copytree(CHECKOUT / CHART, parent / "charts/aviary")
+    dependencies = [{"name": "aviary", "alias": "zookeeper", "version": "*"}]
+    (parent / "Chart.yaml").write_text(
+        json.dumps({"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": dependencies})
+    )
+    values = {"fullnameOverride": "aviary", "replicaCount": 1, "containerPorts": {"client": 2182}, "heapSize": "1024"}
+    (parent / "values.yaml").write_text(json.dumps({"zookeeper": values | {"persistence": {"size": "2Gi"}}}))
+    for wrong, text in (("auth.client.enabled=true", "no effect"), ("image.repository=bitnami/zookeeper", "image")):
+        assert text in release.refusal(f"helm template app parent --set zookeeper.{wrong}")
+    release.shell("helm install app parent")
+    release.settle(1)
+    release.shell(f"kubectl exec aviary-0 -- aviaryctl ls --server aviary.{release.nodes.namespace}.svc.cluster.local:2182")
+    assert "2Gi" in release.shell("kubectl get pvc")
+    # Kubernetes would refuse another class for the existing volumes.
+    release.shell("helm upgrade app parent --set global.storageClass=other")
+
+
+def test_every_wait_of_a_stopping_pod_ends(release):
+    nodes = release.nodes
+
+    def wait_for_end(pod):
+        release.wait(lambda: not pod.container.is_running, f"{pod.name} stops")
+
+    release.scale(3)
+    nodes.api_proxy.endpoints, pod = [], nodes.pods["aviary-2"]
+    nodes.call("DELETE", "pods/aviary-2")
+    wait_for_end(pod)
+    nodes.api_proxy.endpoints = [ADDRESS]
+    release.settle(3)
+
+    pods = [nodes.pods[f"aviary-{ordinal}"] for ordinal in range(3)]
+    nodes.partition("aviary-0")
+    release.wait(lambda: not release.roles(), "pod 0 is cut off")
+    with release.logging("is still a member", 1, 2):
+        release.helm("--set replicas=1")
+    with release.logging("server 3 remains a member", 2):
+        release.shell("kubectl delete pod aviary-2 --now")
+    release.shell("helm uninstall aviary")
+    for pod in pods:
+        wait_for_end(pod)
+
+
+def test_volumes_move_to_another_namespace_and_are_repaired_there(plane, tmp_path):
+    with namespace(plane, tmp_path / "old") as old:
+        old.scale(3)
+        old.shell("kubectl exec aviary-0 -- aviaryctl create /kept hello")
+        volumes = [old.nodes.volume(f"data-aviary-{ordinal}") for ordinal in range(3)]
+        old.wait(lambda: all("version" in (volume / "servers").read_text() for volume in volumes), "a list is stored")
+    with namespace(plane, tmp_path / "new") as new:
+        with new.logging("in maintenance", 0, 1, 2):
+            new.helm("--set 'maintenance={aviary-0,aviary-1,aviary-2}'")
+        for ordinal, volume in enumerate(volumes):
+            new.shell(f"cp -a {volume}/. {new.nodes.volume(f'data-aviary-{ordinal}')}")
+        new.helm("--set-json 'maintenance=[]'")
+        for pod in new.nodes.pods.values():
+            pod.mount_volumes()
+        new.settle(3)
+        status = "kubectl exec aviary-0 -- aviaryctl cluster status /data/aviary"
+        new.wait(lambda: new.attempt(status).stdout.count(new.nodes.namespace) == 3, "the new names are stored")
+
+        first = new.nodes.pods["aviary-0"]
+        new.shell(re.search(r"<!-- tested: maintenance -->\n```sh\n(.*?)```", MANUAL.read_text(), re.S)[1])
+        assert new.get(1, "/readyz").startswith("in maintenance") and new.get(1, "/livez")
+        new.nodes.pods["aviary-1"].mount_volumes()
+        new.settle(3)
+        assert first.container.is_running
+        assert new.shell("kubectl exec aviary-1 -- aviaryctl get /kept") == "hello"
+
+
+def test_a_move_from_zookeeper_keeps_sessions(release, report):
+    (release.folder / "site").mkdir()
+    config = {"jute.maxbuffer": 2000000, "maxSessionTimeout": 300000, "tickTime": 2000}
+    (release.folder / "settings.yaml").write_text(json.dumps({"config": config}))
+    with Site(release.folder / "site") as site:
+        for name in ("zk1", "zk2", "zk3"):
+            interface = Interface()
+            interface.connect()
+            site.callback(interface.close)
+            site.add(name, interface.address, interface.wrapper)
+        site.start_zookeeper(site.machines)
+        release.environment["PATH"] = f"{site.folder}/bin:{release.environment['PATH']}"
+        install, move = manual("chart").split("aviaryctl migrate")
+        release.shell("IMAGE=aviary\n" + install)
+        service = release.nodes.call("GET", "services/aviary")["spec"]["clusterIP"]
+        with Witness([f"{address}:2181" for address in [service, *(each.address for each in site.machines)]]) as witness:
+            release.shell("aviaryctl migrate" + move)
+            release.settle(3)
+            with release.logging("stopped cleanly", 0):
+                release.shell("kubectl delete pod aviary-0")
+            release.settle(3)
+            report(f"chart: a move from ZooKeeper paused writes for {witness.verify():.2f} s")

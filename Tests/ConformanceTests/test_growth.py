@@ -39,9 +39,10 @@ def votes(replica) -> bool:
     return "zk_voting\t1" in replica.word(b"mntr")
 
 
-def test_one_becomes_three(cluster):
+@pytest.mark.parametrize("number", [1, 3])
+def test_one_becomes_three(cluster, number):
     """Data, zxids, sessions, ephemerals and counters stay; then any one of the three may die."""
-    first = cluster[1]
+    first = cluster[number]
     start_alone(first)
     with kazoo(first, timeout=20) as client:
         for index in range(200):

@@ -271,6 +271,9 @@ def test_a_port_that_is_taken_is_no_reason_not_to_serve(server, tmp_path):
 
 
 def test_a_snapshot_for_whom_the_root_names(server, tmp_path):
+    server.settings["aviary.rootOwnersAdminister"] = "true"
+    server.stop()
+    server.start()
     with kazoo(server) as client:
         client.create("/a", b"1")
 

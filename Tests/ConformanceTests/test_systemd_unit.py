@@ -35,7 +35,7 @@ class Manager:
 
 
 def test_every_restriction_of_the_unit_is_accounted_for():
-    supervision = ("Type", "Timeout", "Watchdog", "ExecStart", "Restart", "LimitNOFILE")
+    supervision = ("Type", "Timeout", "Watchdog", "ExecStart", "ExecReload", "Restart", "LimitNOFILE")
     assert {key for key in unit.SERVICE if not key.startswith(supervision)} == unit.APPLIED | unit.APPROXIMATED
     assert unit.SERVICE["Type"] == "notify" and int(unit.SERVICE["WatchdogSec"]) * 10**6 == int(WATCHDOG)
 

@@ -75,6 +75,23 @@ struct VersionTests {
         #expect(read.facts == facts(2) && byteCount == bytes.count)
     }
 
+    @Test("the address hashes and the hints follow the server ID in the offer")
+    func addresses() {
+        let golden: [UInt8] = [2, 0, 0, 0, 0, 0, 0, 0, 1, 7, 1, 0, 0, 0, 0, 0, 0, 1, 3, 3, 58, 58, 49]
+        var bytes = greeting(2, to: 1)
+        bytes[14] += UInt8(golden.count)
+        bytes[bytes.count - 8] += UInt8(golden.count)
+        bytes += golden
+        guard case .whole(let read, _) = outcome(of: bytes, own: .own(commands: 1)) else {
+            Issue.record("the addresses are not understood")
+            return
+        }
+        #expect(read.facts.addressHashes == [0x107] && read.facts.hints == [ReplicaID(rawValue: 3): "::1"])
+        let builder = ByteBuilder()
+        read.append(to: builder)
+        #expect([UInt8](copying: builder.bytes) == bytes)
+    }
+
     @Test("an extended server ID follows the versions in the offer, and must fit the replica number")
     func extendedServerID() {
         func extended(_ replica: UInt8) -> [UInt8] {

@@ -71,6 +71,11 @@ struct RandomSample {
         case .admission: return Sample(.admission)
         case .lowSpace: return Sample(.lowSpace)
         case .spaceAllowance: return Sample(.spaceAllowance(takesLargeWrites: flag()))
+        case .links: return Sample(.links(LinkReport(ballot(), number: number(), flag: flag())))
+        case .stopVerdict:
+            return Sample(
+                .stopVerdict(
+                    .init(ballot: ballot(), request: number(), isGranted: flag(), remaining: [ballot().replica])))
         case .profile:
             let profile = ServerProfile(
                 release: UInt32(truncatingIfNeeded: number()), holdsUpgrades: flag(),
@@ -125,11 +130,22 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .lowSpace, .spaceAllowance, .profile, .finalize, .rebalance,
+            .lowSpace, .spaceAllowance, .links, .stopVerdict, .profile, .finalize, .rebalance,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
             .probe, .probeReply, .probeRequest:
             return .readIndexReply(
                 token: ReadToken(rawValue: number()), ballot: ballot(), slot: flag() ? slot() : nil)
         }
+    }
+}
+
+extension LinkReport {
+    init(_ ballot: Ballot, number: UInt64, flag: Bool) {
+        self.init()
+        self.ballot = ballot
+        stopRequest = number
+        mayStop = flag
+        relocation = number &+ 1
+        heard = [ballot.replica]
     }
 }

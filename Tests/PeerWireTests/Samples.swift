@@ -152,6 +152,15 @@ extension Sample {
                     .profile(ServerProfile(release: 4_000, holdsUpgrades: true, clientCount: 21, acceptsClients: false))
                 ))
         ),
+        ("links", Sample(.links(LinkReport(Ballot(round: 3, replica: ReplicaID(rawValue: 4)), number: 5, flag: true)))),
+        (
+            "stopVerdict",
+            Sample(
+                .stopVerdict(
+                    StopVerdict(
+                        ballot: Ballot(round: 3, replica: ReplicaID(rawValue: 4)), request: 5, isGranted: true,
+                        remaining: [ReplicaID(rawValue: 2)])))
+        ),
         ("finalize", Sample(.admin(.finalize(version: 6)))),
         ("rebalance", Sample(.admin(.rebalance(keptCount: 20, rate: 50)))),
         ("refusedDirectory", Sample(.directory(directory, .refused))),

@@ -200,14 +200,15 @@ struct DirectoryStateTests {
         var random = SplitMix64(seed: 1)
         let number = ReplicaID(rawValue: 2)
         var directory = try open(fileSystem)
+        let mistaken = try directory.prepareMember(ReplicaID(rawValue: 1), using: &random)
         let first = try directory.prepareMember(number, using: &random)
+        #expect(first.identity.incarnation != mistaken.identity.incarnation, "a corrected ID is a new directory")
         guard case .awaitingBootstrap(let own) = first else { throw EngineError(.damaged, "founded by nobody") }
         #expect(own.replica == number && own.incarnation != ClusterBootstrap.unknownIncarnation)
         directory.release()
 
         directory = try open(fileSystem)
         #expect(try directory.prepareMember(number, using: &random) == first, "drawn once")
-        #expect(throws: EngineError.self) { try directory.prepareMember(ReplicaID(rawValue: 3), using: &random) }
         #expect(throws: EngineError.self, "not to be opened alone") { try directory.readIdentity() }
         let record = BootstrapRecord(cluster: Self.cluster, membership: try Self.membership())
         let founding = ReplicationOptions.BootstrapResult(
@@ -223,6 +224,7 @@ struct DirectoryStateTests {
         let identity = try #require(try directory.readIdentity())
         #expect(identity.founding == record && identity.incarnation == own.incarnation)
         #expect(try directory.prepareMember(number, using: &random) == .founded(identity))
+        #expect(throws: EngineError.self) { try directory.prepareMember(ReplicaID(rawValue: 3), using: &random) }
         directory.release()
     }
 

@@ -63,7 +63,7 @@ struct AviaryControl: AsyncParsableCommand {
                 name: "Server",
                 subcommands: [
                     StatusCommand.self, ClusterCommand.self, LeaderCommand.self, CompactCommand.self, ScrubCommand.self,
-                    JobsCommand.self, ReloadCommand.self,
+                    JobsCommand.self, ReloadCommand.self, PodCommand.self,
                 ]),
             CommandGroup(
                 name: "Diagnostic", subcommands: [TopCommand.self, SessionCommand.self, LogLevelCommand.self]),
@@ -72,7 +72,7 @@ struct AviaryControl: AsyncParsableCommand {
                 name: "Client",
                 subcommands: [
                     GetCommand.self, ListCommand.self, CreateCommand.self, SetCommand.self, RemoveCommand.self,
-                    WatchCommand.self,
+                    ACLCommand.self, WatchCommand.self,
                 ]),
         ])
 }

@@ -27,7 +27,8 @@ struct ClusterCommand: AsyncParsableCommand {
               aviaryctl cluster set /var/lib/aviary group.east=1:4 leaders=east
             """,
         subcommands: [
-            Status.self, Add.self, Remove.self, Replace.self, Promote.self, Demote.self, Policy.self, Leader.self,
+            Status.self, HealthCommand.self, OKToStopCommand.self, Add.self, Remove.self, Replace.self, Promote.self,
+            Demote.self, Policy.self, Leader.self,
             DiscardTornWritesCommand.self, FinalizeCommand.self, DrainCommand.self, RebalanceCommand.self,
         ])
 
@@ -41,7 +42,7 @@ struct ClusterCommand: AsyncParsableCommand {
                 connected but is not a member. Health: current (up to date with the leader), behind, or away \
                 (unreachable). The lag is in slots. The health conditions at the end are those of the reporting server.
 
-                Exits with 69 if the cluster cannot accept writes, for example without a quorum.
+                Exits with 69 if the cluster cannot accept writes, for example without a quorum. Scripts should use "cluster health".
                 """)
         @OptionGroup var target: ServerTarget
         @Flag(help: "Print one JSON object.") var json = false
@@ -193,7 +194,11 @@ struct ChangeOptions: ParsableArguments {
         }
     }
 
-    private var isRemote: Bool { target.server.givenServers != nil }
+    /// A data directory overrides `AVIARY_SERVER`.
+    private var isRemote: Bool {
+        let hasDirectory = target.directory.map { $0.contains("/") || access($0 + "/identity", F_OK) == 0 } ?? false
+        return (hasDirectory ? target.server.givenServers : target.server.namedServers) != nil
+    }
 
     private func connect() async throws -> ServerLink {
         try await ServerLink(directory: isRemote ? nil : target.directory, target.server, anyOfList: true)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ConfigurationParser
 import Consensus
 import ControlSocket
 import CoreTypes
@@ -65,7 +66,7 @@ struct ReloadCommand: AsyncParsableCommand {
         abstract: "Apply changed rate limits, connection limits and peer secrets without a restart.",
         discussion: """
             The server reads its configuration and its secret files again. If any is invalid, nothing changes. All \
-            other settings need a restart.
+            other settings need a restart, and the command lists those that have changed.
 
             \(ServerTarget.discussion)
 
@@ -73,16 +74,33 @@ struct ReloadCommand: AsyncParsableCommand {
               aviaryctl reload /var/lib/aviary
             """)
     @OptionGroup var target: ServerTarget
-    @Flag(help: "Print one JSON object: changed.") var json = false
+    @Flag(help: "Print one JSON object: changed, needs_restart.") var json = false
+    @Option(help: ArgumentHelp("Find the data directory in this configuration file.", valueName: "zoo.cfg"))
+    var config: String?
 
     func run() async throws {
+        var target = target
+        if let config {
+            guard target.directory == nil else { throw ValidationError("give either a data directory or --config") }
+            guard let bytes = try? InputFile.bytes(of: config),
+                let directory = ConfigurationFile(unvalidated: bytes, file: config, properties: []).dataDirectory
+            else { throw ValidationError("--config: \(config) cannot be read, or has no dataDir") }
+            target.directory = directory
+        }
         let answer = try await target.connect().ask(ControlMessage(("command", "reload")))
+        let pending = answer.values("restart").map { shown($0.utf8) }
         for warning in answer.values("warning") { printError("warning: \(shown(warning.utf8))") }
         let changed = answer.values("changed").map { shown($0.utf8) }
-        if json { return print(jsonObject([("changed", .list(changed.map { .text($0) }))])) }
+        if json {
+            return print(
+                jsonObject([
+                    ("changed", .list(changed.map { .text($0) })), ("needs_restart", .list(pending.map { .text($0) })),
+                ]))
+        }
         let summary =
             changed.isEmpty ? "no limit or peer secret has changed" : "applied \(changed.joined(separator: ", "))"
-        print("\(summary); other settings need a restart")
+        print(summary)
+        if !pending.isEmpty { print("these changes need a restart: \(pending.joined(separator: ", "))") }
     }
 }
 

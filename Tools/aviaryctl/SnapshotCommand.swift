@@ -73,7 +73,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         guard path != nil || !past.isGiven else {
             throw ValidationError("--to is required with these options; specify where to write the snapshot")
         }
-        if server.givenServers != nil, past.isGiven || logDirectory != nil {
+        if server.givenServers != nil || directory == nil, past.isGiven || logDirectory != nil {
             throw ValidationError(
                 "these options read the server's files, so they need its data directory, not --server")
         }

@@ -93,7 +93,8 @@ struct Aviaryd: AsyncParsableCommand {
                     --client-address
                     """)
             }
-            try await runUntilSignal(ServerService(settings: settings, logger: logger, reread: reread))
+            try await runUntilSignal(
+                ServerService(settings: settings, logger: logger, reread: reread(since: settings.valueHashes)))
         } catch let failure as StartFailure {
             output.write("aviaryd: \(failure.text)")
             throw ExitCode(failure.status.rawValue)
@@ -108,11 +109,14 @@ struct Aviaryd: AsyncParsableCommand {
         }
     }
 
-    private var reread: LiveSettings.Source {
+    private func reread(since old: [String: Int]) -> LiveSettings.Source {
         { [place, clients, cluster, isUnsafe] in
             do throws(StartFailure) {
                 let settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
-                return LiveSettings(settings.server, secret: settings.cluster?.secret, warnings: settings.warnings)
+                var live = LiveSettings(settings.server, secret: settings.cluster?.secret, warnings: settings.warnings)
+                let new = settings.valueHashes
+                live.changedKeys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted()
+                return live
             } catch {
                 throw LiveSettings.Invalid(error.text)
             }

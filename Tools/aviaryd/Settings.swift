@@ -19,6 +19,7 @@ struct Settings {
     /// The cluster settings, or nil for a standalone server.
     var cluster: ClusterSettings?
     var warnings: [ConfigurationNote] = []
+    let valueHashes: [String: Int]
     /// Whether the server listens only on loopback because no client address was configured.
     var isLocalByDefault = false
 
@@ -34,6 +35,7 @@ struct Settings {
             throw StartFailure(.usage, "no data directory: pass --data-dir PATH or --config zoo.cfg; see --help")
         }
         dataDirectory = directory
+        valueHashes = file?.valueHashes ?? [:]
         server = file?.server ?? ServerConfiguration()
         // ZooKeeper's default admin port opens only with a configuration file or an explicit admin setting.
         if place.config == nil, clients.adminPort == nil,

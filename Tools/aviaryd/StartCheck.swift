@@ -54,8 +54,10 @@ struct StartCheck {
         do {
             let probe = try await PeerProbe.start(
                 cluster, protection: settings.protection, portOffset: portOffset, on: loop, logger: logger)
-            while readLine() != nil {}
-            extendLifetime(probe)
+            var byte: UInt8 = 0
+            _ = try? withUnsafeMutableBytes(of: &byte) { try FileDescriptor.standardInput.read(into: $0) }
+            // The probe must not be released outside its event loop.
+            withExtendedLifetime(probe) { _exit(0) }
         } catch {
             throw StartFailure(.unavailable, "\(error)")
         }

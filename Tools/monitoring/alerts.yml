@@ -10,6 +10,20 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} is down, is bootstrapping or cannot be scraped: check the process and its server log"
+      - alert: AviaryTargetsMissing
+        expr: absent(up{job="aviary"})
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus finds no server to scrape, so no other alert can fire: check the servers and the service discovery"
+      - alert: AviaryLinkBroken
+        expr: max by (job) (broken_links{job="aviary"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some voters do not reach each other, so one failure can stop the cluster: run aviaryctl cluster status"
       - alert: AviaryWithoutLeader
         expr: max by (job) (quorum_size{job="aviary"}) unless max by (job) (synced_followers{job="aviary"})
         for: 30s

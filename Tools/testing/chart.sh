@@ -15,6 +15,7 @@ chart() {
     phase "install Kubernetes"
     { need_packages bubblewrap curl jq procps && need_kubernetes "$folder"; } </dev/null ||
         { fail "installation of Kubernetes, see above"; return; }
+    need_real_clients
     # Each worker has its own control plane.
     blackbox "Helm chart" .build/release --kubernetes "$folder" --numprocesses 2 --dist worksteal \
         Tests/ConformanceTests/test_chart.py "$@"

@@ -50,6 +50,15 @@ final class EmbeddedReplica {
             )
         }
         do throws(EngineError) {
+            // A store recognizes the sessions of its earlier runs by its ID.
+            if case .founded(let known)? = try? DataDirectory.state(in: FilePath(directory), RealFileSystem()),
+                known.initialMembers == nil, known.serverID != configuration.ownServerID
+            {
+                throw EngineError(
+                    .damaged,
+                    "\(directory): the directory belongs to server \(known.serverID); a standalone store keeps that ID in a cluster"
+                )
+            }
             let state = try DataDirectory.prepareMember(
                 configuration.ownID, serverID: configuration.ownServerID, directory: directory,
                 logDirectory: options.logDirectory)

@@ -92,6 +92,12 @@ extension ByteBuilder {
             append(littleEndian: identity.replica.rawValue)
             append(identifier: identity.incarnation.value)
             append(littleEndian: finding.rawValue)
+        case .links(let report): append(report)
+        case .stopVerdict(let verdict):
+            append(verdict.ballot)
+            append(littleEndian: verdict.request)
+            append(verdict.isGranted)
+            append(replicas: verdict.remaining)
         case .removed(let slot): append(slot)
         case .admin(.profile(let profile)):
             append(littleEndian: profile.release)
@@ -150,4 +156,17 @@ extension ByteBuilder {
     }
 
     private func append(_ flag: Bool) { append(littleEndian: UInt8(flag ? 1 : 0)) }
+
+    private func append(_ report: LinkReport) {
+        append(report.ballot)
+        append(littleEndian: report.stopRequest)
+        append(report.mayStop)
+        append(littleEndian: report.relocation)
+        append(replicas: report.heard)
+    }
+
+    private func append(replicas: [ReplicaID]) {
+        append(littleEndian: UInt8(replicas.count))
+        for replica in replicas { append(littleEndian: replica.rawValue) }
+    }
 }

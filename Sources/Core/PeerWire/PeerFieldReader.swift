@@ -118,6 +118,11 @@ extension PeerFieldReader {
         case .admission: return .admission
         case .lowSpace: return .lowSpace
         case .spaceAllowance: return .spaceAllowance(takesLargeWrites: try flag())
+        case .links: return .links(try linkReport())
+        case .stopVerdict:
+            return .stopVerdict(
+                StopVerdict(
+                    ballot: try ballot(), request: try integer(), isGranted: try flag(), remaining: try replicas()))
         case .profile:
             let profile = ServerProfile(
                 release: try integer(), holdsUpgrades: try flag(), clientCount: try integer(),
@@ -189,7 +194,7 @@ extension PeerFieldReader {
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
-            .spaceAllowance, .synced,
+            .spaceAllowance, .synced, .links, .stopVerdict,
             .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,
             .probeRequest, .profile, .finalize, .rebalance:
             invariantBroken("not a consensus message", #fileID, #line)
@@ -199,6 +204,24 @@ extension PeerFieldReader {
     @_lifetime(self: copy self)
     private mutating func snapshotName() throws(PeerWireError) -> SnapshotName {
         SnapshotName(slot: try slot(), byteCount: try integer(), checksum: try integer())
+    }
+
+    @_lifetime(self: copy self)
+    private mutating func linkReport() throws(PeerWireError) -> LinkReport {
+        var report = LinkReport()
+        report.ballot = try ballot()
+        report.stopRequest = try integer()
+        report.mayStop = try flag()
+        report.relocation = try integer()
+        report.heard = try replicas()
+        return report
+    }
+
+    @_lifetime(self: copy self)
+    private mutating func replicas() throws(PeerWireError) -> [ReplicaID] {
+        var replicas: [ReplicaID] = []
+        for _ in 0..<(try integer(UInt8.self)) { replicas.append(ReplicaID(rawValue: try integer())) }
+        return replicas
     }
 
     private static var entryByteCount: Int { 35 }

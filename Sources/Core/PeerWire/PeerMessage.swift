@@ -16,6 +16,8 @@ package enum PeerMessage: Hashable, Sendable {
     case sessions(SessionMessage)
     case probes(ProbeMessage)
     case admin(AdminMessage)
+    case links(LinkReport)
+    case stopVerdict(StopVerdict)
     /// The digest of the sender's tree and sessions after it applied `slot`.
     case digest(slot: Slot, digest: UInt64)
     /// Requests the bytes of a snapshot file, starting at `offset`. The snapshot must include slots beyond `after`. If
@@ -85,7 +87,7 @@ extension PeerMessage {
         case .sessions(.deadlines(_, _, let count)): (Int(count) * 20, true)
         case .probes(.probe(_, let byteCount)): (Int(byteCount), true)
         case .digest, .fetchSnapshot, .admission, .standing, .lowSpace, .synced, .history, .directory, .removed,
-            .sessions(.succession), .probes(.reply), .probes(.request), .admin, .spaceAllowance:
+            .sessions(.succession), .probes(.reply), .probes(.request), .admin, .spaceAllowance, .links, .stopVerdict:
             (0, true)
         case .forward: (Limits.proposalByteCountMax, false)
         case .snapshotPiece: (Limits.snapshotPieceByteCountMax, false)

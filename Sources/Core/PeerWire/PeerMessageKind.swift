@@ -52,6 +52,8 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case finalize = 87
     case rebalance = 88
     case spaceAllowance = 89
+    case links = 90
+    case stopVerdict = 91
 }
 
 extension PeerMessageKind {
@@ -67,6 +69,8 @@ extension PeerMessageKind {
         case .admission: self = .admission
         case .lowSpace: self = .lowSpace
         case .spaceAllowance: self = .spaceAllowance
+        case .links: self = .links
+        case .stopVerdict: self = .stopVerdict
         case .directory: self = .directory
         case .removed: self = .removed
         case .standing: self = .standing

@@ -22,6 +22,8 @@ package enum PeerWire {
     package static let versionWithConfirmations: UInt16 = 4
     /// The version that added `PeerMessage.spaceAllowance`.
     package static let versionWithSpaceAllowances: UInt16 = 5
+    /// The version that added `PeerMessage.links` and `PeerMessage.stopVerdict`.
+    package static let versionWithLinkReports: UInt16 = 5
 
     /// Appends one frame body.
     ///
@@ -75,7 +77,7 @@ package enum PeerWire {
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
             .readIndexReply, .askLease, .lease, .touches, .standing, .lowSpace, .synced, .activity, .confirmation,
-            .succession, .spaceAllowance,
+            .succession, .spaceAllowance, .links, .stopVerdict,
             .probeReply, .probeRequest, .profile, .finalize, .rebalance:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,

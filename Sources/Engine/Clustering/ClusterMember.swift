@@ -36,8 +36,7 @@ package final class ClusterMember {
     private var checkedVersion: UInt64?
     /// The configured members, or those of the cluster's server list once there is one.
     package private(set) var configured: ConfiguredMembers
-    /// The addresses of the other replicas.
-    package private(set) var addresses: [ReplicaID: PeerAddress] = [:]
+    package private(set) var addresses: AddressBook
     /// Called with each new server list that includes this replica. Outdated lists that the replica applies while
     /// catching up are skipped.
     package var onServers: (ServerList, ReplicaEngine) -> Void = { _, _ in }
@@ -105,7 +104,7 @@ package final class ClusterMember {
             own: identity, configured: configured, serverIDs: configuredIDs, base: state.base, founding: founding,
             alone: alone,
             drawn: drawn, isInitializing: isInitializing, isJoining: terms.isJoining)
-        if let servers = terms.servers { noteAddresses(of: servers) }
+        addresses = AddressBook(of: identity.replica, configured: terms.servers)
     }
 
     // MARK: State
@@ -364,10 +363,14 @@ package final class ClusterMember {
         if engine.isLeftOut { logNotMember() }
         if let listed = engine.listedServers {
             guard let own = terms.servers, own.lines != listed.lines else { return nil }
+            let effect =
+                engine.isDisplaced
+                ? "no voter has its listed address, so this is a clone or a renamed cluster, and only the configured addresses are dialled"
+                : "using the list, except for this server's listen addresses"
             logger.warning(
                 """
-                the configuration differs from the cluster's server list; using the list, except for this server's \
-                listen addresses; configured: \(own.lines.joined(separator: " ")); \
+                the configuration differs from the cluster's server list; \(effect); \
+                configured: \(own.lines.joined(separator: " ")); \
                 list: \(listed.lines.joined(separator: " "))
                 """)
             return nil
@@ -404,7 +407,7 @@ package final class ClusterMember {
         if versions.followed != list.version, let members = list.members {
             (versions.followed, configured) = (list.version, members)
             formation.follow(list: members)
-            noteAddresses(of: list)
+            addresses.follow(list, isDisplaced: engine.isDisplaced)
             network?.follow(addresses)
         }
         guard engine.health(of: identity.replica) == .current else { return }
@@ -416,7 +419,7 @@ package final class ClusterMember {
                 \(list.lines.joined(separator: " "))
                 """
             )
-            if engine.isLeftOut { logNotMember() } else { onServers(list, engine) }
+            if engine.isLeftOut { logNotMember() } else if !engine.isDisplaced { onServers(list, engine) }
             if terms.servers?.voters == [identity.replica], list.voters != [identity.replica], !engine.isLeftOut {
                 logger.warning(
                     """
@@ -433,14 +436,8 @@ package final class ClusterMember {
             if wasMember { logger.notice("this server was removed from the cluster, and may be stopped") }
             return
         }
-        addresses = addresses.filter { list[$0.key] != nil }
+        addresses.removeAll(notIn: list)
         network?.follow(addresses)
-    }
-
-    private func noteAddresses(of list: ServerList) {
-        for server in list.servers.map(\.member) where server.replica != identity.replica && !server.onlyDials {
-            addresses[server.replica] = PeerAddress(host: server.host, port: server.peerPort)
-        }
     }
 
     private func logNotMember() {
@@ -482,5 +479,5 @@ package protocol PeerNetwork: PeerOutbox {
     func disconnect(_ replica: ReplicaID, reason: String)
 
     /// Updates the set of peers and their addresses.
-    func follow(_ addresses: [ReplicaID: PeerAddress])
+    func follow(_ addresses: AddressBook)
 }

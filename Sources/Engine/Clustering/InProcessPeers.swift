@@ -174,7 +174,7 @@ package final class InProcessEndpoint: PeerEndpoint {
         guard peers.enter(queues, as: identity, serverID: serverID) else { throw Taken() }
     }
 
-    package func follow(_ addresses: [ReplicaID: PeerAddress]) {}
+    package func follow(_ addresses: AddressBook) {}
 
     package func founded(_ cluster: ClusterID) {}
 

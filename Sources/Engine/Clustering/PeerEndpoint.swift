@@ -15,7 +15,7 @@ package protocol PeerEndpoint: AnyObject, Sendable {
     func founded(_ cluster: ClusterID)
 
     /// Updates the set of peers and their addresses.
-    func follow(_ addresses: [ReplicaID: PeerAddress])
+    func follow(_ addresses: AddressBook)
 
     /// Sends the messages whose connections are still open, and drops the rest. Does not block.
     func carry(_ messages: OutgoingMessages)

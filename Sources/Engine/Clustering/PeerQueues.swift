@@ -36,7 +36,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         cluster = member.cluster
         shareMemberships(of: member)
         try endpoint.start(self, as: member.identity, serverID: member.serverID, cluster: cluster)
-        if !member.addresses.isEmpty { endpoint.follow(member.addresses) }
+        endpoint.follow(member.addresses)
     }
 
     /// Passes the queued incoming messages and connection events to the member.
@@ -108,7 +108,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         if connection > 0 { endpoint.disconnect(replica, connection: connection, reason: reason) }
     }
 
-    package func follow(_ addresses: [ReplicaID: PeerAddress]) { endpoint.follow(addresses) }
+    package func follow(_ addresses: AddressBook) { endpoint.follow(addresses) }
 
     /// Closes all connections, and blocks until they are closed.
     package func stop() { endpoint.stop() }

@@ -229,6 +229,9 @@ package final class WireGateway {
 
     /// Submits a connection's write. Returns the error to reply with if it was refused.
     func submit(_ operation: OpCode, _ body: RawSpan, sequence: UInt64, from connection: Connection) -> ErrorCode? {
+        if let invalid = SASLNames.invalidateMalformed(operation, body) {
+            return unsafe submit(operation, command: invalid.span.bytes, sequence, connection)
+        }
         guard operation == .reconfig else { return submit(operation, command: body, sequence, connection) }
         do throws(ServerChangeRefusal) {
             let (command, identities) = (ByteBuilder(), connection.reads.identities)

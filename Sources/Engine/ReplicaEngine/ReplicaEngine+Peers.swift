@@ -74,6 +74,8 @@ extension ReplicaEngine {
         case .sessions(let message): receive(message, payload, from: sender)
         case .probes(let message): leaderPolicy.receive(message, from: peer)
         case .admin(let message): profiles.receive(message, from: peer)
+        case .links(let report): stops.map.receive(report, from: peer)
+        case .stopVerdict(let verdict): stops.receive(verdict)
         case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer)
         case .history(let slot, let hash): digests.history.receive(hash, at: slot, from: peer)
         case .fetchSnapshot(let after, let name, let offset):
@@ -114,6 +116,7 @@ extension ReplicaEngine {
         directories.share(with: replica)
         profiles.peerConnected(replica)
         reports.connectionChanged(replica, now: time.now)
+        stops.connectionChanged(replica)
         step { $0.peerConnected(replica, into: &$1) }
         forwarder.peerConnected(replica)
         leaderPolicy.resumePreference()
@@ -126,6 +129,7 @@ extension ReplicaEngine {
         links.peerDisconnected(replica)
         sender.forgetQuickest()
         reports.connectionChanged(replica, now: time.now)
+        stops.connectionChanged(replica)
         admission.peerDisconnected(replica)
         consensus.electionTimeout.disconnected(replica)
         step { $0.peerDisconnected(replica, into: &$1) }
@@ -222,6 +226,7 @@ extension ReplicaEngine {
         let previous = consensus.followedLeader
         guard consensus.follow(leader, ballot: ballot) else { return }
         forwarder.leaderChanged()
+        if isClustered { diagnostics.noteLeader(isKnown: leader != .none, at: time.now, since: time.openTick) }
         if isClustered, leader != .none, leader != previous {
             diagnostics.counters.leaderChanges += 1
             diagnostics.log("leader changed", ["leader": serverID(of: leader), "slot": slots.chosen.next.rawValue])

@@ -73,6 +73,13 @@ extension ReplicaEngine {
         step { $0.redirectFetch(to: donor, into: &$1) }
     }
 
+    private func reviewAddresses() {
+        if !cluster.followsList, cluster.listedServers == nil, health(of: cluster.own) == .current {
+            cluster.followsList = true
+        }
+        if cluster.isDisplaced, consensus.isProposing, let plan = planner.planRelocation(stops.map) { submit(plan) }
+    }
+
     private func clusterTick() {
         // Some messages may be waiting for a log record that only notes the highest chosen slot. Such a record triggers
         // no write of its own, so no write completion may arrive to release them. Check here instead.
@@ -85,6 +92,8 @@ extension ReplicaEngine {
         handover.tick()
         reports.tick()
         profiles.tick()
+        stops.tick()
+        reviewAddresses()
         digests.tick()
         revocations.tick(trustsTree: !isInstalling && !digests.isDisputed)
         peerMemory.tick()

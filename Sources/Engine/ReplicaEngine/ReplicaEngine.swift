@@ -97,6 +97,7 @@ package final class ReplicaEngine {
     let admission: Admission
     let membership: MembershipTracker
     let leaderPolicy: LeaderPolicy
+    package let stops: StopPermissions
     let planner: ReconfigurationPlanner
     let healthMonitor: HealthMonitor
 
@@ -131,9 +132,8 @@ package final class ReplicaEngine {
             time, diagnostics, faults, directory, shared, links, consensus, slots, cluster, receiver, deferred, history,
             suspects)
         reports = ProgressReports(time, log, links, consensus, slots, cluster, records, receiver)
-        capacity = WriteCapacity(
-            diagnostics, faults, log, slots, cluster, records, scheduler, jobs, PeerSpace(time, links, cluster, reports)
-        )
+        let space = PeerSpace(time, links, cluster, reports)
+        capacity = WriteCapacity(diagnostics, faults, log, slots, cluster, records, scheduler, jobs, space)
         intake = CommandIntake(consensus, cluster, gateways, records, capacity)
         reads = BackgroundReads(time, diagnostics, faults, slots, receiver, intake, parts: parts)
         hosts = SessionHosts(shared, cluster)
@@ -165,6 +165,7 @@ package final class ReplicaEngine {
         leaderPolicy = LeaderPolicy(
             time, diagnostics, log, links, consensus, slots, cluster, records, receiver, capacity, intake, handover,
             reports, admission)
+        stops = StopPermissions(time, links, consensus, cluster, reports, capacity)
         planner = ReconfigurationPlanner(time, links, cluster, versions, reports)
         healthMonitor = HealthMonitor(parts)
         faults.handler = self

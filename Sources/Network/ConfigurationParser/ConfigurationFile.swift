@@ -70,6 +70,9 @@ package struct ConfigurationFile: Equatable, Sendable {
     /// Settings that are not supported. The caller refuses them on a new data directory, and warns on an existing one.
     package private(set) var unsupported: [ConfigurationNote] = []
 
+    /// A hash of each setting that has an effect, by which the same process can find changes. Values can be passwords.
+    package private(set) var valueHashes: [String: Int] = [:]
+
     /// `dynamicConfigFile`: the file with the `server.N` lines. Pass its contents to `addServers`.
     package internal(set) var dynamicConfigurationFile: String?
     package internal(set) var policy = ClusterPolicy()
@@ -217,7 +220,11 @@ package struct ConfigurationFile: Equatable, Sendable {
             let known = ConfigurationKey.supportedNames.joined(separator: ", ")
             return warn(entry.line, "\(entry.key) is not known, so it is ignored; known keys: \(known)")
         }
-        if case .ignored(let reason) = key.treatment { warn(entry.line, "ignoring \(entry.key): \(reason)") }
+        if case .ignored(let reason) = key.treatment {
+            warn(entry.line, "ignoring \(entry.key): \(reason)")
+        } else {
+            valueHashes[ConfigurationKey.name(of: entry.key)] = entry.value.hashValue
+        }
         key.eachLine?.read(&self, entry)
     }
 

@@ -71,7 +71,7 @@ package final class NetworkEndpoint: PeerEndpoint {
         }
     }
 
-    package func follow(_ addresses: [ReplicaID: PeerAddress]) { onEventLoop { $0.transport?.follow(addresses) } }
+    package func follow(_ addresses: AddressBook) { onEventLoop { $0.transport?.follow(addresses) } }
 
     package func founded(_ cluster: ClusterID) { onEventLoop { $0.facts.cluster = cluster.value } }
 

@@ -13,6 +13,10 @@ package struct PeerInfo: Hashable, Sendable {
     package var voters: [ReplicaID]
     /// The protocol versions that the replica's binary supports.
     package var versions: PeerVersions
+    /// See `AddressBook.knownHashes`.
+    var addressHashes: [UInt64] = []
+    /// The IP addresses of the replica's connected peers, and its own unless it listens on all.
+    var hints: [ReplicaID: String] = [:]
 
     package init(
         cluster: Identifier128?, identity: ReplicaIdentity, serverID: ServerID? = nil, voters: [ReplicaID],
@@ -29,6 +33,12 @@ package struct PeerInfo: Hashable, Sendable {
     func belongsToOtherCluster(than own: PeerInfo) -> Bool {
         cluster != nil && own.cluster != nil && cluster != own.cluster
     }
+
+    /// Whether the two replicas have the same cluster ID, but one of them belongs to a clone of the cluster.
+    func isClone(of own: PeerInfo) -> Bool {
+        cluster == own.cluster && !addressHashes.isEmpty && !own.addressHashes.isEmpty
+            && !addressHashes.contains(where: own.addressHashes.contains)
+    }
 }
 
 /// The wire format, little-endian:
@@ -42,8 +52,8 @@ package struct PeerInfo: Hashable, Sendable {
 /// u16 offer length, then the offer                see `PeerVersions`
 /// ```
 ///
-/// The offer lists the protocol versions that the replica supports. A server ID that differs from the one-byte replica
-/// number (an extended ID) follows those versions in the offer, as an i64. Any other ID is omitted.
+/// The offer lists the protocol versions that the replica supports. The server ID, the address hashes and the hints follow them;
+/// see the article *PeerTransport*.
 extension PeerInfo {
     /// The maximum size of the handshake field in which a replica lists its supported protocol versions.
     static let offerByteCountMax = 8_192
@@ -58,10 +68,35 @@ extension PeerInfo {
         builder.append(littleEndian: cluster?.low ?? 0)
         builder.append(littleEndian: UInt8(voters.count))
         for voter in voters { builder.append(littleEndian: voter.rawValue) }
+        let start = builder.count
+        builder.append(littleEndian: UInt16(0))
         let offer = versions.offer
-        builder.append(littleEndian: UInt16(offer.count + (serverID.isExtended ? MemoryLayout<UInt64>.size : 0)))
         builder.append(offer.span.bytes)
-        if serverID.isExtended { builder.append(littleEndian: UInt64(serverID.rawValue)) }
+        let hasAddresses = !addressHashes.isEmpty || !hints.isEmpty
+        if serverID.isExtended || hasAddresses { builder.append(littleEndian: UInt64(serverID.rawValue)) }
+        if hasAddresses { appendAddresses(to: builder) }
+        builder.overwrite(at: start, littleEndian: UInt16(builder.count - start - 2))
+    }
+
+    private func appendAddresses(to builder: ByteBuilder) {
+        builder.append(littleEndian: UInt8(addressHashes.count))
+        for hash in addressHashes { builder.append(littleEndian: hash) }
+        builder.append(littleEndian: UInt8(hints.count))
+        for (replica, address) in hints.sorted(by: { $0.key < $1.key }) {
+            let bytes = [replica.rawValue, UInt8(address.utf8.count)] + address.utf8
+            builder.append(bytes.span.bytes)
+        }
+    }
+
+    private mutating func readAddresses(_ bytes: RawSpan) throws(ByteReader.EndOfBytes) {
+        guard !bytes.isEmpty else { return }
+        var reader = ByteReader(bytes)
+        for _ in 0..<(try reader.integer(UInt8.self)) { addressHashes.append(try reader.integer()) }
+        for _ in 0..<(try reader.integer(UInt8.self)) {
+            let replica = ReplicaID(rawValue: try reader.integer())
+            let byteCount = Int(try reader.integer(UInt8.self))
+            hints[replica] = String(validating: [UInt8](copying: try reader.bytes(byteCount)), as: UTF8.self)
+        }
     }
 
     /// Decodes the output of `append` from this version or a later one. Returns nil if the bytes are malformed.
@@ -88,6 +123,7 @@ extension PeerInfo {
             else { return nil }
             self.versions = versions
             self.serverID = serverID
+            try readAddresses(offer.extracting(droppingFirst: PeerVersions.offerByteCount + MemoryLayout<UInt64>.size))
         } catch {
             return nil
         }

@@ -28,6 +28,8 @@ final class PeerState {
     var redial: Scheduled<Void>?
     /// The addresses to which the peer's host name last resolved. Empty if the host is an IP address.
     var places = ResolvedAddresses()
+    /// The IP address at which another peer reaches this one. It is tried once, because DNS may answer from an old cache.
+    var hint: String?
     var isBeingLookedUp = false
     /// Whether the next connection attempt is waiting for the DNS lookup.
     var awaitsLookup = false

@@ -3,6 +3,7 @@ import Consensus
 import CoreTypes
 import NIOCore
 import NIOPosix
+import ReplicaEngine
 internal import TLS
 
 /// Listening, dialling and reconnecting.
@@ -64,7 +65,8 @@ extension PeerTransport {
         }
         if let address = place.literal { return connect(peer, to: address) }
         lookUp(peer, place)
-        if let address = peer.places.next { connect(peer, to: address) } else { peer.awaitsLookup = true }
+        let hinted = peer.hint.take().flatMap { PeerAddress(host: $0, port: place.port).literal }
+        if let address = hinted ?? peer.places.next { connect(peer, to: address) } else { peer.awaitsLookup = true }
     }
 
     private func lookUp(_ peer: PeerState, _ place: PeerAddress) {
@@ -189,11 +191,26 @@ extension PeerTransport {
         }
         var random = SystemRandomNumberGenerator()
         let nonce = (0..<Greeting.nonceByteCount).map { _ in UInt8.random(in: 0...255, using: &random) }
-        let facts = delegate.localPeerInfo()
+        var facts = delegate.localPeerInfo()
+        facts.addressHashes = book?.knownHashes ?? []
+        facts.hints = hints
         invariant(facts.identity.replica == ownReplica, "the delegate describes another replica")
         return Handshake.Terms(
             facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce,
             authenticatesOtherClusters: onOtherCluster != nil, acceptedSecret: acceptedSecret)
+    }
+
+    /// See `PeerInfo.hints`. A cluster without host names needs none.
+    private var hints: [ReplicaID: String] {
+        guard peers.contains(where: { $0.address != nil && $0.address?.literal == nil }) else { return [:] }
+        var hints: [ReplicaID: String] = [:]
+        for peer in peers.filter({ isConnected(to: $0.replica) }).prefix(Membership.memberCountMax) {
+            hints[peer.replica] =
+                peer.connection?.facts?.hints[peer.replica] ?? peer.connection?.context?.remoteAddress?.ipAddress
+        }
+        if let own = listener?.localAddress?.ipAddress, !ConfiguredServer.isWildcard(own) { hints[ownReplica] = own }
+        // A listener for both protocols shows an IPv4 peer in IPv6 form.
+        return hints.mapValues { $0.contains(".") ? String($0.trimmingPrefix("::ffff:")) : $0 }
     }
 
     /// Schedules a reconnect after a connection has ended.

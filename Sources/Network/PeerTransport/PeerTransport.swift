@@ -51,6 +51,7 @@ package final class PeerTransport {
     /// The result of `start`, until it is complete.
     private var starting: EventLoopPromise<Void>?
     private var isDialling = false
+    private(set) var book: AddressBook?
     /// The DNS resolver. Nil until a host name is resolved.
     private var names: NameLookup?
     private var reloading: RepeatedTask?
@@ -94,7 +95,7 @@ package final class PeerTransport {
 
     /// The host names or addresses that a certificate may name in order to authenticate as `replica`.
     func hosts(of replica: ReplicaID) -> [String] {
-        (peer(replica)?.hosts ?? []) + [nominatedHost(replica)].compactMap { $0 }
+        (peer(replica)?.hosts ?? []) + [book?.listedHosts[replica], nominatedHost(replica)].compactMap { $0 }
     }
 
     func peer(_ replica: ReplicaID) -> PeerState? {
@@ -228,9 +229,11 @@ package final class PeerTransport {
     }
 
     /// Updates the set of peers and their addresses. Established connections stay open.
-    ///
-    /// - Parameter addresses: the addresses of all other replicas, as for `init`.
-    package func follow(_ addresses: [ReplicaID: PeerAddress]) {
+    package func follow(_ book: AddressBook) {
+        // Without a server list, the addresses of `init` stay valid.
+        guard !book.knownHashes.isEmpty else { return }
+        self.book = book
+        let addresses = book.addresses
         for replica in addresses.keys.sorted() where peer(replica) == nil { _ = add(replica) }
         for peer in peers where peer.listed != addresses[peer.replica] {
             peer.move(to: addresses[peer.replica])
@@ -372,6 +375,8 @@ package final class PeerTransport {
         }
         connection.establishedAt = PeerTransport.now
         counters.connected += 1
+        for (replica, address) in facts.hints where !isConnected(to: replica) { self.peer(replica)?.hint = address }
+        peer.hint = nil
         logger.info(
             connection.certificate == nil ? "peer connected" : "peer connected over TLS",
             metadata: ["replica": "\(facts.serverID)", "address": "\(connection.endpoint)"])

@@ -29,7 +29,7 @@ package final class X509Certificate: @unchecked Sendable {
     var expirySeconds: Int64 { aviary_certificate_expiry(pointer) }
 
     /// The subject, shortened for messages.
-    package var holder: String { String((names(.subject).first ?? "(no subject)").prefix(200)) }
+    package var holder: String { String((names(.subject).first ?? alternativeIdentity ?? "(no subject)").prefix(200)) }
 
     /// The end of a message that refuses the certificate for a host: the cause, if it is the common name, and the remedy.
     package func remedy(forHost host: String) -> String {
@@ -47,6 +47,19 @@ package final class X509Certificate: @unchecked Sendable {
             case .dns, .uri, .email: alternativeNames(field)
             }
         return names.filter { !$0.isEmpty }
+    }
+
+    /// The identity of a certificate without a subject: all its alternative names, such as `DNS:a,DNS:b`. No subject has
+    /// that form, and only certificates with the same names share it. Nil if there are none.
+    package var alternativeIdentity: String? {
+        let labels: [(Field, String)] = [(.dns, "DNS:"), (.uri, "URI:"), (.email, "email:")]
+        let parts = labels.flatMap { field, label in
+            names(field).sorted().map { name in
+                label + name.unicodeScalars.map { $0 == "," || $0 == "\\" ? "\\\($0)" : "\($0)" }.joined()
+            }
+        }
+        let hasEmptySubject = fieldsFromSubject.first?.children.isEmpty == true
+        return hasEmptySubject && !parts.isEmpty ? parts.joined(separator: ",") : nil
     }
 
     private func alternativeNames(_ field: Field) -> [String] {

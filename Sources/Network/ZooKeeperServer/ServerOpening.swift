@@ -22,8 +22,7 @@ final class ServerOpening {
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
     var reload: SettingsReload?
-    /// Whether a snapshot that was requested over HTTP is in progress.
-    var isTakingSnapshot = false
+    let snapshots = HTTPSnapshots()
     /// The number of open connections that were accepted before `server` existed.
     private var earlyCount = 0
 

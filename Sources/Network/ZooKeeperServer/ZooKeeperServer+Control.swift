@@ -36,6 +36,7 @@ extension ZooKeeperServer {
         case .discardTornWrites: message = done(discardTornWrites(request))
         case .moveLead: message = moveLead(to: request["to"])
         case .finalize: message = RolloutRequests(server: self).finalize(request)
+        case .okToStop: message = RolloutRequests(server: self).askToStop(request)
         case .drain: message = done(RolloutRequests(server: self).drain(request))
         case .rebalance: message = done(RolloutRequests(server: self).rebalance(request))
         case .reload: message = reload?.run(on: self) ?? done(.failure("an embedded store has no configuration file"))

@@ -87,5 +87,5 @@ final class SimulatedTransport: PeerNetwork {
     }
 
     /// Ignores the peers' addresses, because every simulated process can reach every other one without them.
-    func follow(_ addresses: [ReplicaID: PeerAddress]) {}
+    func follow(_ addresses: AddressBook) {}
 }

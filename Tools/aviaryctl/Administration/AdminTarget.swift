@@ -17,7 +17,7 @@ struct AdminTarget: ParsableArguments {
     @OptionGroup var server: ServerOptions
 
     func validate() throws {
-        guard directory == nil || server.servers == ServerOptions.defaultServers else {
+        guard directory == nil || [nil, ServerOptions.defaultServers].contains(server.givenServers) else {
             throw ValidationError("a data directory cannot be used with --server; give only one of them")
         }
         guard !server.addresses.isEmpty else { throw ValidationError("--server must list at least one host:port") }
@@ -36,7 +36,7 @@ struct AdminTarget: ParsableArguments {
     /// - Returns: the exit code of the first failure, whose message has been printed.
     func withEach(_ body: (Send) async throws -> Void) async throws -> ExitCode? {
         var failure: ExitCode?
-        for address in server.addresses {
+        for address in directory == nil ? server.addresses : [ServerOptions.defaultServers] {
             var one = self
             one.server.givenServers = address
             do { try await one.withOne(isAdmin: true, body) } catch let code as ExitCode { failure = failure ?? code }

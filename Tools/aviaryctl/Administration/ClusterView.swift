@@ -1,4 +1,5 @@
 import ArgumentParser
+import Clustering
 import ControlSocket
 import CoreTypes
 import ReplicaEngine
@@ -23,6 +24,41 @@ struct ClusterView {
     private var notReady: String? { answer["not_ready"] }
     var awaited: String? { answer["waiting"] }
     private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
+
+    private var brokenLinks: [[UInt64]] {
+        answer.values("broken_link").map { $0.split(separator: " ").compactMap { UInt64($0) } }.filter { $0.count == 2 }
+    }
+
+    /// The problems that the table of servers does not show.
+    private var hiddenProblems: [String] {
+        brokenLinks.map {
+            "servers \($0[0]) and \($0[1]) do not reach each other; check DNS and the network between them"
+        }
+            + answer.values("disk_full").map { "server \($0) has a full disk" }
+    }
+
+    /// Why the cluster may accept no writes.
+    var unavailability: String? {
+        outage ?? (leader == nil ? notReady ?? "this server knows of no leader" : nil)
+    }
+
+    /// Everything that makes the cluster less redundant than it is meant to be.
+    var problems: [String] {
+        let servers = rows.filter { $0[1] != "guest" && $0[2] != "current" }.map { "server \($0[0]) is \($0[2])" }
+        let own = conditions.filter { $0.severity == "critical" }.map { "\($0.cause); \($0.remedy)" }
+        let others = [awaited.map { "waiting: \($0)" }, notReady].compactMap { $0 }.filter { !own.contains($0) }
+        return servers + hiddenProblems + own + others
+    }
+
+    var scaling: PodScaling {
+        let servers: [PodScaling.Server] = rows.compactMap { row in
+            guard let id = Int(row[0]), let role = ServerState.Role(rawValue: row[1]) else { return nil }
+            return PodScaling.Server(id: id, role: role, isCurrent: row[2] == "current")
+        }
+        return PodScaling(
+            servers, own: Int(answer["own"] ?? "") ?? 0, hasStoredList: version > 0,
+            isSettled: awaited == nil && notReady == nil && outage == nil)
+    }
 
     /// The client counts of the servers that accept clients and report their number.
     var clientCounts: [(server: String, count: Int)] {
@@ -78,7 +114,13 @@ struct ClusterView {
             lines.append(
                 "command version \(active)\(held); rollback to a release without the newest version is \(rollback)")
         }
-        lines += answer.values("policy")
+        lines += answer.values("policy") + hiddenProblems
+        lines += answer.values("may_stop").map { "server \($0) has permission to stop" }
+        if answer["displaced"] != nil {
+            lines.append(
+                "this server dials its configured addresses instead of these; to store them, list every member in each "
+                    + "configuration, or remove the others")
+        }
         if leader == nil { lines.append("no leader") }
         if let outage {
             lines.append("unavailable: \(outage)")
@@ -102,6 +144,7 @@ struct ClusterView {
                 ("release", answer["release.\(row[0])"].map(JSONValue.text) ?? JSONValue.none),
                 ("lag_slots", number("lag.\(row[0])")), ("clients", number("clients.\(row[0])")),
                 ("accepts_clients", flag("accepts.\(row[0])")),
+                ("may_stop", .flag(answer.values("may_stop").contains(row[0]))),
             ])
         }
         let conditions: [JSONValue] = conditions.map { condition in
@@ -119,6 +162,7 @@ struct ClusterView {
             ("policy", .list(answer.values("policy").map { .text($0) })), ("conditions", .list(conditions)),
             ("command_version", number("command_version")), ("rollback_possible", flag("rollback_possible")),
             ("upgrade_held", flag("upgrade_held")),
+            ("broken_links", .list(brokenLinks.map { JSONValue.list($0.map(JSONValue.number)) })),
         ]
     }
 }

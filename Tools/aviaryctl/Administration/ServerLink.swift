@@ -17,6 +17,21 @@ struct ServerTarget: ParsableArguments {
     func connect(anyOfList: Bool = false) async throws -> ServerLink {
         try await ServerLink(directory: directory, server, anyOfList: anyOfList)
     }
+
+    /// Like `connect`, but applies `--timeout` to a frozen local server too.
+    func connectToResponsive(anyOfList: Bool = false) async throws -> ServerLink {
+        let link = try await connect(anyOfList: anyOfList)
+        guard let directory else { return link }
+        do {
+            _ = try await ControlClient.ask(
+                ControlMessage(("command", "cluster")), in: directory, within: .seconds(server.timeout))
+        } catch let error as ControlClient.NoServer {
+            throw unavailable(error, in: directory, remedy: "run aviaryctl cluster health on another server")
+        } catch {
+            throw ExitCode.unavailable.printing("\(error)")
+        }
+        return link
+    }
 }
 
 /// Carries control messages to one server, over its control socket or its client port.
@@ -26,7 +41,7 @@ enum ServerLink: Sendable {
 
     /// Of several addresses, selects the first whose server is ready, or else the first that responds.
     init(directory: String?, _ server: ServerOptions, anyOfList: Bool) async throws {
-        guard (directory == nil) != (server.givenServers == nil) else {
+        guard directory == nil ? server.namedServers != nil : server.givenServers == nil else {
             throw ValidationError("give either the data directory of a local server, or --server")
         }
         if let directory {
@@ -119,7 +134,8 @@ enum ServerLink: Sendable {
                 return (response, reply.bytes)
             }
             throw ExitCode(1).printing(
-                "\(address): the server does not support this command remotely; it needs Aviary 0.4 or later")
+                "\(address): the server does not support this command remotely; it needs Aviary 0.4 or later, or the release of this aviaryctl"
+            )
         } catch let error as AviaryError {
             try Task.checkCancellation()
             guard error.code == .notAuthorized else {

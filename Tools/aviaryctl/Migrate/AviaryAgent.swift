@@ -54,6 +54,8 @@ final class AviaryAgent: MigrationAgent {
         lock = try await Self.lock(new.migrationPath)
     }
 
+    deinit { probe?.kill() }
+
     func perform(_ step: Step, _ request: AgentMessage) async throws -> AgentMessage {
         // The peers' probes need this one until all have answered.
         probe.take()?.kill()
@@ -75,12 +77,15 @@ final class AviaryAgent: MigrationAgent {
             if await status() == nil { try shell.run(options.startAviary) }
         case .ready: try await retrying(for: options.limit) { try await requireReady() }
         case .hold: try await hold()
-        case .invalidate:
-            guard let held = held.take() else { break }
-            defer { held.release() }
-            try new.invalidate(held)
+        case .invalidate: try invalidate()
         }
         return try state()
+    }
+
+    private func invalidate() throws {
+        guard let held = held.take() else { return }
+        defer { held.release() }
+        try new.invalidate(held)
     }
 
     private func state() throws -> AgentMessage {
@@ -97,6 +102,11 @@ final class AviaryAgent: MigrationAgent {
     }
 
     private func prepare(zooKeeperPorts: [String]) async throws {
+        if case .awaitingBootstrap? = try DataDirectory.state(in: path, fileSystem) {
+            // Aviary was started too early, and still waits for its peers.
+            try await hold()
+            try invalidate()
+        }
         do {
             try new.refuseContents()
         } catch {

@@ -47,7 +47,7 @@ final class FollowProcess: Sendable {
         if !isStandalone { DedicatedThread(name: "parents") { [source] in source.findParents() }.detach() }
         DedicatedThread(name: "status") { [source] in
             if !source.isSupervised { FollowReport(json: json).run(source.feed) }
-            while readLine() != nil {}
+            _ = try? InputFile.bytes(of: "-")
             kill(getpid(), SIGTERM)
         }.detach()
         let result = Result { try serve(directory) }

@@ -3,6 +3,16 @@
 # The number of voters, normally 3 or 5. 0 stops all pods and keeps the voters.
 replicas: 3
 
+# The pods that start without a server, such as [aviary-1].
+maintenance: []
+# Empty pods wait for aviaryctl migrate.
+migrating: false
+# The longest time that a deleted pod waits for the cluster's permission, and for its server to stop.
+terminationGracePeriodSeconds: 600
+
+nameOverride: ""
+fullnameOverride: ""
+
 image:
   # Built from Tools/package/Containerfile.
   repository: aviary
@@ -24,6 +34,7 @@ tlsSecret: ""
 
 storage:
   size: 10Gi
+  # Defaults to global.storageClass. "-" selects the cluster's default class.
   className: ""
 
 resources:
@@ -41,6 +52,9 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
+extraVolumes: []
+extraVolumeMounts: []
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000
@@ -50,6 +64,12 @@ podSecurityContext:
   seccompProfile:
     type: RuntimeDefault
 clusterDomain: cluster.local
+
+networkPolicy:
+  enabled: false
+  # Who may reach the client port and the metrics, as in a NetworkPolicy's "from". The default is this namespace.
+  clients: []
+  monitoring: []
 
 monitoring:
   # Creates a ServiceMonitor and a PrometheusRule, which need the Prometheus Operator.

@@ -250,22 +250,29 @@ package final class DataDirectory: Sendable {
     package func prepareMember(
         _ replica: ReplicaID, serverID: ServerID? = nil, using generator: inout some RandomNumberGenerator
     ) throws(EngineError) -> DirectoryState {
-        if let state = try readState() {
-            if case .restored(let identity, let base) = state,
-                identity.replica == .none
-                    || identity.replica == replica && base?.needsEpoch == true
-            {
-                return try prepareRestored(replica, identity, base)
-            }
-            guard state.identity.replica == replica else {
-                throw EngineError(
-                    .damaged,
-                    "\(path): the directory belongs to server \(state.serverIDs[state.identity.replica]), but the configured "
-                        + "server ID is \(serverID ?? ServerID(replica)); use that server's own data directory")
-            }
-            return state
+        switch try readState() {
+        case .restored(let identity, let base)
+        where identity.replica == .none || identity.replica == replica && base?.needsEpoch == true:
+            return try prepareRestored(replica, identity, base)
+        case let state? where state.identity.replica == replica: return state
+        // The ID is not final before the bootstrap. To the peers, the new incarnation looks like a replaced disk.
+        case .restored(var identity, let base):
+            try discardUnusedLog()
+            identity.incarnation = Incarnation(Identifier128(using: &generator))
+            return try prepareRestored(replica, identity, base)
+        case .awaitingBootstrap: try discardUnusedLog()
+        case .founded(var identity) where identity.isStandalone:
+            // The file changes only when the server has grown into a cluster.
+            identity.replica = replica
+            identity.serverID = serverID ?? ServerID(replica)
+            return .founded(identity)
+        case .founded(let identity):
+            throw EngineError(
+                .damaged,
+                "\(path): the directory belongs to server \(identity.serverID), but the configured server ID is "
+                    + "\(serverID ?? ServerID(replica)); use that server's own data directory")
+        case nil: try firstStart(of: nil).refuseUsedLog(in: logPath)
         }
-        try firstStart(of: nil).refuseUsedLog(in: logPath)
         let incarnation = Incarnation(Identifier128(using: &generator))
         let state = DirectoryState.awaitingBootstrap(ReplicaIdentity(replica: replica, incarnation: incarnation))
         try write(state)

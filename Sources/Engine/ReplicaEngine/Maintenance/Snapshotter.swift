@@ -53,6 +53,7 @@ final class Snapshotter {
         switch result {
         case .success(let report):
             diagnostics.counters.snapshots += 1
+            diagnostics.snapshotTimes.add(nanoseconds: report.milliseconds * 1_000_000)
             scheduler.snapshotWritten(slot: report.slot, now: time.now)
             slot = report.slot
         case .failure(let failure):

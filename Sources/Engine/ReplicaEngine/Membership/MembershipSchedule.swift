@@ -30,9 +30,10 @@ extension DirectoryIdentity {
     ///
     /// A directory that replaces a lost one may apply its predecessor's commands while it catches up, so it must not
     /// reuse the predecessor's attachment IDs. It therefore starts at a pseudo-random number in the upper half of the
-    /// range. For an initial member the result is 0, and its run numbers start at 1.
+    /// range. So does a learner, which may have the ID of the standalone server that has grown into its cluster. For an
+    /// initial voter the result is 0, and its run numbers start at 1.
     var firstRunNumber: UInt64 {
-        if firstMembership.members.contains(where: { $0.identity == own }) { return 0 }
+        if firstMembership.voterIndex(of: own) != nil { return 0 }
         let half = RunNumber.countInAttachments / 2
         return half + (incarnation.value.high ^ incarnation.value.low) % half
     }

@@ -18,6 +18,7 @@ final class ReconfigurationPlanner {
 
     /// Servers that an authorized client has tried to add, and that were not connected yet.
     private var nominees = (servers: [ServerEntry](), expiry: Tick(rawValue: 0))
+    private var relocationTick = Tick(rawValue: 0)
 
     /// How long a server from a refused reconfiguration may connect. This is ample, because a refused server retries
     /// about once a second.
@@ -57,6 +58,7 @@ final class ReconfigurationPlanner {
                     ? "no voter would remain" : "only one voter would remain, which needs standaloneEnabled=false")
         }
         try checkServerIDs(from: present, to: next)
+        try refusePartialRelocation(to: next)
         try requireUpgradedServers(from: present, to: next)
         let far = next.servers.first { !$0.member.isOnLoopback && !$0.member.onlyDials }
         if cluster.options?.isOnLoopbackOnly == true, let far {
@@ -132,7 +134,7 @@ final class ReconfigurationPlanner {
     private func changeableServers() throws(ServerChangeRefusal) -> ServerList {
         guard let present = cluster.servers else {
             throw ServerChangeRefusal(
-                .unimplemented, "this server is standalone; restart it once with its own server.1 line and --initialize"
+                .unimplemented, "this server is standalone; restart it once with its own server.N line and --initialize"
             )
         }
         guard !cluster.isReportedRemoved, !cluster.isRemoved || cluster.isMember(cluster.own) else {
@@ -168,6 +170,30 @@ final class ReconfigurationPlanner {
                     + "on another server")
         }
         return present
+    }
+
+    // MARK: Relocation
+
+    /// On a displaced leader, the change that stores the configured addresses, once a quorum has the same ones.
+    func planRelocation(_ map: LinkMap) -> ServerChangePlan? {
+        guard time.now >= relocationTick, let stored = cluster.listedServers, let configured = cluster.options?.servers
+        else { return nil }
+        relocationTick = time.now.adding(milliseconds: 200)
+        let hash = configured.addressesHash
+        guard cluster.voters.count(where: { map[$0]?.relocation == hash }) >= cluster.newestMembership.quorumCount,
+            let change = AddressComparison(configured: configured, stored: stored).relocation
+        else { return nil }
+        return try? plan(change)
+    }
+
+    /// With a list of old and new addresses, a clone would dial its original.
+    private func refusePartialRelocation(to next: ServerList) throws(ServerChangeRefusal) {
+        let comparison = AddressComparison(configured: cluster.options?.servers, stored: next)
+        guard cluster.isDisplaced, !comparison.isDisplaced, !comparison.agreesOnAll else { return }
+        throw ServerChangeRefusal(
+            .badArguments,
+            "this server's configuration replaces the addresses of the server list, and the change would mix the two; "
+                + "remove the servers that the configuration omits, and change all other addresses at once")
     }
 
     // MARK: Nominees

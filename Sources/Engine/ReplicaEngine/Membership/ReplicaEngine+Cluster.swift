@@ -12,6 +12,7 @@ extension ReplicaEngine {
     package var voters: [ReplicaID] { cluster.voters }
     package var activeMemberships: [Membership] { cluster.activeMemberships }
     package var isLeftOut: Bool { cluster.isLeftOut }
+    package var isDisplaced: Bool { cluster.isDisplaced }
     package var isRemoved: Bool { cluster.isRemoved }
 
     package func isMember(_ replica: ReplicaID) -> Bool { cluster.isMember(replica) }

@@ -242,13 +242,14 @@ struct EngineOpening {
         _ base: RestoredBase?
     ) throws(EngineError) -> DirectoryIdentity {
         if let known {
-            guard known.serverID == options.serverID else {
+            let isGrowing = options.cluster != nil && known.isStandalone
+            guard known.serverID == options.serverID || isGrowing else {
                 throw EngineError(
                     .damaged,
                     "\(path): the directory belongs to server \(known.serverID), but the configured server ID "
                         + "is \(options.serverID); use that server's own data directory")
             }
-            guard options.cluster != nil, known.initialMembers == nil else { return known }
+            guard isGrowing else { return known }
         }
         var identity = DirectoryIdentity(
             cluster: recovered.identity.clusterID, incarnation: recovered.identity.incarnation,

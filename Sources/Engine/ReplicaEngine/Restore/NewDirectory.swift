@@ -86,10 +86,13 @@ package struct NewDirectory {
 
     /// Undoes `complete`, and an interrupted first start. Refuses a directory that may have served. Durable on return.
     package func invalidate(_ directory: DataDirectory) throws(EngineError) {
-        guard case .restored(let identity, let base)? = try directory.readState() else {
+        let identity: ReplicaIdentity
+        switch try directory.readState() {
+        case .restored(_, nil) where (try? fileSystem.exists(followPath)) == true: return
+        case .restored(let own, _), .awaitingBootstrap(let own): identity = own
+        case .founded, nil:
             throw EngineError(.stopped, "\(path): the directory is not an unused copy, so it was not invalidated")
         }
-        if base == nil, (try? fileSystem.exists(followPath)) == true { return }
         try directory.discardUnusedLog()
         try directory.write(.restored(ReplicaIdentity(replica: .none, incarnation: identity.incarnation), nil))
         try removeStore(of: directory)

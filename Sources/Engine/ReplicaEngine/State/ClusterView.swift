@@ -21,6 +21,10 @@ final class ClusterView {
     private(set) var listedServers: ServerList?
     /// Whether this replica is missing from the server list or, if there is no list, from the membership.
     private var isUnlisted = false
+    /// Whether the configured addresses replace those of the server list; see `AddressComparison.isDisplaced`.
+    private(set) var isDisplaced = false
+    /// Whether this process has seen that the configuration describes its cluster. Later lists are ordinary reconfigurations.
+    var followsList = false
     var removed = RemovedServers()
     /// The peers' latest report that this replica is not a member after `slot`, and when it arrived.
     private var reportedRemoval: (slot: Slot, received: Tick)?
@@ -38,6 +42,9 @@ final class ClusterView {
     /// Adopts the server list that the tree holds.
     func adopt(_ list: ServerList?) {
         listedServers = list
+        let comparison = list.map { AddressComparison(configured: options?.servers, stored: $0) }
+        if comparison?.agreesOnVoter == true { followsList = true }
+        isDisplaced = !followsList && comparison?.isDisplaced == true
         isUnlisted = list.map { $0[own] == nil } ?? !isMember(own)
         if isTaken(for: identity.serverID) { isUnlisted = true }
         for id in list?.ids ?? [] { links.noteListed(id) }

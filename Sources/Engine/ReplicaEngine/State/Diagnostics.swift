@@ -11,6 +11,16 @@ final class Diagnostics {
     /// The oldest lines beyond this count are dropped.
     private static let lineCountMax = 64
     private static let quotaCountMax = 16
+    private(set) var electionTimes = TimeHistogram()
+    var snapshotTimes = TimeHistogram()
+    private var leaderlessSince: Tick?
+
+    /// Called when the leader or its ballot has changed. An election lasts while no leader is known, at first since `start`.
+    func noteLeader(isKnown: Bool, at now: Tick, since start: Tick) {
+        let since = leaderlessSince ?? (electionTimes.count == 0 ? start : now)
+        leaderlessSince = isKnown ? nil : since
+        if isKnown { electionTimes.add(nanoseconds: (now.rawValue - since.rawValue) * 1_000_000) }
+    }
 
     func log(_ message: StaticString, _ fields: KeyValuePairs<String, Any> = [:]) { log(Notice(message, fields)) }
 

@@ -63,6 +63,17 @@ extension Metric {
             }
         }
 
+        /// The five keys of ZooKeeper's summaries without percentiles.
+        func basic(_ times: TimeHistogram) -> [Metric] {
+            let total = times.sumNanoseconds / 1_000_000
+            return [
+                .gauge("avg_\(name)", Double(total * 10 / max(times.count, 1)) / 10, "The mean of \(name)."),
+                .gauge("min_\(name)", times.nanoseconds(quantile: 0) / 1_000_000, "The lowest \(name)."),
+                .gauge("max_\(name)", times.maxNanoseconds / 1_000_000, "The highest \(name)."),
+                count(times.count), sum(total),
+            ]
+        }
+
         private func sample(_ prefix: String, _ suffix: String, _ value: some BinaryInteger) -> Metric {
             Metric(name: "\(prefix)_\(name)", kind: .summary(name: name, suffix: suffix), value: "\(value)", help: help)
         }

@@ -118,6 +118,11 @@ extension ReplicaEngine {
         ] + jobs.history.metrics
     }
 
+    package func durationMetrics() -> [Metric] {
+        Metric.Summary("election_time", "Milliseconds until a new leader was known.").basic(diagnostics.electionTimes)
+            + Metric.Summary("snapshottime", "Milliseconds to write a snapshot.").basic(diagnostics.snapshotTimes)
+    }
+
     /// Nil if nothing can be restored yet.
     package var recoveryWindow: RecoveryWindow? { jobs.history.window }
 }

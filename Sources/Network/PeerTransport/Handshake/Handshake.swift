@@ -149,6 +149,7 @@ struct Handshake {
             return .impossibleReplica(greeting.facts.serverID, own: terms.facts.serverID)
         }
         if greeting.facts.belongsToOtherCluster(than: terms.facts) { return .otherCluster(greeting.facts.serverID) }
+        if greeting.facts.isClone(of: terms.facts) { return .clone(greeting.facts.serverID) }
         return nil
     }
 

@@ -6,6 +6,7 @@ enum ControlCommand: String {
     case status, cluster, jobs, compact, scrub, snapshot, finalize, drain, rebalance, reload
     case changeCluster = "change-cluster"
     case discardTornWrites = "discard-torn-writes"
+    case okToStop = "ok-to-stop"
     case moveLead = "move-lead"
 
     init?(_ request: ControlMessage) { self.init(rawValue: request["command"] ?? "") }
@@ -18,7 +19,7 @@ enum ControlCommand: String {
         case .changeCluster, .finalize: request["version"] == nil
         case .discardTornWrites: request["slot"] == nil
         case .drain: request["rate"] == nil
-        case .compact, .scrub, .snapshot, .rebalance, .reload, .moveLead: false
+        case .compact, .scrub, .snapshot, .rebalance, .reload, .moveLead, .okToStop: false
         }
     }
 }

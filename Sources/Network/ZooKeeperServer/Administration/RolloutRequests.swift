@@ -3,7 +3,7 @@ import Gateway
 import NIOCore
 internal import ReplicaEngine
 
-/// Answers the commands that accompany a rolling restart: `drain`, `rebalance` and `finalize`.
+/// Answers the commands that accompany a rolling restart: `ok-to-stop`, `drain`, `rebalance` and `finalize`.
 struct RolloutRequests {
     let server: ZooKeeperServer
 
@@ -12,6 +12,29 @@ struct RolloutRequests {
     /// A refusal that a pause of one second can cause, so that the client repeats the request.
     private static func passingFailure(_ text: String) -> ControlMessage {
         ControlMessage(("failure", text), ("retry", "soon"))
+    }
+
+    func askToStop(_ request: ControlMessage) -> EventLoopFuture<ControlMessage> {
+        let stops = engine.stops
+        guard engine.isClustered else {
+            return server.eventLoop.makeSucceededFuture(
+                ControlMessage(("answer", "no"), ("reason", "this server is standalone, so stopping it is an outage")))
+        }
+        server.gateway.asOneTurn { if request["cancel"] == nil { stops.ask() } else { stops.cancel() } }
+        return server.wait(nanoseconds: 3_000_000_000) { stops.answer != nil }.assumeIsolated().map {
+            () -> ControlMessage in
+            switch stops.answer {
+            case .granted: return ControlMessage(("answer", "yes"), ("seconds", "\(StopPermissions.lifetimeSeconds)"))
+            case .refused(let causes):
+                return ControlMessage(
+                    ("answer", "no"), ("reason", "the quorum needs server \(engine.identity.serverID): \(causes)"))
+            case nil:
+                server.gateway.asOneTurn { stops.stopAsking() }
+                return ControlMessage(
+                    ("answer", "unknown"), ("reason", server.outage?.description ?? "no leader has answered; try again")
+                )
+            }
+        }.nonisolated()
     }
 
     func drain(_ request: ControlMessage) -> ControlMessage {

@@ -1,7 +1,6 @@
 import CoreTypes
 import Gateway
 import HTTPPort
-import Logging
 import NIOCore
 import ReplicaEngine
 
@@ -17,8 +16,11 @@ extension ServerOpening {
             server.listings.add(listing, server)
             return promise.futureResult
         }
-        return ["/commands/snapshot", "/commands/snap"].contains(request.path)
-            ? takeSnapshot(for: request, on: eventLoop) : eventLoop.makeSucceededFuture(answer(to: request))
+        guard ["/commands/snapshot", "/commands/snap"].contains(request.path) else {
+            return eventLoop.makeSucceededFuture(answer(to: request))
+        }
+        return serving.map { snapshots.respond(to: request, $0) }
+            ?? eventLoop.makeSucceededFuture(Self.json("snapshot", error: Self.notServing, status: 500))
     }
 
     private func answer(to request: HTTPRequest) -> HTTPResponse {
@@ -73,64 +75,7 @@ extension ServerOpening {
         return Self.json(command.rawValue, members)
     }
 
-    /// Takes a snapshot for a client whose identity has all permissions in the root's ACL. Sends the file unless
-    /// `streaming=false`.
-    private func takeSnapshot(for request: HTTPRequest, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPResponse> {
-        guard let server = serving else {
-            return eventLoop.makeSucceededFuture(Self.json("snapshot", error: Self.notServing, status: 500))
-        }
-        let client = ClientAddress(request.client).endpoint
-        func refuse(_ error: String, _ status: Int) -> EventLoopFuture<HTTPResponse> {
-            server.gateway.endings.note("HTTP snapshot request refused", error, client: client)
-            return eventLoop.makeSucceededFuture(Self.json("snapshot", error: error, status: status))
-        }
-        // This command checks only the `Authorization` header. If the client port requires authentication or a
-        // certificate, a digest alone grants no access there, so it must not grant access here either.
-        guard configuration.allowsUnauthenticated else {
-            return refuse(
-                """
-                Not authorized: clients must authenticate or present a certificate, which this command does not \
-                support; use aviaryctl snapshot
-                """,
-                403)
-        }
-        guard let authorization = request.authorization else {
-            return refuse("Auth info is missing for the command", 401)
-        }
-        guard let isOwner = server.isOwner(authorization, from: request.client) else {
-            return refuse("Not authenticated", 401)
-        }
-        guard isOwner else {
-            return refuse(
-                "Not authorized: the ACL of / must grant all permissions to your identity, not only to world:anyone",
-                403)
-        }
-        guard configuration.isSnapshotCommandEnabled else { return refuse("admin.snapshot.enabled is false", 503) }
-        guard !isTakingSnapshot else { return refuse("another snapshot request is in progress; try again later", 429) }
-        isTakingSnapshot = true
-        logger.notice("taking a snapshot requested over HTTP", metadata: ["client": "\(client)"])
-        let isSent = (request["streaming"] ?? "true").lowercased() == "true"
-        let promise = eventLoop.makePromise(of: HTTPResponse.self)
-        promise.futureResult.assumeIsolated().whenComplete { _ in self.isTakingSnapshot = false }
-        server.engine.requestSnapshot { result in
-            switch result {
-            case .success(let report):
-                let headers = [
-                    ("last_zxid", hexadecimal(report.zxid.rawValue)), ("snapshot_size", "\(report.byteCount)"),
-                ]
-                var answer = Self.json("snapshot")
-                if isSent {
-                    answer = .file(.init(path: report.path, byteCount: Int(report.byteCount)), headers: headers)
-                }
-                answer.headers = headers
-                promise.succeed(answer)
-            case .failure(let failure): promise.succeed(Self.json("snapshot", error: failure.message, status: 500))
-            }
-        }
-        return promise.futureResult
-    }
-
-    private static func json(
+    static func json(
         _ command: String, _ members: ZooKeeperServer.Members = [], error: String? = nil, status: Int = 200
     ) -> HTTPResponse {
         let end: ZooKeeperServer.Members = [("command", .text(command)), ("error", error.map { .text($0) } ?? .none)]

@@ -18,6 +18,8 @@ package struct LiveSettings: Sendable {
     let server: ServerConfiguration
     let secret: PeerSecret?
     let warnings: [ConfigurationNote]
+    /// The keys whose values differ from those at the start.
+    package var changedKeys: [String] = []
 
     package init(_ server: ServerConfiguration, secret: PeerSecret?, warnings: [ConfigurationNote]) {
         (self.server, self.secret, self.warnings) = (server, secret, warnings)
@@ -66,7 +68,12 @@ final class SettingsReload {
                     + "aviary.acceptedPeerSecretFile, then swap the two secrets, then remove the old one")
         }
         var changed: [String] = []
-        func adopt(_ name: String, _ key: WritableKeyPath<ServerConfiguration, some Equatable>) {
+        var pending = new.changedKeys.filter {
+            !["aviary.peerSecretFile", "aviary.acceptedPeerSecretFile"].contains($0)
+        }
+        func adopt(_ name: String, _ key: WritableKeyPath<ServerConfiguration, some Equatable>, aliases: [String] = [])
+        {
+            pending.removeAll { $0 == name || $0.hasPrefix(name + ".") || aliases.contains($0) }
             guard server.configuration[keyPath: key] != new.server[keyPath: key] else { return }
             server.configuration[keyPath: key] = new.server[keyPath: key]
             changed.append(name)
@@ -74,8 +81,12 @@ final class SettingsReload {
         adopt("aviary.rateLimit", \.rateLimits)
         adopt("maxCnxns", \.connectionCountMax)
         adopt("maxClientCnxns", \.connectionsPerAddressMax)
-        adopt("aviary.maxUnauthenticated", \.security.unauthenticatedCountMax)
-        adopt("aviary.maxUnauthenticatedPerAddress", \.security.unauthenticatedPerAddressMax)
+        adopt(
+            "aviary.maxUnauthenticated", \.security.unauthenticatedCountMax,
+            aliases: ["aviary.maxStrangers", "outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"])
+        adopt(
+            "aviary.maxUnauthenticatedPerAddress", \.security.unauthenticatedPerAddressMax,
+            aliases: ["aviary.maxStrangersPerAddress"])
         server.gateway.setRateLimits(new.server.rateLimits)
         server.pinClientsOverLimits()
         server.admissionControl.setLimits(new.server.security)
@@ -84,7 +95,12 @@ final class SettingsReload {
         secret = new.secret
         if let secret { peers?.setSecret(secret) }
         server.logger.notice("configuration reloaded", metadata: ["changed": "\(changed.joined(separator: ","))"])
+        if !pending.isEmpty {
+            server.logger.warning(
+                "changed settings need a restart", metadata: ["keys": "\(pending.joined(separator: ","))"])
+        }
+        let restarts = pending.prefix(200).map { ("restart", String($0.prefix(100))) }
         let warnings = new.warnings.prefix(40).map { ("warning", String($0.description.prefix(300))) }
-        return ControlMessage(changed.map { ("changed", $0) } + warnings)
+        return ControlMessage(changed.map { ("changed", $0) } + restarts + warnings)
     }
 }

@@ -45,23 +45,6 @@ extension ZooKeeperServer {
         }
     }
 
-    /// Whether the header `Authorization: scheme credentials` proves an identity to which the root's ACL grants all
-    /// permissions; nil if authentication fails.
-    func isOwner(_ authorization: String, from client: SocketAddress?) -> Bool? {
-        let words = authorization.split(separator: " ", omittingEmptySubsequences: false)
-        var identities = ClientIdentities(address: client?.addressBytes ?? [])
-        guard words.count == 2 || words == ["ip"], !words.contains(""),
-            admissionControl.protection.users?.value[String(words[words.count - 1].prefix { $0 != ":" })] == nil,
-            authenticator.prove(
-                scheme: Array(words[0].utf8), credentials: Array((words.dropFirst().first ?? "").utf8), to: &identities)
-        else { return nil }
-        let encoded = identities.encoded
-        return
-            (try? engine.shared.withLock { tree throws(TreeFailure) in
-                try tree.isOwner(identities: encoded.bytes)
-            }) ?? false
-    }
-
     private func clusterMembers(of command: AdminCommand) -> Members {
         switch command {
         case .leader:

@@ -27,6 +27,7 @@ extension ZooKeeperServer {
             ("Znodes", "\(replica.znodeCount)"), ("Ephemerals", "\(replica.ephemeralCount)"),
             ("Watches", "\(replica.watchCount)"), ("Last zxid", hexadecimal(replica.zxid)),
             ("Store", Self.size(replica.storeByteCount)), ("Transaction log", Self.size(replica.logByteCount)),
+            ("Free disk, data / log", freeSpace),
             ("Uptime", Self.duration((now - startedAt) / 1_000_000_000)), ("Release", Release.version),
             ("Command version", "\(engine.commandVersion)\(engine.isUpgradeHeld ? ", held" : "")"),
             (
@@ -46,6 +47,11 @@ extension ZooKeeperServer {
         for gap in window.gaps { page.paragraph(html: "A snapshot installation left a gap from \(gap).") }
     }
 
+    private var freeSpace: String {
+        let counts = engine.diskMetrics().filter { $0.name.hasSuffix("_dir_free_bytes") }.map { Int($0.value) ?? -1 }
+        return counts.map { $0 < 0 ? "unknown" : Self.size($0) }.joined(separator: " / ")
+    }
+
     private var title: String {
         guard engine.isClustered else { return "Aviary, standalone server" }
         let place = "Aviary, server \(configuration.serverNumber) of \(engine.members.count)"
@@ -59,6 +65,9 @@ extension ZooKeeperServer {
         page.table(
             ["Server", "Address", "Role", "Health", "Release", "Lag in slots", "Clients"], rows: servers.map(row),
             kind: "servers", rowKinds: servers.map(\.health.rawValue))
+        for link in engine.stops.brokenLinks {
+            page.paragraph(html: "Servers \(link[0]) and \(link[1]) do not reach each other.", kind: "trouble")
+        }
     }
 
     private func row(of server: ServerState) -> [String] {
@@ -137,6 +146,7 @@ extension ZooKeeperServer {
             if let found = try reader.buffer() { data = [UInt8](copying: found) }
             addData(data, to: &page)
             add(stat, to: &page)
+            try addACL(of: encodedPath, for: anyone, to: &page)
             addChildren(of: path, stat, names, to: &page)
         } catch {
             let (status, reason) =
@@ -169,6 +179,8 @@ extension ZooKeeperServer {
     private func add(_ stat: Stat, to page: inout Page) {
         page.figures([
             ("Bytes", "\(stat.dataLength)"), ("Version", "\(stat.version)"), ("Children", "\(stat.numChildren)"),
+            ("Created", WallClockTime(rawValue: stat.ctime).utcText),
+            ("Changed", WallClockTime(rawValue: stat.mtime).utcText),
             ("Created by zxid", hexadecimal(UInt64(bitPattern: stat.czxid))),
             ("Changed by zxid", hexadecimal(UInt64(bitPattern: stat.mzxid))),
             (
@@ -176,6 +188,21 @@ extension ZooKeeperServer {
                 stat.ephemeralOwner == 0 ? "none" : hexadecimal(UInt64(bitPattern: stat.ephemeralOwner))
             ),
         ])
+    }
+
+    /// Shows what `getACL` returns to the same viewer, but never a password's digest.
+    private func addACL(of path: [UInt8], for identities: ByteBuilder, to page: inout Page) throws {
+        let bytes = ByteBuilder()
+        try engine.read { try $0.getACL(path.span.bytes, identities: identities.bytes, into: bytes) }
+        var reader = JuteReader(bytes.bytes)
+        let rows: [[String]] = try ACL(from: &reader).entries.map { entry in
+            let scheme = String(decoding: entry.scheme, as: UTF8.self)
+            let id = String(decoding: entry.id.prefix(1_024), as: UTF8.self)
+            let shown = scheme == "digest" ? "\(id.prefix { $0 != ":" }):x" : id
+            return [scheme, shown, entry.permissions.letters].map(Page.escaped)
+        }
+        page.heading("ACL")
+        page.table(["Scheme", "ID", "Permissions"], rows: rows)
     }
 
     private func addChildren(of path: String, _ stat: Stat, _ names: [String], to page: inout Page) {
@@ -211,7 +238,8 @@ extension ZooKeeperServer {
     }
 
     private static func size(_ byteCount: Int) -> String {
-        byteCount < 10 << 20 ? "\(byteCount >> 10) KiB" : "\(byteCount >> 20) MiB"
+        if byteCount >= 10 << 30 { return "\(byteCount >> 30) GiB" }
+        return byteCount < 10 << 20 ? "\(byteCount >> 10) KiB" : "\(byteCount >> 20) MiB"
     }
 
     private static func duration(_ seconds: Int64) -> String {

@@ -70,7 +70,9 @@ final class ConnectionLogin {
         {
             return "certificate is not for the client's address" + certificate.remedy(forHost: host)
         }
-        guard let name = certificate.names(security.certificateField).first, become(.init("x509", name)) else {
+        let field = security.certificateField
+        let name = certificate.names(field).first ?? (field == .subject ? certificate.alternativeIdentity : nil)
+        guard let name, become(.init("x509", name)) else {
             return
                 """
                 certificate has no \(security.certificateField.rawValue) to use as the client's identity \

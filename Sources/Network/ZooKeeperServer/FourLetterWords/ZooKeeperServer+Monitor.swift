@@ -190,6 +190,8 @@ extension ZooKeeperServer {
             .text("peer_state", state),
             .gauge("quorum_size", engine.members.count(where: \.isVoter), "Voters in the cluster."),
             .gauge(
+                "broken_links", engine.stops.brokenLinks.count, "Pairs of running voters that do not reach each other."),
+            .gauge(
                 "leader_id", engine.reportedLeaderID,
                 "Server ID of the leader; 0 if none is known, or -1 if a server has the ID 0."),
             .gauge(
@@ -220,7 +222,7 @@ extension ZooKeeperServer {
         ]
         return summary("readlatency", of: "read", statistics.readLatency, statistics.readTimes)
             + summary("updatelatency", of: "write", statistics.writeLatency, statistics.writeTimes)
-            + syncs + Metric.Summary.syncTime.quantiles(syncTimes)
+            + syncs + Metric.Summary.syncTime.quantiles(syncTimes) + engine.durationMetrics()
     }
 
     /// The lines of one of ZooKeeper's latency summaries.

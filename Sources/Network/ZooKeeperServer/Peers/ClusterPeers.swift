@@ -70,7 +70,7 @@ final class ClusterPeers {
         self.transport = transport
         if let secret = settings.secret { setSecret(secret) }
         transport.nominatedHost = { [member] in member.nominatedHost(of: $0) }
-        if !member.addresses.isEmpty { transport.follow(member.addresses) }
+        transport.follow(member.addresses)
         transport.start().assumeIsolated().whenComplete { result in
             switch result {
             case .success: self.begin()
@@ -223,7 +223,7 @@ extension ClusterPeers: PeerNetwork {
         member.followServers()
     }
 
-    func follow(_ addresses: [ReplicaID: PeerAddress]) {
+    func follow(_ addresses: AddressBook) {
         if member.configured.voters.count > 1 { transport?.onOtherCluster = nil }
         transport?.follow(addresses)
     }

@@ -143,7 +143,11 @@ extension ZooKeeperServer {
             if let lag = server.lagSlotCount { fields.append(("lag.\(server.id)", "\(lag)")) }
             if let count = server.clientCount { fields.append(("clients.\(server.id)", "\(count)")) }
             fields.append(("accepts.\(server.id)", server.acceptsClients ? "1" : "0"))
+            if engine.stops.mayStop(server.id.replica) { fields.append(("may_stop", "\(server.id)")) }
+            if engine.stops.cannotWrite(server.id.replica) { fields.append(("disk_full", "\(server.id)")) }
         }
+        fields += engine.stops.brokenLinks.map { ("broken_link", "\($0[0]) \($0[1])") }
+        if engine.isDisplaced { fields.append(("displaced", "1")) }
         fields += versionMetrics().map { ($0.name, $0.value) }
         return ControlMessage(fields + list.policy.lines.map { ("policy", $0) })
     }

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import threading
+import time
 import traceback
 
 from .container import image
@@ -20,6 +21,8 @@ class Nodes(contextlib.ExitStack):
         self.separated, self.blocked = set(), set()
         #: While set, DNS answers from these records, which lack newer pods or have their former addresses.
         self.stale_records = None
+        #: Like CoreDNS, the resolver caches addresses for 30 s, and unknown names for 5 s.
+        self.cache = {}
 
     def start(self):
         self.enter_context(serving(NameServer(self.resolve)))
@@ -91,7 +94,10 @@ class Nodes(contextlib.ExitStack):
 
     def resolve(self, name):
         stale = self.stale_records
-        return (self.records if stale is None else stale).get(name)
+        if time.monotonic() >= self.cache.get(name, (None, 0))[1]:
+            address = (self.records if stale is None else stale).get(name)
+            self.cache[name] = address, time.monotonic() + (30 if address else 5)
+        return self.cache[name][0]
 
     def update_services(self):
         records, slices = {}, self.call("GET", "endpointslices", group="apis/discovery.k8s.io/v1")["items"]

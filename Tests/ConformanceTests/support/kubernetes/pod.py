@@ -137,6 +137,9 @@ class Pod:
             data = self.node.call("GET", f"secrets/{source['secretName']}")["data"]
             items = source.get("items") or [{"key": key, "path": key} for key in data]
             return {item["path"]: base64.b64decode(data[item["key"]]) for item in items}
+        if kind == "configMap":
+            data = self.node.call("GET", f"configmaps/{source['name']}")["data"]
+            return {name: text.encode() for name, text in data.items()}
         if kind == "projected":
             request = {"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": self.name}}}
             path = f"serviceaccounts/{self.manifest['spec']['serviceAccountName']}/token"

@@ -1,6 +1,7 @@
 """The chart's release `aviary`, as an operator and its clients see it."""
 
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -16,14 +17,11 @@ from .pod import http_get
 
 CHART = "Tools/package/chart"
 #: `kubectl exec` needs a real kubelet, so it enters the container directly.
-PRELUDE = """
-set -euo pipefail
-kubectl() {
-    if [ "$1" != exec ]; then command kubectl "$@"
-    elif [ "$2" = -i ]; then sh "$HOME/$3.exec" "${@:5}"
-    else sh "$HOME/$2.exec" "${@:4}" </dev/null
-    fi
-}
+KUBECTL = """#!/bin/bash
+if [ "$1" != exec ]; then exec PROGRAMS/kubectl "$@"
+elif [ "$2" = -i ]; then exec sh "$HOME/$3.exec" "${@:5}"
+else exec sh "$HOME/$2.exec" "${@:4}" </dev/null
+fi
 """
 
 
@@ -31,14 +29,18 @@ class Release:
     def __init__(self, nodes):
         self.nodes, self.folder = nodes, nodes.folder
         (self.folder / "Tools").symlink_to(CHECKOUT / "Tools")
+        kubectl = self.folder / "bin/kubectl"
+        kubectl.parent.mkdir()
+        kubectl.write_text(KUBECTL.replace("PROGRAMS", str(nodes.plane.programs)))
+        kubectl.chmod(0o755)
         self.environment = {
-            "PATH": f"{nodes.plane.programs}:{os.environ['PATH']}",
+            "PATH": f"{kubectl.parent}:{nodes.plane.programs}:{os.environ['PATH']}",
             "HOME": str(self.folder),
             "KUBECONFIG": str(nodes.plane.kubeconfig(nodes.namespace)),
         }
 
     def attempt(self, script):
-        command = ["timeout", "600", "bash", "-c", PRELUDE + script]
+        command = ["timeout", "600", "bash", "-c", "set -euo pipefail\n" + script]
         return subprocess.run(command, cwd=self.folder, env=self.environment, input="", capture_output=True, text=True)
 
     def shell(self, script):
@@ -155,6 +157,11 @@ class Load(contextlib.ExitStack):
             self.written[client] = []
         self.writers = [release.nodes.spawn(lambda pair=pair: self.write(*pair)) for pair in enumerate(self.written)]
         self.callback(self.stopping.set)
+
+    def longest_pause(self, since):
+        """The seconds in which no session began a write that was acknowledged, after a monotonic time."""
+        times = sorted(int(path.rpartition("/")[2]) / 1e9 for paths in self.written.values() for path in list(paths))
+        return max(later - earlier for earlier, later in itertools.pairwise(times) if later > since)
 
     def write(self, number, client):
         while not self.stopping.wait(0.2):

@@ -1,5 +1,6 @@
 {{- define "aviary.name" -}}
-{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) (contains .Chart.Name .Release.Name) }}
+{{- $chart := .Values.nameOverride | default .Chart.Name }}
+{{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name $chart) (contains $chart .Release.Name)) }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,44}$" $name) }}
 {{- fail (printf "the name %s must start with a letter, and have no dot and at most 45 characters; rename the release" $name) }}
 {{- end }}
@@ -26,20 +27,18 @@ metadata:
     {{- include "aviary.labels" $root | nindent 4 }}
 {{- end }}
 
-{{- define "aviary.clientPort" }}{{ if .Values.tlsSecret }}2281{{ else }}2181{{ end }}{{ end }}
-
 {{- define "aviary.service" }}{{ include "aviary.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}{{ end }}
 
 {{/* What all pods share. It ends with the list of volumes, which the caller continues. */}}
 {{- define "aviary.pod" -}}
 enableServiceLinks: false
-securityContext: {{ toJson .Values.podSecurityContext }}
+securityContext: {{ toJson (omit (.Values.podSecurityContext | default dict) "enabled") }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
-{{- with .Values.image.pullSecrets }}
+{{- with concat (.Values.image.pullSecrets | default list) ((.Values.global).imagePullSecrets | default list) }}
 imagePullSecrets:
   {{- range . }}
-  - name: {{ quote . }}
+  - name: {{ if kindIs "map" . }}{{ quote .name }}{{ else }}{{ quote . }}{{ end }}
   {{- end }}
 {{- end }}
 volumes:
@@ -74,7 +73,7 @@ volumes:
 
 {{/* What all containers share. It ends with the list of mounts, which the caller continues. */}}
 {{- define "aviary.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ include "aviary.repository" . }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 resources: {{ toJson .Values.resources }}
@@ -87,13 +86,18 @@ volumeMounts:
   - {name: scratch, mountPath: /scratch}
 {{- end }}
 
+{{/* Takes the root context, the size and class, and the existing claim, whose class a global value must not change. */}}
 {{- define "aviary.claim" -}}
+{{- $wanted := index . 1 -}}
+{{- $inherited := ((first .).Values.global).storageClass -}}
+{{- if and $inherited (last .) }}{{ $inherited = (last .).spec.storageClassName }}{{ end -}}
+{{- $class := $wanted.className | default $inherited | default "-" -}}
 accessModes: [ReadWriteOnce]
-{{- with .className }}
-storageClassName: {{ quote . }}
+{{- if ne $class "-" }}
+storageClassName: {{ quote $class }}
 {{- end }}
 resources:
-  requests: {storage: {{ quote .size }}}
+  requests: {storage: {{ quote $wanted.size }}}
 {{- end }}
 
 {{/* zoo.cfg. It does not depend on replicas, so scaling restarts no pod. */}}

@@ -8,7 +8,7 @@ kind: PersistentVolumeClaim
   annotations:
     helm.sh/resource-policy: keep
 spec:
-  {{- include "aviary.claim" .Values.backup | nindent 2 }}
+  {{- include "aviary.claim" (list . .Values.backup (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim)) | nindent 2 }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -24,8 +24,7 @@ spec:
       activeDeadlineSeconds: 10800
       template:
         metadata:
-          labels:
-            {{- include "aviary.labels" . | nindent 12 }}
+          labels: {{ include "aviary.podLabels" (list . "aviary.labels") }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false

@@ -1,9 +1,10 @@
+{{- include "aviary.checkValues" . -}}
 {{- $name := include "aviary.name" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "aviary.metadata" (list . "") }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ include "aviary.replicas" . }}
   serviceName: {{ $name }}-headless
   # No pod is ready before a majority runs. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
@@ -12,13 +13,12 @@ spec:
       {{- include "aviary.selector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "aviary.selector" . | nindent 8 }}
+      labels: {{ include "aviary.podLabels" (list . "aviary.selector") }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       serviceAccountName: {{ $name }}
-      # A pod normally stops within seconds, but keeps voting for as long as the quorum needs it.
-      terminationGracePeriodSeconds: 604800
+      # A pod normally stops within seconds, but keeps voting for most of this time if the quorum needs it.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 600 | int }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
@@ -44,6 +44,11 @@ spec:
               {{- include "aviary.selector" . | nindent 14 }}
       {{- include "aviary.pod" . | nindent 6 }}
         {{- include "aviary.secretVolumes" (list . list) | nindent 8 }}
+        - name: mode
+          configMap: {name: {{ $name }}-mode}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
       containers:
         - name: aviary
           command: [aviary-pod, serve]
@@ -89,12 +94,27 @@ spec:
           {{- include "aviary.container" . | nindent 10 }}
             {{- include "aviary.secretMounts" . | nindent 12 }}
             - {name: data, mountPath: /data}
+            - {name: mode, mountPath: /mode, readOnly: true}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata: {name: data}
       spec:
-        {{- include "aviary.claim" .Values.storage | nindent 8 }}
+        {{- $existing := ((lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec).volumeClaimTemplates | default list }}
+        {{- $size := (.Values.persistence).size | default .Values.storage.size }}
+        {{- $class := .Values.storage.className | default (.Values.persistence).storageClass }}
+        {{- include "aviary.claim" (list . (dict "size" $size "className" $class) (first $existing)) | nindent 8 }}
+---
+# Unlike the pod template, this can change without a rolling restart.
+apiVersion: v1
+kind: ConfigMap
+{{ include "aviary.metadata" (list . "-mode") }}
+data:
+  maintenance: {{ .Values.maintenance | default list | join "\n" | quote }}
+  migrating: {{ .Values.migrating | default false | quote }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -1,6 +1,6 @@
 {{- with lookup "v1" "Service" .Release.Namespace (include "aviary.name" .) }}
 {{- if ne (toString (first .spec.ports).port) (include "aviary.clientPort" $) }}
-{{- fail "tlsSecret cannot be set or cleared after the install, because the servers would lose contact; install another release, and restore a backup there" }}
+{{- fail "tlsSecret cannot be set or cleared after the install, nor can the port change, because the servers would lose contact; install another release, and restore a backup there" }}
 {{- end }}
 {{- end }}
 apiVersion: v1

@@ -1,0 +1,64 @@
+package import CoreTypes
+
+/// Compares a server's configuration with its stored server list, to recognize a cluster that was cloned or renamed. The
+/// article *0023* has the reasoning.
+package struct AddressComparison {
+    private let configured: ServerList
+    private let stored: ServerList
+
+    package init(configured: ServerList?, stored: ServerList) {
+        self.configured = configured ?? ServerList([])
+        self.stored = stored
+    }
+
+    /// For each server that has an address in both lists, whether the two are equal.
+    private func matches(_ entries: [ServerEntry]) -> [Bool] {
+        entries.compactMap { entry in
+            guard let old = entry.addressHash, let new = configured[entry.member.replica]?.addressHash else {
+                return nil
+            }
+            return old == new
+        }
+    }
+
+    var agreesOnVoter: Bool { matches(stored.servers.filter { !$0.member.isObserver }).contains(true) }
+
+    /// Whether the stored addresses may belong to the cluster from which this directory was copied.
+    var isDisplaced: Bool { !agreesOnVoter && matches(stored.servers).contains(false) }
+
+    var agreesOnAll: Bool { matches(stored.servers).count { $0 } == stored.servers.count { $0.addressHash != nil } }
+
+    /// The change that stores the configured addresses and keeps the roles; nil if a server has no such address.
+    var relocation: ServerChange? {
+        var change = ServerChange()
+        for old in stored.servers where !old.member.onlyDials {
+            guard var new = configured[old.member.replica], new.member.id == old.member.id, new.addressHash != nil
+            else {
+                return nil
+            }
+            new.member.isObserver = old.member.isObserver
+            change.joining.append(new.text)
+        }
+        return change
+    }
+
+    /// The addresses by which `own` knows its cluster. Two servers of one cluster have at least one in common.
+    package func knownAddressHashes(of own: ReplicaID) -> [UInt64] {
+        let added = agreesOnVoter ? configured.servers.filter { $0.member.replica == own } : configured.servers
+        return Set((stored.servers + added).compactMap(\.addressHash)).sorted()
+    }
+}
+
+extension ServerEntry {
+    /// Nil for a wildcard address.
+    fileprivate var addressHash: UInt64? {
+        let bytes = Array("\(member.host.lowercased()):\(member.peerPort)".utf8)
+        guard !member.isWildcard else { return nil }
+        return unsafe hash64(bytes.span.bytes)
+    }
+}
+
+extension ServerList {
+    /// A hash of all peer addresses, which is never 0.
+    var addressesHash: UInt64 { servers.compactMap(\.addressHash).reduce(0) { $0 &* 31 &+ $1 } | 1 }
+}

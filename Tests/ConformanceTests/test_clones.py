@@ -1,0 +1,78 @@
+"""Copies of a cluster's disks run under other addresses, and never touch the original."""
+
+import shutil
+
+import pytest
+
+from support.clients import kazoo
+from support.cluster import Cluster
+from support.control import aviaryctl
+from support.machines.site import Witness
+from support.server import wait_until
+from test_reconfig import change, entry, seen_by
+
+
+@pytest.fixture
+def clusters(tmp_path):
+    """A running cluster with a stored server list, and its stopped clone."""
+    with Cluster(tmp_path / "original", 3) as original, Cluster(tmp_path / "clone", 3) as clone:
+        aviaryctl("cluster", "health", original.start()[1].data, "--wait", 60)
+        change(original[1], "add", *map(entry, original))
+        original.wait_until_equal()
+        for replica in original:
+            replica.kill()
+        for source, copy in zip(original, clone, strict=True):
+            shutil.copytree(source.data, copy.data, ignore=shutil.ignore_patterns("socket"))
+            copy.dynamic = copy.folder / "servers"
+        aviaryctl("cluster", "health", original.start()[1].data, "--wait", 60)
+        yield original, clone
+
+
+def wait_for_new_addresses(*replicas):
+    def are_stored(replica):
+        return [int(text.split(":")[1]) for text in seen_by(replica, "address").values()] == ports
+
+    ports = [replica.peer_port for replica in replicas]
+    wait_until(lambda: all(map(are_stored, replicas)), 60, "the configured addresses are stored", pause=0.2)
+
+
+def test_a_clone_runs_beside_its_original_under_load(clusters, report):
+    def count(text):
+        return sum(replica.output.count(text) for replica in original)
+
+    original, clone = clusters
+    with Witness([original.hosts()]) as witness:
+        states, elections = [], count("leader changed")
+        witness.client.add_listener(states.append)
+        clone.start(clone[1], clone[2])
+        with kazoo(clone[1], timeout=40) as client:
+            for number in range(300):
+                client.retry(client.ensure_path, f"/rehearsal-{number}")
+        wait_for_new_addresses(*clone.start(clone[3]))
+        for replica in clone:
+            replica.stop()
+            clone.start(replica)
+        assert count("another copy") == 0, "no clone has dialled"
+
+        # A clone's configuration names one of the original servers by mistake.
+        clone[3].stop()
+        clone[1].stop()
+        clone[3].dynamic, clone[3].detours = None, {1: original[1].peer_port}
+        clone[3].launch()
+        original[1].wait_for_output("server 3 belongs to another copy of this cluster", seconds=60)
+        witness.verify()
+        assert len(original.running) == 3 and not witness.client.exists("/rehearsal-0")
+        report(f"clone: the original had {count('leader changed') - elections} elections, {len(states)} disconnections")
+
+
+def test_a_quorum_of_the_disks_is_enough_for_a_clone(clusters):
+    original, clone = clusters
+    one, two, _ = clone
+    one.named = two.named = [one, two]
+    clone.start(one, two)
+    assert "dials its configured addresses" in change(one, "status", status=(0, 69))
+    assert "would mix the two" in change(one, "add", entry(one), status=1)
+    assert str(original[1].peer_port) not in one.dynamic.read_text()
+    change(one, "remove", 3)
+    wait_for_new_addresses(one, two)
+    aviaryctl("cluster", "health", original[3].data, "--wait", 60)

@@ -1,0 +1,51 @@
+{{/* A parent chart passes the values of the ZooKeeper chart that this one replaces, and computes addresses from them. */}}
+
+{{- define "aviary.replicas" }}{{ ternary .Values.replicaCount .Values.replicas (hasKey .Values "replicaCount") }}{{ end }}
+
+{{- define "aviary.clientPort" -}}
+{{- $plain := coalesce .Values.port (.Values.containerPorts).client ((.Values.service).ports).client 2181 }}
+{{- if .Values.tlsSecret }}2281{{ else }}{{ $plain }}{{ end }}
+{{- end }}
+
+{{/* A repository that names its registry keeps it. */}}
+{{- define "aviary.repository" -}}
+{{- $registry := (.Values.global).imageRegistry | default .Values.image.registry }}
+{{- if and $registry (not (regexMatch "^(localhost|[^/]*[.:][^/]*)/" .Values.image.repository)) }}{{ $registry }}/{{ end }}
+{{- .Values.image.repository }}
+{{- end }}
+
+{{/* A subchart ignores unknown values, unless that would drop a protection. Elsewhere they are mistakes. */}}
+{{- define "aviary.checkValues" -}}
+{{- if contains "/charts/" .Template.BasePath }}
+{{- range $key, $remedy := dict "auth" "existingSecret and config" "tls" "tlsSecret" }}
+{{- if contains `"enabled":true` (toJson (get $.Values $key)) }}
+{{- fail (printf "%s.%s is a value of another chart, and would have no effect; disable it, and use %s" $.Chart.Name $key $remedy) }}
+{{- end }}
+{{- end }}
+{{- if regexMatch "(^|/)(bitnami(legacy)?|signoz)/zookeeper$" .Values.image.repository }}
+{{- fail (printf "%s.image is ZooKeeper's; set its repository and tag to those of Aviary's image" .Chart.Name) }}
+{{- end }}
+{{- else }}
+{{- $unknown := omit .Values "global" "enabled" "replicas" "image" "config" "args" "existingSecret" "tlsSecret" "storage"
+  "resources" "zoneSpread" "nodeSelector" "tolerations" "affinity" "priorityClassName" "podAnnotations" "podLabels"
+  "podSecurityContext" "clusterDomain" "monitoring" "backup" "nameOverride" "fullnameOverride" "extraVolumes"
+  "extraVolumeMounts" "networkPolicy" "maintenance" "migrating" "terminationGracePeriodSeconds" }}
+{{- range $key, $_ := omit (.Values.networkPolicy | default dict) "enabled" "clients" "monitoring" }}
+{{- $unknown = set $unknown (print "networkPolicy." $key) true }}
+{{- end }}
+{{- with $unknown }}
+{{- fail (printf "unknown values: %s; see values.yaml" (keys . | sortAlpha | join ", ")) }}
+{{- end }}
+{{- end }}
+{{- range .Values.maintenance }}
+{{- if not (regexMatch (printf "^(%s-[0-8])?$" (include "aviary.name" $)) .) }}
+{{- fail (printf "maintenance: there is no pod %s; give names such as %s-1" . (include "aviary.name" $)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes the root context, and the name of the template with the labels that podLabels cannot override. */}}
+{{- define "aviary.podLabels" -}}
+{{- $extra := omit ((first .).Values.podLabels | default dict) "app.kubernetes.io/component" }}
+{{- toJson (merge (include (last .) (first .) | fromYaml) $extra) }}
+{{- end }}
