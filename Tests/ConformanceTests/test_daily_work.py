@@ -47,6 +47,7 @@ def test_acls_files_and_recursive_lists_with_settings_from_the_environment(serve
 
 
 def test_the_units_reload_names_the_keys_that_need_a_restart(server):
+    server.settings["dataDir"] = server.data
     server.start()
     server.settings |= {"maxClientCnxns": 77, "aviary.maxStrangers": 50, "enforceQuota": "true"}
     command = server.command()
