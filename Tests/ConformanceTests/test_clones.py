@@ -65,14 +65,16 @@ def test_a_clone_runs_beside_its_original_under_load(clusters, report):
         report(f"clone: the original had {count('leader changed') - elections} elections, {len(states)} disconnections")
 
 
-def test_a_quorum_of_the_disks_is_enough_for_a_clone(clusters):
+@pytest.mark.parametrize("keeps_a_line", [False, True])
+def test_a_quorum_of_the_disks_is_enough_for_a_clone(clusters, keeps_a_line):
     original, clone = clusters
     one, two, _ = clone
-    one.named = two.named = [one, two]
+    one.named = two.named = [one, two] + [original[3]] * keeps_a_line
     clone.start(one, two)
-    assert "dials its configured addresses" in change(one, "status", status=(0, 69))
+    assert "dials no address" in change(one, "health", status=(1, 69))
     assert "would mix the two" in change(one, "add", entry(one), status=1)
     assert str(original[1].peer_port) not in one.dynamic.read_text()
+    assert "peer connected address=127.0.0.1:" + str(original[3].peer_port) not in one.output + two.output
     change(one, "remove", 3)
     wait_for_new_addresses(one, two)
     aviaryctl("cluster", "health", original[3].data, "--wait", 60)

@@ -52,6 +52,15 @@ struct StopPermissionTests {
         #expect(ask(cluster[3], in: cluster) == .granted)
     }
 
+    @Test("a reconfiguration does not count on a server that may stop")
+    func reconfiguration() throws {
+        let cluster = try TestCluster.changeable()
+        #expect(ask(cluster[1], in: cluster) == .granted)
+        let engine = try #require(cluster[2].engine)
+        #expect(throws: ServerChangeRefusal.self) { try engine.plan(ServerChange(leaving: ["3"])) }
+        _ = try engine.plan(ServerChange(leaving: ["1"]))
+    }
+
     @Test("the leader may not stop while the followers do not reach each other")
     func brokenLink() throws {
         let cluster = try connected()

@@ -19,10 +19,18 @@ package struct AddressBook: Sendable {
     }
 
     mutating func follow(_ list: ServerList, isDisplaced: Bool) {
-        if !isDisplaced { add(list) }
+        if isDisplaced {
+            // A line that the operator has not changed leads to the original too.
+            let stored = list.servers.map { PeerAddress(host: $0.member.host, port: $0.member.peerPort) }
+            for (server, address) in zip(list.ids, stored) where addresses[server.replica] == address {
+                addresses[server.replica] = nil
+            }
+        } else {
+            add(list)
+        }
         listedHosts = [:]
         for server in list.servers.map(\.member) where !server.isWildcard { listedHosts[server.replica] = server.host }
-        knownHashes = AddressComparison(configured: configured, stored: list).knownAddressHashes(of: own)
+        knownHashes = AddressComparison(configured: configured, stored: list, own: own).knownAddressHashes
     }
 
     mutating func removeAll(notIn list: ServerList) { addresses = addresses.filter { list[$0.key] != nil } }

@@ -365,7 +365,7 @@ package final class ClusterMember {
             guard let own = terms.servers, own.lines != listed.lines else { return nil }
             let effect =
                 engine.isDisplaced
-                ? "no voter has its listed address, so this is a clone or a renamed cluster, and only the configured addresses are dialled"
+                ? "this is a clone or a renamed cluster, so no address in the list is dialled"
                 : "using the list, except for this server's listen addresses"
             logger.warning(
                 """

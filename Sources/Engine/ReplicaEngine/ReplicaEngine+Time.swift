@@ -74,10 +74,10 @@ extension ReplicaEngine {
     }
 
     private func reviewAddresses() {
-        if !cluster.followsList, cluster.listedServers == nil, health(of: cluster.own) == .current {
+        if !cluster.followsList, !cluster.isDisplaced, health(of: cluster.own) == .current {
             cluster.followsList = true
         }
-        if cluster.isDisplaced, consensus.isProposing, let plan = planner.planRelocation(stops.map) { submit(plan) }
+        if cluster.isDisplaced, consensus.isProposing, let plan = planner.planRelocation() { submit(plan) }
     }
 
     private func clusterTick() {

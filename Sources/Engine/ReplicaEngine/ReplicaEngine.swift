@@ -166,7 +166,7 @@ package final class ReplicaEngine {
             time, diagnostics, log, links, consensus, slots, cluster, records, receiver, capacity, intake, handover,
             reports, admission)
         stops = StopPermissions(time, links, consensus, cluster, reports, capacity)
-        planner = ReconfigurationPlanner(time, links, cluster, versions, reports)
+        planner = ReconfigurationPlanner(time, links, cluster, versions, reports, stops)
         healthMonitor = HealthMonitor(parts)
         faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }

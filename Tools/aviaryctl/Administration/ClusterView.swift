@@ -29,12 +29,18 @@ struct ClusterView {
         answer.values("broken_link").map { $0.split(separator: " ").compactMap { UInt64($0) } }.filter { $0.count == 2 }
     }
 
+    private static let displacement = """
+        this server dials no address of the server list, because its configuration has others; correct its server.N lines, \
+        or in a clone, store the new addresses with cluster remove and cluster add
+        """
+
     /// The problems that the table of servers does not show.
     private var hiddenProblems: [String] {
         brokenLinks.map {
             "servers \($0[0]) and \($0[1]) do not reach each other; check DNS and the network between them"
         }
             + answer.values("disk_full").map { "server \($0) has a full disk" }
+            + answer.values("displaced").map { _ in Self.displacement }
     }
 
     /// Why the cluster may accept no writes.
@@ -116,11 +122,6 @@ struct ClusterView {
         }
         lines += answer.values("policy") + hiddenProblems
         lines += answer.values("may_stop").map { "server \($0) has permission to stop" }
-        if answer["displaced"] != nil {
-            lines.append(
-                "this server dials its configured addresses instead of these; to store them, list every member in each "
-                    + "configuration, or remove the others")
-        }
         if leader == nil { lines.append("no leader") }
         if let outage {
             lines.append("unavailable: \(outage)")

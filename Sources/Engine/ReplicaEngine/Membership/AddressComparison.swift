@@ -5,8 +5,10 @@ package import CoreTypes
 package struct AddressComparison {
     private let configured: ServerList
     private let stored: ServerList
+    private let own: ReplicaID
 
-    package init(configured: ServerList?, stored: ServerList) {
+    package init(configured: ServerList?, stored: ServerList, own: ReplicaID) {
+        self.own = own
         self.configured = configured ?? ServerList([])
         self.stored = stored
     }
@@ -23,13 +25,27 @@ package struct AddressComparison {
 
     var agreesOnVoter: Bool { matches(stored.servers.filter { !$0.member.isObserver }).contains(true) }
 
-    /// Whether the stored addresses may belong to the cluster from which this directory was copied.
-    var isDisplaced: Bool { !agreesOnVoter && matches(stored.servers).contains(false) }
+    /// Whether the stored addresses may belong to the cluster from which this directory was copied: no voter's is configured,
+    /// or this server and most voters have others.
+    var isDisplaced: Bool {
+        let voters = matches(stored.servers.filter { !$0.member.isObserver })
+        guard agreesOnVoter else { return !voters.isEmpty || !configured.servers.isEmpty && stored.voters != [own] }
+        return matches(stored.servers.filter { $0.member.replica == own }) == [false]
+            && 2 * voters.count { !$0 } > voters.count
+    }
 
-    var agreesOnAll: Bool { matches(stored.servers).count { $0 } == stored.servers.count { $0.addressHash != nil } }
+    /// Whether every stored address is the configured one. A configured wildcard agrees with any address but that of `former`.
+    func agreesOnAll(after former: ServerList?) -> Bool {
+        stored.servers.allSatisfy { entry in
+            guard let hash = entry.addressHash else { return true }
+            guard let line = configured[entry.member.replica] else { return false }
+            return line.addressHash.map { $0 == hash } ?? (former?[entry.member.replica]?.addressHash != hash)
+        }
+    }
 
-    /// The change that stores the configured addresses and keeps the roles; nil if a server has no such address.
+    /// The change that stores the configured addresses and keeps the roles; nil if a server has no new address.
     var relocation: ServerChange? {
+        guard !matches(stored.servers).contains(true) else { return nil }
         var change = ServerChange()
         for old in stored.servers where !old.member.onlyDials {
             guard var new = configured[old.member.replica], new.member.id == old.member.id, new.addressHash != nil
@@ -43,7 +59,7 @@ package struct AddressComparison {
     }
 
     /// The addresses by which `own` knows its cluster. Two servers of one cluster have at least one in common.
-    package func knownAddressHashes(of own: ReplicaID) -> [UInt64] {
+    package var knownAddressHashes: [UInt64] {
         let added = agreesOnVoter ? configured.servers.filter { $0.member.replica == own } : configured.servers
         return Set((stored.servers + added).compactMap(\.addressHash)).sorted()
     }

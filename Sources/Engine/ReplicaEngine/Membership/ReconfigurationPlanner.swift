@@ -15,6 +15,7 @@ final class ReconfigurationPlanner {
     private let cluster: ClusterView
     private let versions: CommandVersions
     private let reports: ProgressReports
+    private let stops: StopPermissions
 
     /// Servers that an authorized client has tried to add, and that were not connected yet.
     private var nominees = (servers: [ServerEntry](), expiry: Tick(rawValue: 0))
@@ -26,8 +27,9 @@ final class ReconfigurationPlanner {
 
     init(
         _ time: DriverClock, _ links: PeerLinks, _ cluster: ClusterView, _ versions: CommandVersions,
-        _ reports: ProgressReports
+        _ reports: ProgressReports, _ stops: StopPermissions
     ) {
+        self.stops = stops
         (self.time, self.links, self.cluster, self.versions, self.reports) = (time, links, cluster, versions, reports)
     }
 
@@ -70,10 +72,12 @@ final class ReconfigurationPlanner {
             // if it is merely connected.
             cluster.isCutOff(replica) ? reports.health(of: replica) != .away : reports.health(of: replica) == .current
         }
-        let away = next.voters.filter { !healthy.contains($0) }
+        let away = next.voters.filter { !healthy.contains($0) || stops.mayStop($0) }
         guard change.risksOutage || away.count * 2 < next.voters.count else {
             let states = next.voterIDs.filter { away.contains($0.replica) }
-                .map { "\($0) is \(reports.health(of: $0.replica).rawValue)" }.joined(separator: ", ")
+                .map {
+                    "\($0) is \(stops.mayStop($0.replica) ? "about to stop" : reports.health(of: $0.replica).rawValue)"
+                }.joined(separator: ", ")
             var refusal = ServerChangeRefusal(
                 .newConfigNoQuorum,
                 """
@@ -81,7 +85,7 @@ final class ReconfigurationPlanner {
                 them catch up
                 """
             )
-            let unreachableCount = away.count { reports.health(of: $0) == .away }
+            let unreachableCount = away.count { reports.health(of: $0) == .away || stops.mayStop($0) }
             refusal.awaitsCatchUp =
                 reports.health(of: cluster.own) == .current && unreachableCount * 2 < next.voters.count
             throw refusal
@@ -175,21 +179,24 @@ final class ReconfigurationPlanner {
     // MARK: Relocation
 
     /// On a displaced leader, the change that stores the configured addresses, once a quorum has the same ones.
-    func planRelocation(_ map: LinkMap) -> ServerChangePlan? {
+    func planRelocation() -> ServerChangePlan? {
         guard time.now >= relocationTick, let stored = cluster.listedServers, let configured = cluster.options?.servers
         else { return nil }
         relocationTick = time.now.adding(milliseconds: 200)
         let hash = configured.addressesHash
-        guard cluster.voters.count(where: { map[$0]?.relocation == hash }) >= cluster.newestMembership.quorumCount,
-            let change = AddressComparison(configured: configured, stored: stored).relocation
+        guard
+            cluster.voters.count(where: { stops.map[$0]?.relocation == hash }) >= cluster.newestMembership.quorumCount,
+            let change = AddressComparison(configured: configured, stored: stored, own: cluster.own).relocation
         else { return nil }
         return try? plan(change)
     }
 
     /// With a list of old and new addresses, a clone would dial its original.
     private func refusePartialRelocation(to next: ServerList) throws(ServerChangeRefusal) {
-        let comparison = AddressComparison(configured: cluster.options?.servers, stored: next)
-        guard cluster.isDisplaced, !comparison.isDisplaced, !comparison.agreesOnAll else { return }
+        let comparison = AddressComparison(configured: cluster.options?.servers, stored: next, own: cluster.own)
+        guard cluster.isDisplaced, !comparison.isDisplaced, !comparison.agreesOnAll(after: cluster.listedServers) else {
+            return
+        }
         throw ServerChangeRefusal(
             .badArguments,
             "this server's configuration replaces the addresses of the server list, and the change would mix the two; "

@@ -42,9 +42,9 @@ final class ClusterView {
     /// Adopts the server list that the tree holds.
     func adopt(_ list: ServerList?) {
         listedServers = list
-        let comparison = list.map { AddressComparison(configured: options?.servers, stored: $0) }
-        if comparison?.agreesOnVoter == true { followsList = true }
+        let comparison = list.map { AddressComparison(configured: options?.servers, stored: $0, own: own) }
         isDisplaced = !followsList && comparison?.isDisplaced == true
+        if !isDisplaced, comparison?.agreesOnVoter == true { followsList = true }
         isUnlisted = list.map { $0[own] == nil } ?? !isMember(own)
         if isTaken(for: identity.serverID) { isUnlisted = true }
         for id in list?.ids ?? [] { links.noteListed(id) }

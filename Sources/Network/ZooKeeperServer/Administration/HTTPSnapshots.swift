@@ -112,11 +112,13 @@ final class HTTPSnapshots {
             throw Refusal(
                 status: 403,
                 reason:
-                    "Not authorized: authenticate as a superuser or as the administrator of aviary.closedRoot; to admit "
-                    + "every identity with all permissions in the ACL of /, set aviary.rootOwnersAdminister=true")
+                    "Not authorized: authenticate as a superuser or as the administrator of aviary.closedRoot")
         }
         guard server.configuration.isSnapshotCommandEnabled else {
             throw Refusal(status: 503, reason: "admin.snapshot.enabled is false")
+        }
+        if server.isAuditBehind {
+            throw Refusal(status: 503, reason: "the audit log cannot be written; check its disk")
         }
         if isTakingSnapshot { throw Refusal.busy }
     }

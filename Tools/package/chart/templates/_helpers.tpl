@@ -32,7 +32,9 @@ metadata:
 {{/* What all pods share. It ends with the list of volumes, which the caller continues. */}}
 {{- define "aviary.pod" -}}
 enableServiceLinks: false
+{{- if ne (toString (.Values.podSecurityContext).enabled) "false" }}
 securityContext: {{ toJson (omit (.Values.podSecurityContext | default dict) "enabled") }}
+{{- end }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- with concat (.Values.image.pullSecrets | default list) ((.Values.global).imagePullSecrets | default list) }}

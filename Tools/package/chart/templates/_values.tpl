@@ -22,6 +22,9 @@
 {{- fail (printf "%s.%s is a value of another chart, and would have no effect; disable it, and use %s" $.Chart.Name $key $remedy) }}
 {{- end }}
 {{- end }}
+{{- if (.Values.persistence).existingClaim }}
+{{- fail (printf "%s.persistence.existingClaim is not supported; each server gets a new volume" .Chart.Name) }}
+{{- end }}
 {{- if regexMatch "(^|/)(bitnami(legacy)?|signoz)/zookeeper$" .Values.image.repository }}
 {{- fail (printf "%s.image is ZooKeeper's; set its repository and tag to those of Aviary's image" .Chart.Name) }}
 {{- end }}
@@ -32,6 +35,9 @@
   "extraVolumeMounts" "networkPolicy" "maintenance" "migrating" "terminationGracePeriodSeconds" }}
 {{- range $key, $_ := omit (.Values.networkPolicy | default dict) "enabled" "clients" "monitoring" }}
 {{- $unknown = set $unknown (print "networkPolicy." $key) true }}
+{{- end }}
+{{- range $key, $_ := omit .Values.image "registry" "repository" "tag" "pullPolicy" "pullSecrets" }}
+{{- $unknown = set $unknown (print "image." $key) true }}
 {{- end }}
 {{- with $unknown }}
 {{- fail (printf "unknown values: %s; see values.yaml" (keys . | sortAlpha | join ", ")) }}

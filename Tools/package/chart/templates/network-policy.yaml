@@ -11,7 +11,9 @@ spec:
   ingress:
     - from: [{{ toJson $servers }}]
     - ports: [{port: {{ include "aviary.clientPort" . }}}]
+      {{- if not .Values.networkPolicy.allowExternal }}
       from: {{ append (.Values.networkPolicy.clients | default $namespace) $release | toJson }}
+      {{- end }}
     - ports: [{port: 7000}]
       from: {{ .Values.networkPolicy.monitoring | default $namespace | toJson }}
 {{- end }}
