@@ -35,10 +35,11 @@ def test_acls_files_and_recursive_lists_with_settings_from_the_environment(serve
     with kazoo(server) as client:
         assert [client.get(path)[0] for path in ("/a/b/c", "/a/d")] == [bytes(range(256)), b"two\nlines\n"]
     run("acl", "set", "/a/b", "user:ops:cdrwa,world:anyone:r", status=64)
+    run("acl", "set", "/a/b", "digest:bob:x:cdrwa", status=64)
     run("acl", "set", "/a/b", "x509:CN=a,O=b:cdrwa", "ip:192.0.2.1:r")
-    run("acl", "set", "/a/b", "world:anyone:r", "--acl-version", 0, login=login, status=1)
+    run("acl", "set", "/a/b", "world:anyone:r", "--version", 0, login=login, status=1)
     assert run("acl", "get", "/a/b", login=login).split() == ["x509:CN=a,O=b:cdrwa", "ip:192.0.2.1:r"]
-    assert json.loads(run("acl", "get", "/a", "--json"))["acl"][0]["permissions"] == "cdrwa"
+    assert json.loads(run("acl", "get", "/a/b", "--json", login=login))["version"] == 1
     assert run("ls", "-R", "/a", login=login).split() == ["/a", "/a/b", "/a/b/c", "/a/d"]
     assert run("ls", "-R", "/a", status=1).startswith("/a\n/a/b\n/a/d\naviaryctl: /a/b: not authorized")
     run("ls", "-R", "/missing", status=66)

@@ -83,6 +83,6 @@ def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tm
         wait_for(current, current, current, current)
         aviaryctl("cluster", "finalize", follower.data)
         wait_until(lambda: all(versions(replica) == [6, 0, 0] for replica in cluster), 30, "version 6 is active")
-        assert "rollback to a release without the newest version is not possible" in aviaryctl(
+        assert "rollback to 0.3 or earlier is not possible" in aviaryctl(
             "cluster", "status", follower.data, status=(0, 69)
         )

@@ -17,11 +17,16 @@ struct ACLCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Print one scheme:name:permissions per line.")
         @Argument(help: "The path of the znode.") var path: String
         @OptionGroup var server: ServerOptions
-        @Flag(help: "Print one JSON object: path, acl.") var json = false
+        @Flag(help: "Print one JSON object: path, version, acl.") var json = false
 
         func run() async throws {
             try await server.ask { client in
+                // Read first, so that a concurrent change makes the version too old, not too new.
+                let version = json ? try? await client.exists(path)?.accessVersion : nil
                 let rules = try await client.access(of: path)
+                if rules.contains(where: { $0.scheme == "digest" && $0.identity.hasSuffix(":x") }) {
+                    printError("aviaryctl: the digests are hidden, because this client lacks the permission a")
+                }
                 let rows = rules.map {
                     [$0.scheme, $0.identity, Permissions(rawValue: $0.permissions.rawValue).letters]
                 }
@@ -31,7 +36,11 @@ struct ACLCommand: AsyncParsableCommand {
                 let entries: [JSONValue] = rows.map {
                     .object([("scheme", .text($0[0])), ("id", .text($0[1])), ("permissions", .text($0[2]))])
                 }
-                print(jsonObject([("path", .text(path)), ("acl", .list(entries))]))
+                print(
+                    jsonObject([
+                        ("path", .text(path)), ("version", version.map { .signed(Int64($0)) } ?? JSONValue.none),
+                        ("acl", .list(entries)),
+                    ]))
             }
         }
     }
@@ -41,7 +50,7 @@ struct ACLCommand: AsyncParsableCommand {
             commandName: "set", abstract: "Replace the whole ACL of one znode. Its children keep theirs.")
         @Argument(help: "The path of the znode.") var path: String
         @Argument(help: "One scheme:name:permissions per argument, such as world:anyone:r.") var entries: [String]
-        @Option(help: "Fail unless the ACL has this version.") var aclVersion: Int32?
+        @Option(help: "Fail unless the ACL has this version, as in acl get --json.") var version: Int32?
         @OptionGroup var server: ServerOptions
 
         func run() async throws {
@@ -50,8 +59,13 @@ struct ACLCommand: AsyncParsableCommand {
             if entries.contains(where: { $0.contains(/:[cdrwa]+,(world|auth|digest|ip|sasl|x509|user):/) }) {
                 throw ValidationError("separate the entries with spaces, not with commas")
             }
+            if rules.contains(where: { ACLEntry(permissions: [], scheme: $0.scheme, id: $0.identity).lacksDigest }) {
+                throw ValidationError(
+                    "a digest entry needs the hash of the password, or it matches no client; use auth::cdrwa with --login"
+                )
+            }
             try await server.ask { client in
-                print("ACL version \(try await client.setAccess(path, rules, version: aclVersion).accessVersion)")
+                print("ACL version \(try await client.setAccess(path, rules, version: version).accessVersion)")
             }
         }
     }

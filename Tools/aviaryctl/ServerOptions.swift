@@ -88,6 +88,16 @@ struct ServerOptions: ParsableArguments {
             // The command has succeeded, so an error from closing does not matter.
             try? await client.close()
         } catch let error as AviaryError {
+            if error.code == .outcomeUnknown, requestByteCountMax > 2 * Limits.frameByteCountDefault - 1_024 {
+                printError("aviaryctl: the data may exceed the server's jute.maxbuffer, which is 1 MiB by default")
+            }
+            let inherited = [("AVIARY_SERVER", givenServers), ("AVIARY_TLS", tls)].filter {
+                $1 == nil && Self.variable($0) != nil
+            }
+            if error.code == .badArguments, !inherited.isEmpty {
+                printError(
+                    "aviaryctl: note: using \(inherited.map(\.0).joined(separator: " and ")) from the environment")
+            }
             throw ExitCode.reporting(error)
         }
     }

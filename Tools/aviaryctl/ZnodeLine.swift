@@ -94,7 +94,7 @@ struct ZnodeLine: Decodable, Hashable {
         case .typeMismatch(_, let context)?, .valueNotFound(_, let context)?:
             guard let key = context.codingPath.last else { return "the line is not a JSON object" }
             return "the field \(key.stringValue) has the wrong type"
-        default: return "the line is not valid JSON, or a number is out of range"
+        default: return "the line is not valid JSON, or a number is out of range; write one object per line"
         }
     }
 

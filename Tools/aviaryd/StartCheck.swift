@@ -30,6 +30,7 @@ struct StartCheck {
             print("myid=\(cluster.ownID)")
             for entry in cluster.servers?.servers ?? [] { print(entry.text) }
         }
+        print("aviary.zookeeperSessionPasswords=\(settings.engine.derivesSessionPasswords)")
         for case let path? in written { print("writes=\(path)") }
         for endpoint in settings.server.clientEndpoints { print("listen=\(endpoint.address):\(endpoint.port)") }
         for line in ClientBehavior(settings.server, enforcesQuotas: settings.engine.enforcesQuotas).lines {

@@ -118,7 +118,7 @@ struct ClusterView {
             let held = answer["upgrade_held"] == "1" ? ", held until aviaryctl cluster finalize" : ""
             let rollback = ["1": "possible", "0": "not possible"][answer["rollback_possible"] ?? ""] ?? "unknown"
             lines.append(
-                "command version \(active)\(held); rollback to a release without the newest version is \(rollback)")
+                "command version \(active)\(held); rollback to 0.3 or earlier is \(rollback)")
         }
         lines += answer.values("policy") + hiddenProblems
         lines += answer.values("may_stop").map { "server \($0) has permission to stop" }

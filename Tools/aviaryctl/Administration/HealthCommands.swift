@@ -74,7 +74,12 @@ struct OKToStopCommand: AsyncParsableCommand {
     }
 
     static func ask(_ link: ServerLink) async throws -> (ExitCode, [String]) {
-        let response = try await link.ask(ControlMessage(("command", "ok-to-stop")))
+        let response = try await link.send(ControlMessage(("command", "ok-to-stop")))
+        if let failure = response["failure"] {
+            let isOld = failure.hasPrefix("unknown command")
+            throw ExitCode(1).printing(
+                isOld ? "releases before 0.5 cannot ask; use aviaryctl cluster health instead" : shown(failure.utf8))
+        }
         if response["answer"] == "yes" {
             return (.success, ["the server may stop within \(response["seconds"] ?? "?") s"])
         }
@@ -90,7 +95,9 @@ private func polling(seconds: UInt32, _ check: () async throws -> (ExitCode, [St
     var reported: [String] = []
     while true {
         var result: (code: ExitCode, reasons: [String]) = (.unavailable, ["the server does not respond"])
-        do { result = try await check() } catch let code as ExitCode where code == .unavailable {}
+        do { result = try await check() } catch let silence as ServerTarget.Silence {
+            result.reasons = [silence.reason]
+        } catch let code as ExitCode where code == .unavailable {}
         if result.code == .success || .now >= deadline { return result }
         if exchange(&reported, with: result.reasons) != result.reasons {
             printError("waiting: \(shown(reported.joined(separator: "; ").utf8))")

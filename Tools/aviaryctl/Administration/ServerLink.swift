@@ -1,6 +1,7 @@
 import ArgumentParser
 import AviaryClient
 import ControlSocket
+import Glibc
 import ToolOutput
 
 /// The one running server that a command operates.
@@ -18,17 +19,24 @@ struct ServerTarget: ParsableArguments {
         try await ServerLink(directory: directory, server, anyOfList: anyOfList)
     }
 
-    /// Like `connect`, but applies `--timeout` to a frozen local server too.
+    /// A local server that is down or frozen. Nothing has been printed.
+    struct Silence: Error { let reason: String }
+
+    /// Like `connect`, but applies `--timeout` to a local server too.
     func connectToResponsive(anyOfList: Bool = false) async throws -> ServerLink {
         let link = try await connect(anyOfList: anyOfList)
         guard let directory else { return link }
+        guard access(directory, X_OK) == 0 else {
+            throw ValidationError(
+                "cannot open \(directory); give the data directory, and run as the server's user or as root")
+        }
         do {
             _ = try await ControlClient.ask(
                 ControlMessage(("command", "cluster")), in: directory, within: .seconds(server.timeout))
-        } catch let error as ControlClient.NoServer {
-            throw unavailable(error, in: directory, remedy: "run aviaryctl cluster health on another server")
         } catch {
-            throw ExitCode.unavailable.printing("\(error)")
+            let cause =
+                error is ControlClient.NoServer ? "is stopped or still starting" : "does not respond within --timeout"
+            throw Silence(reason: "the server of \(directory) \(cause)")
         }
         return link
     }

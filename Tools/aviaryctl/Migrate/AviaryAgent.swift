@@ -49,6 +49,10 @@ final class AviaryAgent: MigrationAgent {
             throw EngineError(
                 .stopped, "\(settings.dataDirectory) does not exist; create it for the user that runs aviaryd")
         }
+        for case let folder? in [settings.dataDirectory, settings.logDirectory]
+        where access(folder + "/version-2", F_OK) == 0 {
+            throw EngineError(.stopped, "\(folder) is ZooKeeper's; set a new dataDir or dataLogDir in Aviary's zoo.cfg")
+        }
         try fileSystem.createDirectories(new.migrationPath)
         fileSystem.inheritOwner(at: new.migrationPath, from: FilePath(settings.dataDirectory))
         lock = try await Self.lock(new.migrationPath)

@@ -64,7 +64,7 @@ struct MigrateCommand: ParsableCommand {
                     ("problems", .list(move.problems.map { .text($0) })),
                 ]))
         } else {
-            print(summary(outcome, isCommitted: move.isCommitted) + (pause.map { "; the pause was \($0) ms" } ?? ""))
+            print(summary(outcome, of: move) + (pause.map { "; the pause was \($0) ms" } ?? ""))
         }
         switch outcome {
         case .rehearsed, .moved: return
@@ -73,15 +73,17 @@ struct MigrateCommand: ParsableCommand {
         }
     }
 
-    private func summary(_ outcome: Move.Outcome, isCommitted: Bool) -> String {
+    private func summary(_ outcome: Move.Outcome, of move: Move) -> String {
         switch outcome {
         case .rehearsed: "rehearsed: ZooKeeper was not changed; omit --rehearse to move"
         case .moved: "moved: Aviary serves, and ZooKeeper is fenced"
         case .refused: "refused: ZooKeeper was not changed"
         case .unreachable: "unreachable: this run changed nothing, and could not read the state of every ZooKeeper host"
         case .restored: "restored: the move did not complete, and ZooKeeper serves again; run the command again to move"
+        case .incomplete where move.isRollingBack:
+            "incomplete: a rollback has begun, and this command cannot continue it"
         case .incomplete:
-            (isCommitted
+            (move.isCommitted
                 ? "incomplete: Aviary has taken over, but a server may be down" : "incomplete: servers may be down")
                 + "; do not remove a fence; correct the problem, and repeat the command"
         }

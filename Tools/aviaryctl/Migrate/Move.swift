@@ -23,6 +23,8 @@ final class Move {
     private(set) var pause: Duration?
     /// Whether a data directory has shown that ZooKeeper must not return.
     private(set) var isCommitted = false
+    /// Whether an operator has removed a fence since.
+    private(set) var isRollingBack = false
     private let command: MigrateCommand
     private let old: AgentGroup<ZooKeeperAgent>
     private let new: AgentGroup<AviaryAgent>
@@ -39,8 +41,9 @@ final class Move {
         }
         if let found = fences.first(where: { $0.fence != .absent }) {
             printError("\(found["host"]): an earlier move has stopped ZooKeeper")
-            if command.rehearse { note(MoveFailure("there is nothing to rehearse; omit --rehearse to end that move")) }
-            return isReached && !command.rehearse ? attempt(settle) ?? .incomplete : .incomplete
+            guard command.rehearse else { return isReached ? attempt(settle) ?? .incomplete : .incomplete }
+            note(MoveFailure("there is nothing to rehearse; omit --rehearse to check or end that move"))
+            return .refused
         }
         guard fences.count == old.hosts.count else { return .unreachable }
         guard isReached, let copies = attempt(Rehearsal(old: old, new: new, command: command).run)
@@ -92,9 +95,10 @@ final class Move {
             return try restore()
         }
         if let open = fences.first(where: { $0.fence != .fenced }) {
+            isRollingBack = true
             throw MoveFailure(
-                "\(open["host"]): the fence \(open["file"]) was removed, although Aviary may have served; stop one of "
-                    + "the two systems, and complete the move or the rollback by hand")
+                "\(open["host"]): the fence \(open["file"]) was removed, although Aviary may have served; keep Aviary stopped if ZooKeeper has served since, "
+                    + "and complete the rollback by hand on every host")
         }
         try startAviary()
         return .moved

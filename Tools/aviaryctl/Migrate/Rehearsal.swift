@@ -27,7 +27,7 @@ struct Rehearsal {
         }
         let settings = try new.ask(.state)
         try requireAll(settings, of: "Aviary")
-        try refuse(problems(in: servers) + changes(from: servers, to: settings))
+        try refuse(problems(in: servers) + changes(from: servers, to: settings) + partialTrial(in: settings))
         let copies = try new.ask(
             .prepare, AgentMessage().adding("client_port", servers.flatMap { $0.values("client_port") }))
         printError("the configurations agree")
@@ -54,9 +54,10 @@ struct Rehearsal {
         for server in servers {
             let listed = server.entries.map(\.member.id.description).sorted()
             if listed.isEmpty ? servers.count == 1 : listed == found { continue }
+            let hosts = servers.map { "\($0["host"]) is \($0.entries.isEmpty ? "standalone" : "server \($0["id"])")" }
             throw MoveFailure(
-                "\(server["host"]): \(system)'s configuration has the servers [\(listed.joined(separator: ", "))], but the "
-                    + "hosts have [\(found.joined(separator: ", "))]; list every server's host, and check the myid files"
+                "\(server["host"]): \(system)'s configuration has the servers [\(listed.joined(separator: ", "))], but "
+                    + "\(hosts.joined(separator: ", ")); list every server's host, and check myid and the server.N lines"
             )
         }
     }
@@ -70,6 +71,15 @@ struct Rehearsal {
             let zooKeeper = servers.first { $0["host"] == aviary["host"] } ?? servers[0]
             return ClientBehavior(lines: zooKeeper.values("setting"))
                 .changes(in: ClientBehavior(lines: aviary.values("setting"))).map { "\(aviary["host"]): \($0)" }
+        }
+    }
+
+    private func partialTrial(in settings: [AgentMessage]) -> [String] {
+        let line = "aviary.zookeeperSessionPasswords=true"
+        let lacking = settings.filter { !$0.values("setting").contains(line) }
+        guard lacking.count < settings.count else { return [] }
+        return lacking.map {
+            "\($0["host"]): its sessions would not survive a rollback; set \(line), as on the other hosts"
         }
     }
 

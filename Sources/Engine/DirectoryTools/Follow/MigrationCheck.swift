@@ -69,7 +69,7 @@ package struct MigrationCheck {
                 "the ACL has more than \(Limits.aclEntryCountMax) entries, so it cannot be set again; shorten it")
         }
         for entry in acl {
-            if !ZnodeTree.accepts(entry) {
+            if !ZnodeTree.accepts(entry) || entry.lacksDigest {
                 found.insert(
                     "an ACL entry with the scheme \"\(entry.scheme.pathText)\" matches no client; replace it with a "
                         + "valid world, digest, ip, sasl or x509 entry")

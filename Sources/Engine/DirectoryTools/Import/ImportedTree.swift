@@ -112,6 +112,7 @@ extension [UInt8] {
 
     func validatePath() throws(EngineError) {
         guard let pathError else { return }
-        throw EngineError(.damaged, "\(pathText): invalid znode path: \(pathError); remove the znode from the source")
+        throw EngineError(
+            .damaged, "\(pathText): invalid znode path: \(pathError); correct it, or remove the znode from the source")
     }
 }

@@ -270,7 +270,7 @@ package final class DataDirectory: Sendable {
             throw EngineError(
                 .damaged,
                 "\(path): the directory belongs to server \(identity.serverID), but the configured server ID is "
-                    + "\(serverID ?? ServerID(replica)); use that server's own data directory")
+                    + "\(serverID ?? ServerID(replica)); correct myid, or use that server's own data directory")
         case nil: try firstStart(of: nil).refuseUsedLog(in: logPath)
         }
         let incarnation = Incarnation(Identifier128(using: &generator))

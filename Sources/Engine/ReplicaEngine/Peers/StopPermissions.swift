@@ -117,7 +117,7 @@ package final class StopPermissions {
         let others = Set(voters.map(\.replica)).subtracting(remaining + [cluster.own]).sorted()
         let causes =
             others.map {
-                "server \(cluster.serverID(of: $0)) \(impediment(of: $0) ?? "is not available to the leader")"
+                "server \(cluster.serverID(of: $0)) \(impediment(of: $0) ?? "has just received permission to stop, or does not reach the leader")"
             }
             + brokenLinks.map { "servers \($0[0]) and \($0[1]) do not reach each other" }
         return causes.isEmpty ? "the other voters would have no quorum" : causes.joined(separator: ", and ")

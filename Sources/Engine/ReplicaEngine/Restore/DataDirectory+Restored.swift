@@ -24,7 +24,8 @@ extension DataDirectory {
         EngineError(
             .directoryNotUsable,
             "\(path): incomplete restore; run aviaryctl restore again, or aviaryctl repair if a repair was interrupted"
-                + "; if the directory follows ZooKeeper, run aviaryctl cutover first")
+                + "; if the directory follows ZooKeeper, complete the move with aviaryctl migrate or aviaryctl cutover first"
+        )
     }
 
     /// Returns the base for the first start of a restored directory; nil for any other directory. Deletes the unused

@@ -67,8 +67,9 @@ package struct ClientBehavior {
     package func changes(in aviary: ClientBehavior) -> [String] {
         lines.filter { !aviary.lines.contains($0) }.map { line in
             let name = String(line.prefix { $0 != "=" })
+            let remedy = line == "clientPortAddress=network" ? "set clientPortAddress=0.0.0.0 in" : "correct"
             return
-                "\(name) would change from \(self[name] ?? "") to \(aviary[name] ?? "none"); correct Aviary's zoo.cfg"
+                "\(name) would change from \(self[name] ?? "") to \(aviary[name] ?? "none"); \(remedy) Aviary's zoo.cfg"
         }
     }
 }

@@ -100,7 +100,9 @@ final class SettingsReload {
                 "changed settings need a restart", metadata: ["keys": "\(pending.joined(separator: ","))"])
         }
         let restarts = pending.prefix(200).map { ("restart", String($0.prefix(100))) }
-        let warnings = new.warnings.prefix(40).map { ("warning", String($0.description.prefix(300))) }
+        let warnings = new.warnings.prefix(40).map {
+            ("warning", String($0.description.split(separator: "; known keys:")[0].prefix(300)))
+        }
         return ControlMessage(changed.map { ("changed", $0) } + restarts + warnings)
     }
 }

@@ -2,7 +2,7 @@
 {{- $chart := .Values.nameOverride | default .Chart.Name }}
 {{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name $chart) (contains $chart .Release.Name)) }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,44}$" $name) }}
-{{- fail (printf "the name %s must start with a letter, and have no dot and at most 45 characters; rename the release" $name) }}
+{{- fail (printf "the name %s must start with a letter, and have at most 45 lowercase letters, digits and hyphens; rename the release, or set fullnameOverride" $name) }}
 {{- end }}
 {{- $name }}
 {{- end }}
