@@ -190,7 +190,8 @@ let simulation: [Target] = [
         name: "Simulation",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "DurableLog", "SnapshotFile",
-            "ReplicaEngine", "Clustering", "Gateway", "TestDoubles", "ZnodeTransactions", logging, system,
+            "ReplicaEngine", "Clustering", "Gateway", "TestDoubles", "ZnodeTransactions", "AviaryCommon",
+            "AviaryClient", logging, system,
         ],
         path: "Tests/Simulation", swiftSettings: strict),
 ]

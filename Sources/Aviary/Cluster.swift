@@ -117,6 +117,28 @@ public struct Cluster: Sendable {
         }
     }
 
+    /// Completes an upgrade that `StoreOptions.holdsUpgrades` holds, also in a standalone store. This ends rollback.
+    ///
+    /// - Throws: `notReady` unless all members run this release; `outcomeUnknown` if no quorum confirms it within ten seconds.
+    public func finalizeUpgrade() async throws(AviaryError) {
+        let deadline = ContinuousClock.now + .seconds(10)
+        var isRequested = false
+        while try await store.onEngine({ engine, _ in engine.commandVersion < engine.options.commandVersionMax }) {
+            let refusal = try await store.onEngine { engine, _ in
+                let refusal = engine.stopReason ?? engine.finalizeRefusal
+                if refusal == nil { engine.requestFinalize() }
+                return refusal
+            }
+            isRequested = isRequested || refusal == nil
+            if .now > deadline || CallLimit.isOver || Task.isCancelled {
+                if let refusal, !isRequested { throw AviaryError(.notReady, "cannot finalize the upgrade: \(refusal)") }
+                throw AviaryError(
+                    .outcomeUnknown, "the upgrade may still be finalized, so do not roll back; call this again")
+            }
+            await Self.pause()
+        }
+    }
+
     /// Validates a change and plans its steps. If the engine refuses the change for a reason other than invalid
     /// arguments, this retries for up to two seconds, because a newly opened replica needs a moment to report that it
     /// is up to date.

@@ -266,6 +266,7 @@ extension AviaryError {
     init(_ failure: TreeFailure, path: String) {
         switch failure {
         case .refused(let code): self.init(code, path: path)
+        case .replyTooLarge: self.init(ErrorCode.badArguments, path: path)
         case .fault(let fault): self.init(.damaged, fault.description)
         }
     }

@@ -52,6 +52,8 @@ public struct StoreOptions: Sendable {
     public var viewLifetimeMilliseconds = 60_000
     /// The memory for the old versions of znodes that open views need, in bytes. Above it, the oldest views expire.
     public var viewByteCountMax = 64 * 1_048_576
+    /// Whether to keep the command version of the previous release, and so allow a rollback, until `Cluster.finalizeUpgrade`.
+    public var holdsUpgrades = false
     /// Whether to open the control socket in the data directory, so that `aviaryctl` can inspect and back up the store
     /// while the program runs.
     public var opensControlSocket = false
@@ -139,6 +141,7 @@ extension StoreOptions {
             made.journal?.retentionMilliseconds = milliseconds(feedRetentionSeconds)
             made.journal?.byteCountMax = max(feedRetentionByteCount, 1_048_576)
         }
+        made.holdsUpgrades = holdsUpgrades
         made.enforcesQuotas = enforcesQuotas
         made.reservesDiskSpace = reservesDiskSpace
         if unsafeNoSync { made.log.syncMode = .unsafeNoSync }

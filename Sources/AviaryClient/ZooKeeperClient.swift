@@ -1,9 +1,7 @@
 public import AviaryCommon
 internal import CoreTypes
 public import Logging
-internal import NIOPosix
 internal import Synchronization
-internal import TLS
 internal import ZooKeeperWire
 
 /// A client for `aviaryd` or Apache ZooKeeper 3.6 and later, with the same API as `MetadataStore`.
@@ -44,6 +42,11 @@ public final class ZooKeeperClient: Sendable {
         package var isAdmin = false
         /// How long a commit can wait for those of further closures. See `CallQueue`.
         package var commitHoldMilliseconds: Int64 = 10
+        /// Replaces the network and the clock.
+        package var runtime: (any ClientRuntime)?
+
+        var effectiveLogger: Logger { logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() }) }
+        var askedTimeoutMilliseconds: Int32 { Int32(clamping: max(sessionTimeoutMilliseconds, 1)) }
 
         /// Creates the default options.
         public init() {}
@@ -81,7 +84,7 @@ public final class ZooKeeperClient: Sendable {
             parent?.transactions
             ?? TransactionScheduler(
                 root: chroot.prefix, commitByteCountMax: max(options.requestByteCountMax, 0) - RequestHeader.byteCount,
-                viewLifetimeMilliseconds: 60_000)
+                viewLifetimeMilliseconds: 60_000, runtime: options.runtime ?? TaskRuntime())
     }
 
     deinit { closeSoon() }
@@ -102,19 +105,10 @@ public final class ZooKeeperClient: Sendable {
     static func connect(
         _ servers: [ServerAddress], _ chroot: Chroot, options: Options, isRenewed: Bool, parent: ZooKeeperClient? = nil
     ) async throws(AviaryError) -> ZooKeeperClient {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let keys: WatchedFiles<TLSKeys>?
-        do {
-            keys = try options.tls.map {
-                try TLSKeys.load(
-                    TLSSettings(
-                        keyStore: $0.keyStore, trustStore: $0.trustStore, password: $0.password, revoked: $0.revoked))
-            }
-        } catch {
-            throw AviaryError(.badArguments, "\(error)")
-        }
+        let runtime: any ClientRuntime
+        if let injected = options.runtime { runtime = injected } else { runtime = try NetworkRuntime(options) }
         let session = ClientSession(
-            servers, chroot: chroot, options: options, isRenewed: isRenewed, keys: keys, loop: loop)
+            SessionMachine(servers, chroot: chroot, options: options, isRenewed: isRenewed, runtime: runtime))
         session.start()
         let client = ZooKeeperClient(session, servers, chroot, options, parent: parent)
         // Wait for the session to open by sending a read. The server answers it only after the session is open.
@@ -129,8 +123,8 @@ public final class ZooKeeperClient: Sendable {
                     + "aviaryctl get --read-only or ls --read-only")
         }
         let action = "connecting to \(servers.map { "\($0)" }.joined(separator: ","))"
-        if case .givenUp = outcome, let reason = session.lastFailure.withLock({ $0 }) {
-            throw CallLimit.error("\(action)\(keys == nil ? "" : " with TLS") (\(reason))")
+        if case .givenUp = outcome, let reason = session.machine.lastFailure.withLock({ $0 }) {
+            throw CallLimit.error("\(action)\(options.tls == nil ? "" : " with TLS") (\(reason))")
         }
         _ = try outcome.body(action)
         return client
@@ -150,16 +144,16 @@ public final class ZooKeeperClient: Sendable {
     ///
     /// This is false after the session expires, or when no server has responded for two thirds of the session timeout.
     /// It becomes true again when the client has reconnected.
-    public var isOpen: Bool { session.liveness.isOpen }
+    public var isOpen: Bool { session.machine.liveness.isOpen }
 
     /// The last server that accepted a connect request, if it is in read-only mode.
-    package var readOnlyServer: String? { session.readOnlyServer.withLock { $0 } }
+    package var readOnlyServer: String? { session.machine.readOnlyServer.withLock { $0 } }
 
     /// The highest zxid that the client has seen.
-    public var lastZxid: Int64 { session.knownZxid.load(ordering: .relaxed) }
+    public var lastZxid: Int64 { session.machine.knownZxid.load(ordering: .relaxed) }
 
     /// Waits until `isOpen` becomes false or the task is cancelled.
-    public func waitForEnd() async { await session.liveness.ending.wait() }
+    public func waitForEnd() async { await session.machine.liveness.ending.wait() }
 
     /// Closes the session and deletes its ephemeral znodes.
     ///

@@ -41,6 +41,29 @@ struct ClusterNetworkTests {
         }
     }
 
+    @Test("a cancelled open stops waiting for its own host name, and closes its endpoint")
+    func cancelledWaitForName() async throws {
+        try await withScratchDirectory { directory in
+            // The resolver refuses an empty label without asking a name server.
+            let members = (1...3).map {
+                ClusterConfiguration.Member(number: $0, host: "pod-\($0)..invalid", peerPort: 2_888)
+            }
+            var cluster = ClusterConfiguration(
+                replica: 1, members: members, secret: .init([UInt8](repeating: 7, count: 16)))
+            cluster.openTimeoutMilliseconds = 600_000
+            let opening = Task { [cluster] in try await MetadataStore.open(directory, cluster: cluster) }
+            try await Task.sleep(for: .milliseconds(500))
+            opening.cancel()
+            let first = await #expect(throws: AviaryError.self) { try await opening.value }
+            #expect(first?.code == .cancelled)
+            // This open waits for the first one, and then finds the directory of a cluster member.
+            let error = await #expect(throws: AviaryError.self) {
+                try await MetadataStore.withTimeout(.seconds(40)) { try await MetadataStore.open(directory) }
+            }
+            #expect(error?.code != .timedOut)
+        }
+    }
+
     @Test("stores with certificates need no secret, and the error names an unreadable key store")
     func overTLS() async throws {
         let file =

@@ -9,6 +9,7 @@ import time
 import pytest
 
 from support.cluster import free_ports
+from support.control import aviaryctl
 from support.server import Aviary, wait_until
 from test_held_upgrade import hold_at_version_5, versions
 
@@ -173,3 +174,20 @@ def test_collections_work_while_command_version_6_is_held(tmp_path, server):
         programs.wait_for_more("rebuilt", 1)
         programs.stop()
     assert programs.lines("failed") == [] and versions(server)[0] == 5
+
+
+def test_an_embedded_cluster_holds_its_upgrade_until_it_is_finalized(server, tmp_path):
+    def have_version(version):
+        return all(f"commands {version}" in (tmp_path / f"{number}/identity").read_text() for number in (1, 2, 3))
+
+    aviaryctl("snapshot", hold_at_version_5(server).data, "--to", tmp_path / "backup")
+    with Programs("hold", 3, tmp_path) as programs:
+        for number in (1, 2, 3):
+            aviaryctl("restore", tmp_path / "backup", tmp_path / str(number))
+            programs.start(number)
+        wait_until(lambda: len(programs.lines("open")) == 3, 60, "all stores are open")
+        assert have_version(5)
+        programs.kill(3)
+        programs.kind = "finalize"
+        programs.start(3)
+        wait_until(lambda: have_version(6), 60, "the upgrade is finalized")

@@ -4,6 +4,8 @@
 //   sample-programs jobs|records|settings|scheduler HOST:PORT JOURNAL NAME
 //   sample-programs bursts DIRECTORY JOURNAL TASKSxWRITESxBYTES
 //   sample-programs backup DIRECTORY JOURNAL FILE
+//   sample-programs stores DIRECTORY JOURNAL COUNT
+//   sample-programs hold|finalize DIRECTORY JOURNAL NAME [NUMBER PORT...]
 //
 // With NUMBER and ports, the program runs that replica of a local cluster. Without them, the store is standalone. With
 // HOST:PORT, the program is a client. NAME identifies it in the journal. "quit" on standard input shuts it down
@@ -29,6 +31,7 @@ if arguments.count > 6, let number = Int(arguments[5]) {
 
 var options = StoreOptions()
 options.clientPort = getenv("CLIENT_PORT").map { atol($0) }
+options.holdsUpgrades = program == "hold" || program == "finalize"
 let store: any TransactionalStore =
     directory.contains(":")
     ? try await ZooKeeperClient.connect(directory)
@@ -38,6 +41,9 @@ let work = Task {
     switch program {
     case "backup": _ = try await (store as? MetadataStore)?.snapshot(to: name)
     case "bursts": try await Bursts(store: store, journal: journal).run(name)
+    case "stores": try await ManyStores(journal: journal).run(count: Int(name) ?? 0)
+    case "hold": try await Task.sleep(for: .seconds(600))
+    case "finalize": try await (store as? MetadataStore)?.cluster.finalizeUpgrade()
     case "jobs": try await JobQueue(store, journal, name).run()
     case "records": try await RecordStress(store: store, journal: journal, journalPath: arguments[3], name: name).run()
     case "settings": try await SettingsService(store, journal, name).run()

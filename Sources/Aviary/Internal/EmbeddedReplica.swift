@@ -79,7 +79,7 @@ final class EmbeddedReplica {
     /// - Throws: the reason for a failure, or `notReady` if the deadline passes. Nothing remains open in either case.
     func bootstrap(until deadline: Tick, orUntil isGivenUp: () -> Bool) throws(AviaryError) -> ReplicaEngine {
         do throws(AviaryError) {
-            try begin()
+            try begin(isGivenUp: isGivenUp)
             let waitMilliseconds = min(
                 ClusterMember.observerWaitMilliseconds, UInt64(clamping: configuration.openTimeoutMilliseconds) / 2)
             let observerDeadline = MonotonicClock.tick.adding(milliseconds: waitMilliseconds)
@@ -98,10 +98,10 @@ final class EmbeddedReplica {
         }
     }
 
-    private func begin() throws(AviaryError) {
+    private func begin(isGivenUp: () -> Bool) throws(AviaryError) {
         guard member.prepare(queues, onOpened: { [unowned self] in opened = $0 }) else { return }
         do {
-            try queues.start(for: member)
+            try queues.start(for: member, isGivenUp: isGivenUp)
         } catch is InProcessEndpoint.Taken {
             throw AviaryError(
                 .badArguments,

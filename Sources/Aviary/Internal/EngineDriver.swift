@@ -83,10 +83,6 @@ final class EngineDriver: @unchecked Sendable {
     /// The store size, and the log written since opening, at which a standalone store shrinks its files when it closes.
     private static let closingSnapshotStoreByteCountMax = 128 * 1_048_576
     private static let closingSnapshotLogByteCountMin = 24 * 1_048_576
-    /// How long a closing leader waits for one leadership transfer, which is slightly longer than the engine's own
-    /// timeout for the transfer. `leadershipTransferCountMax` is the maximum number of attempts.
-    private static let leadershipTransferMilliseconds: UInt64 = 500
-    private static let leadershipTransferCountMax = 3
     /// The disk sync latency above which a writing task does not act as the driver. It would block one of the few
     /// threads that run the program's tasks for the whole sync, and handing the write to another thread is cheap
     /// compared with such a slow sync.
@@ -247,7 +243,7 @@ final class EngineDriver: @unchecked Sendable {
     private func end(_ stop: @Sendable (EngineError?) -> Void) {
         driverLock.lock()
         if let server { server.stop { [self] in closeEngine() } } else { closeEngine() }
-        transactions.priority.setForeignClaim(nil)
+        transactions.setForeignClaim(nil)
         memoryDirectory?.remove()
         stop(closingFailure)
     }
@@ -301,13 +297,11 @@ final class EngineDriver: @unchecked Sendable {
             // and no longer keeps up with the leader: the members do not answer it, so the results will never arrive.
             !gateway.isAwaited || engine.isRemoved && engine.health(of: engine.identity.replica) != .current
         }
-        runUntil(milliseconds: Self.drainMilliseconds, member) { !engine.isLeftOut || engine.hasReleasedLeavers }
-        for _ in 0..<Self.leadershipTransferCountMax
-        where engine.mode == .leader && member.isQuorumConnected && engine.voters.count > 1 {
-            engine.transferLeadership()
-            runUntil(milliseconds: Self.leadershipTransferMilliseconds, member) {
-                engine.mode == .follower && !engine.isHandingOverSessions
-            }
+        var departure = ClusterDeparture(of: engine, now: MonotonicClock.tick)
+        while !departure.advance(now: MonotonicClock.tick) {
+            engine.endOfInput()
+            _ = wake.wait(nanoseconds: tickMilliseconds * 1_000_000)
+            runIteration(writesLog: false)
         }
     }
 
@@ -348,7 +342,7 @@ final class EngineDriver: @unchecked Sendable {
         if gateway.resubmitPending(with: engine) { engine.endOfInput() }
         if let tickets, tickets.changesHands(at: Int64(MonotonicClock.nanoseconds)) {
             let isForeign = tickets.isHeld && !gateway.sessions.values.contains { $0.id == tickets.holder?.session }
-            transactions.priority.setForeignClaim(isForeign ? tickets.claim : nil)
+            transactions.setForeignClaim(isForeign ? tickets.claim : nil)
         }
         let resumedCount = gateway.takeResumedCount()
         let (isUnbatched, isDiskFast) = (writeCount <= 1 && resumedCount <= 1, isDiskFast)

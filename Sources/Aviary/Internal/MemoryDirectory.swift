@@ -22,9 +22,9 @@ final class MemoryDirectory: Sendable {
                 atPath: path, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
             lock = try RealFileSystem().lockDirectoryItself(FilePath(path))
         } catch {
-            throw AviaryError(
-                .directoryNotUsable,
-                "cannot create an in-memory store: \(error); mount a writable tmpfs at \(Self.root)")
+            let wasCreated = (try? FileManager.default.removeItem(atPath: path)) != nil
+            let remedy = wasCreated ? "" : "; mount a writable tmpfs at \(Self.root)"
+            throw AviaryError(.directoryNotUsable, "cannot create an in-memory store: \(error)\(remedy)")
         }
         self.path = path
         removeAbandoned()

@@ -9,23 +9,27 @@ internal import ZooKeeperWire
 final class FrameHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    private let session: ClientSession
+    private let session: SessionMachine
+    private let link: any ServerChannel
     private var unread = ByteBuffer()
 
-    init(_ session: ClientSession) { self.session = session }
+    init(_ session: SessionMachine, link: any ServerChannel) {
+        self.session = session
+        self.link = link
+    }
 
-    func channelActive(context: ChannelHandlerContext) { session.opened(context.channel) }
+    func channelActive(context: ChannelHandlerContext) { session.opened(link) }
 
     func channelInactive(context: ChannelHandlerContext) {
-        session.lost(context.channel, "the server closed the connection")
+        session.lost(link, "the server closed the connection")
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .refused(let reason, _)? = event as? TLSEvent { session.lost(context.channel, reason) }
+        if case .refused(let reason, _)? = event as? TLSEvent { session.lost(link, reason) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        session.lost(context.channel, connectionFailureReason(error))
+        session.lost(link, connectionFailureReason(error))
         context.close(promise: nil)
     }
 
@@ -34,7 +38,7 @@ final class FrameHandler: ChannelInboundHandler {
         unread.writeBuffer(&bytes)
         var isBroken = false
         let consumed = unread.withUnsafeReadableBytes { bytes in
-            takeFrames(RawSpan(_unsafeBytes: bytes), context.channel, &isBroken)
+            takeFrames(RawSpan(_unsafeBytes: bytes), &isBroken)
         }
         unread.moveReaderIndex(forwardBy: consumed)
         if unread.readableBytes == 0 {
@@ -43,12 +47,12 @@ final class FrameHandler: ChannelInboundHandler {
             unread.discardReadBytes()
         }
         if isBroken {
-            session.lost(context.channel, "the server sent an invalid reply")
+            session.lost(link, "the server sent an invalid reply")
             context.close(promise: nil)
         }
     }
 
-    private func takeFrames(_ bytes: RawSpan, _ channel: any Channel, _ isBroken: inout Bool) -> Int {
+    private func takeFrames(_ bytes: RawSpan, _ isBroken: inout Bool) -> Int {
         var offset = 0
         while bytes.byteCount - offset >= FrameLength.byteCount {
             let length = bytes.integer(bigEndianAt: offset, Int32.self)
@@ -59,7 +63,7 @@ final class FrameHandler: ChannelInboundHandler {
             let start = offset + FrameLength.byteCount
             guard bytes.byteCount - start >= count else { break }
             offset = start + count
-            guard session.take(frame: bytes.extracting(start..<offset), on: channel) else {
+            guard session.take(frame: bytes.extracting(start..<offset), on: link) else {
                 isBroken = true
                 return bytes.byteCount
             }

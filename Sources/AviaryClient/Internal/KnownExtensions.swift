@@ -22,9 +22,9 @@ struct KnownExtensions {
     }
 
     /// - Parameter reply: the body of the reply to `probe`, which is empty after an error.
-    mutating func update(from reply: RawSpan) {
+    mutating func update(from reply: RawSpan, at now: NIODeadline) {
         var reader = JuteReader(reply)
         if let data = try? reader.string() { operations = ExtensionList(data: [UInt8](copying: data)).operations }
-        validUntil = .now() + Self.validity
+        validUntil = now + Self.validity
     }
 }

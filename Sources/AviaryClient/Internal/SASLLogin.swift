@@ -1,8 +1,6 @@
 internal import AviaryCommon
 internal import CoreTypes
 internal import Login
-internal import NIOCore
-internal import NIOPosix
 internal import ZooKeeperWire
 
 /// Runs one SASL authentication on one connection.
@@ -17,15 +15,15 @@ struct SASLLogin: Sendable {
         case failed(String)
     }
 
-    let loop: any EventLoop
+    let runtime: any ClientRuntime
     /// Called on the event loop. If the connection is lost, there may be no final step.
     let report: @Sendable (Step) -> Void
 
     func run(_ client: any SASLClient, challenge: [UInt8] = []) {
         // Kerberos reads files and waits for the KDC, which must not block the event loop.
-        NIOThreadPool.singleton.submit { _ in
+        runtime.offload {
             let step = respond(client, to: challenge)
-            loop.execute { report(step) }
+            runtime.execute { report(step) }
         }
     }
 

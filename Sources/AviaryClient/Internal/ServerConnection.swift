@@ -8,11 +8,12 @@ internal import ZooKeeperWire
 ///
 /// Thread: the event loop.
 final class ServerConnection {
-    let channel: any Channel
+    let channel: any ServerChannel
+    private let runtime: any ClientRuntime
     /// The time at which the connect request was sent.
-    let openedAt = NIODeadline.now()
-    var lastReceivedAt = NIODeadline.now()
-    private(set) var lastSentAt = NIODeadline.now()
+    let openedAt: NIODeadline
+    var lastReceivedAt: NIODeadline
+    private(set) var lastSentAt: NIODeadline
     private(set) var lastPingAt = NIODeadline.distantPast
     /// The requests that await a reply, in the order sent.
     var pending: Deque<(xid: Int32, sentAt: NIODeadline, call: ClientCall)> = []
@@ -22,7 +23,13 @@ final class ServerConnection {
     private var nextXid: Int32 = 1
     private let frames = ByteBuilder(capacity: 4_096)
 
-    init(_ channel: any Channel) { self.channel = channel }
+    init(_ channel: any ServerChannel, runtime: any ClientRuntime) {
+        self.channel = channel
+        self.runtime = runtime
+        openedAt = runtime.now
+        lastReceivedAt = openedAt
+        lastSentAt = openedAt
+    }
 
     func send(_ request: ConnectRequest) {
         appendFrame { request.encode(into: frames) }
@@ -30,7 +37,7 @@ final class ServerConnection {
     }
 
     func send(_ calls: [ClientCall]) {
-        let now = NIODeadline.now()
+        let now = runtime.now
         for var call in calls {
             let isSupported = extensions.supports(call.operation, at: now)
             guard isSupported != false else {
@@ -59,7 +66,7 @@ final class ServerConnection {
     }
 
     func ping() {
-        lastPingAt = .now()
+        lastPingAt = runtime.now
         pings.append(lastPingAt)
         appendRequest(SpecialXid.ping, .ping) {}
         flush()
@@ -83,10 +90,8 @@ final class ServerConnection {
     private func flush() {
         let frames = frames
         guard frames.count > 0 else { return }
-        lastSentAt = .now()
-        var buffer = channel.allocator.buffer(capacity: frames.count)
-        _ = frames.bytes.withUnsafeBytes { buffer.writeBytes($0) }
+        lastSentAt = runtime.now
+        channel.write(frames.bytes)
         frames.removeAll()
-        channel.writeAndFlush(buffer, promise: nil)
     }
 }

@@ -11,6 +11,9 @@ final class SessionLiveness: Sendable {
     private let endings = Mutex(SessionEnding())
     /// The time, in `NIODeadline` nanoseconds, until which no server can have expired the session.
     private let safeUntil = Atomic<Int64>(.max)
+    private let runtime: any ClientRuntime
+
+    init(_ runtime: any ClientRuntime) { self.runtime = runtime }
 
     var ending: SessionEnding { endings.withLock { $0 } }
 
@@ -20,7 +23,7 @@ final class SessionLiveness: Sendable {
 
     /// How long the session has not been known to be alive. Negative while it is.
     var overdue: TimeAmount {
-        .nanoseconds(Int64(NIODeadline.now().uptimeNanoseconds) - safeUntil.load(ordering: .relaxed))
+        .nanoseconds(runtime.nanoseconds - safeUntil.load(ordering: .relaxed))
     }
 
     /// Forgets the previous session's time limit.
@@ -33,7 +36,7 @@ final class SessionLiveness: Sendable {
         let nanoseconds = Int64(time.uptimeNanoseconds)
         let known = safeUntil.load(ordering: .relaxed)
         if known == .max || nanoseconds > known { safeUntil.store(nanoseconds, ordering: .relaxed) }
-        guard reopens, time > .now() else { return }
+        guard reopens, time > runtime.now else { return }
         // A `SessionEnding` fires only once, so replace it. Tasks that were waiting on the old one still see that it
         // fired.
         endings.withLock { if $0.isOver { $0 = SessionEnding() } }

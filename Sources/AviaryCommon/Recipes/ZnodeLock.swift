@@ -1,3 +1,4 @@
+internal import CoreTypes
 internal import Synchronization
 
 /// A distributed read-write lock. It has one exclusive holder, or any number of shared holders.
@@ -21,9 +22,6 @@ public struct ZnodeLock: Sendable {
     private let store: any CoordinationStore
     private let path: String
     private let sessionTimeoutMilliseconds: Int
-
-    private static let exclusive = "__lock__"
-    private static let shared = "__rlock__"
 
     /// Creates a handle for a lock.
     ///
@@ -92,84 +90,61 @@ public struct ZnodeLock: Sendable {
     private func wait(_ isShared: Bool, _ text: String, in session: any CoordinationSession) async throws(AviaryError)
         -> Holding
     {
-        let kind = isShared ? Self.shared : Self.exclusive
-        var random = SystemRandomNumberGenerator()
-        let name = path.appendingName(String(random.next(), radix: 16) + kind)
-        let place = try await place(name, text, in: session)
-        let holding = Holding(session, path: place.path, fencingNumber: place.stat.createdZxid)
-        while let other = try await before(holding, isShared) { try await waitForEnd(of: other, holding) }
-        return holding
-    }
-
-    private func place(
-        _ name: String, _ text: String, in session: any CoordinationSession
-    ) async throws(AviaryError) -> (path: String, stat: NodeStat) {
+        let runtime = (store as? any TransactionHost)?.transactions.runtime ?? TaskRuntime()
+        let prefix = path.appendingName(
+            String(runtime.randomNumber(), radix: 16) + LockContender.marker(isShared: isShared))
+        var contender = LockContender()
+        var holding: Holding?
         while true {
-            do throws(AviaryError) {
-                return try await session.create(
-                    name, Array(text.utf8), mode: .ephemeralSequential, access: [.open])
-            } catch {
-                guard error.code == .noNode else { throw error }
+            switch contender.step {
+            case .create:
+                holding = try await create(prefix, text: text, in: session)
+                contender.created(holding?.path.lastName)
+            case .createParent:
                 try await store.createIfMissing(path)
+                contender.proceed()
+            case .list(let syncsFirst):
+                if syncsFirst { try await store.sync() }
+                contender.listed(try await names(), isSessionOpen: session.isOpen, mayBeStale: store.readsMayBeOld)
+            case .watch(let name):
+                try await waitForChange(of: path.appendingName(name), in: session)
+                contender.proceed()
+            case .hold:
+                guard let holding else { invariantBroken("a lock is held without a znode", #fileID, #line) }
+                return holding
+            case .fail:
+                throw AviaryError(
+                    .sessionExpired, "\(path.short): this contender's znode was lost while it waited for the lock")
             }
         }
     }
 
-    /// A holder or waiter, parsed from the name of its znode.
-    private struct Contender {
-        var name: String
-        var isShared: Bool
-        /// The sequence number, which wraps around on overflow.
-        var number: Int32
-
-        init?(_ name: String) {
-            for (kind, isShared) in [(ZnodeLock.exclusive, false), (ZnodeLock.shared, true)] {
-                guard let range = name.firstRange(of: kind), let number = Int32(name[range.upperBound...]) else {
-                    continue
-                }
-                (self.name, self.isShared, self.number) = (name, isShared, number)
-                return
-            }
-            return nil
-        }
-
-        func isBefore(_ other: Contender) -> Bool { number &- other.number < 0 }
-    }
-
-    /// Returns the holders and waiters, in queue order.
-    private func contenders() async throws(AviaryError) -> [Contender] {
+    /// Returns nil if the parent is missing.
+    private func create(_ prefix: String, text: String, in session: any CoordinationSession) async throws(AviaryError)
+        -> Holding?
+    {
         do throws(AviaryError) {
-            return try await store.childNames(of: path, limit: .max).compactMap { Contender($0) }
-                .sorted { $0.isBefore($1) }
+            let znode = try await session.create(prefix, Array(text.utf8), mode: .ephemeralSequential, access: [.open])
+            return Holding(session, path: znode.path, fencingNumber: znode.stat.createdZxid)
+        } catch {
+            if error.code == .noNode { return nil }
+            throw error
+        }
+    }
+
+    private func names() async throws(AviaryError) -> [String] {
+        do throws(AviaryError) {
+            return try await store.childNames(of: path, limit: .max)
         } catch {
             if error.code == .noNode { return [] }
             throw error
         }
     }
 
-    /// Returns the znode to wait for: the last earlier contender that conflicts with this one. Nil means that the lock
-    /// is acquired.
-    private func before(_ holding: Holding, _ isShared: Bool) async throws(AviaryError) -> String? {
-        var contenders = try await contenders()
-        func own() -> Int? { contenders.firstIndex { path.appendingName($0.name) == holding.path } }
-        if own() == nil, holding.isHeld, store.readsMayBeOld {
-            // This contender's own znode is missing from the list, perhaps because the read was stale. The lock's
-            // session created the znode, and may be connected to a server that is ahead of the one that served the
-            // read. Sync and read again.
-            try await store.sync()
-            contenders = try await self.contenders()
-        }
-        guard let own = own(), holding.isHeld else {
-            throw AviaryError(
-                .sessionExpired, "\(path.short): this contender's znode was lost while it waited for the lock")
-        }
-        return contenders[..<own].last { !isShared || !$0.isShared }.map { path.appendingName($0.name) }
-    }
-
-    private func waitForEnd(of other: String, _ holding: Holding) async throws(AviaryError) {
+    private func waitForChange(of other: String, in session: any CoordinationSession) async throws(AviaryError) {
         let events = try await store.watch(other, .nextChange)
         if try await store.exists(other) == nil { return }
-        try await events.waitForOne(in: holding.session, path)
+        try await events.waitForOne(in: session, path)
     }
 
     /// Returns the `text` of each holder and waiter, in queue order.
@@ -177,7 +152,7 @@ public struct ZnodeLock: Sendable {
     /// - Throws: the same errors as `CoordinationStore.get`.
     public func holders() async throws(AviaryError) -> [String] {
         var texts: [String] = []
-        for place in try await contenders() {
+        for place in LockContender.Place.queue(of: try await names()) {
             do throws(AviaryError) {
                 texts.append(try await store.get(path.appendingName(place.name)).text ?? "")
             } catch {
@@ -248,89 +223,5 @@ public struct ZnodeLock: Sendable {
             _ = await CallLimit.runEnding { try? await release() }
             return result
         }
-    }
-}
-
-extension CoordinationSession {
-    /// Runs a closure in a task that is cancelled when the session ends. The task is not cancelled if `isWanted`
-    /// returns true, which means that the caller ended the session on purpose.
-    func run<Value: Sendable>(
-        unless isWanted: @escaping @Sendable () -> Bool = { false },
-        _ body: @escaping @Sendable () async throws -> Value
-    ) async -> Result<Value, any Error> {
-        let work = Task { try await body() }
-        let guardian = Task {
-            await waitForEnd()
-            if !Task.isCancelled, !isWanted() { work.cancel() }
-        }
-        defer { guardian.cancel() }
-        return await withTaskCancellationHandler {
-            await work.result
-        } onCancel: {
-            work.cancel()
-        }
-    }
-}
-
-extension CoordinationStore {
-    /// Opens a new session and passes it to `take`, which acquires a lock or claims a job with an ephemeral znode of
-    /// that session. If the session expires before `take` returns, retries with another session.
-    ///
-    /// - Parameter path: the path to name in errors.
-    func inNewSession<Value>(
-        for path: String, timeoutMilliseconds: Int,
-        _ take: (any CoordinationSession) async throws(AviaryError) -> Value
-    ) async throws(AviaryError) -> Value {
-        while true {
-            var session: (any CoordinationSession)?
-            do throws(AviaryError) {
-                let opened = try await openSession(timeoutMilliseconds: timeoutMilliseconds)
-                session = opened
-                return try await OpenAttempt.ignoring { () throws(AviaryError) in try await take(opened) }
-            } catch {
-                // Closing the session deletes its znodes, including any whose creation had an unknown outcome.
-                session?.closeSoon()
-                // The session expired while waiting, for example during a partition. Retry with a new session, which
-                // loses this caller's place among the waiters.
-                if error.code == .sessionExpired, !Task.isCancelled, !CallLimit.isOver { continue }
-                let isGivenUp = error.code == .outcomeUnknown && (Task.isCancelled || CallLimit.isOver)
-                throw isGivenUp ? CallLimit.error(path.short) : error
-            }
-        }
-    }
-}
-
-extension ZnodeEvents {
-    /// Waits for the next watch event. Also returns if the watch may have lost events, so the caller must read the
-    /// znodes again in either case. Throws if the task times out or is cancelled, `session` ends, or the store is
-    /// closed.
-    func waitForOne(in session: (any CoordinationSession)?, _ name: String) async throws(AviaryError) {
-        let result = await LimitedCall.run { [self] () -> Result<Bool, AviaryError> in
-            let guardian = session.map { session in
-                Task {
-                    await session.waitForEnd()
-                    if !Task.isCancelled { cancel() }
-                }
-            }
-            defer { guardian?.cancel() }
-            do {
-                for try await _ in self { return .success(true) }
-                return .success(false)
-            } catch AviaryError.Code.overflow {
-                return .success(true)
-            } catch AviaryError.Code.notReady {
-                return .success(true)
-            } catch {
-                return .failure(error as? AviaryError ?? AviaryError(.system, "\(error)"))
-            }
-        }
-        guard let result else {
-            cancel()
-            throw CallLimit.error(name.short)
-        }
-        if try result.get() { return }
-        throw session?.isOpen == false
-            ? AviaryError(.sessionExpired, "\(name.short): the session has ended")
-            : AviaryError(.closed, "\(name.short): the store was closed")
     }
 }

@@ -40,6 +40,8 @@ package final class OpenAttempt: Sendable {
     @TaskLocal static var innermost: OpenAttempt?
 
     private let scheduler: TransactionScheduler
+    /// See `TransactionState.number`.
+    private let number: Int
     private let outer = OpenAttempt.innermost?.firstOpen { _ in true }
     private let task = OpenAttempt.currentTask
     private let state: Mutex<State>
@@ -47,7 +49,8 @@ package final class OpenAttempt: Sendable {
     private static let writeCountMax = 65_536
     private static var currentTask: Int { withUnsafeCurrentTask { $0?.hashValue ?? 0 } }
 
-    init(_ transaction: WriteTransaction, of scheduler: TransactionScheduler) {
+    init(_ transaction: WriteTransaction, number: Int, of scheduler: TransactionScheduler) {
+        self.number = number
         self.scheduler = scheduler
         state = Mutex(State(transaction: transaction))
     }
@@ -92,7 +95,7 @@ package final class OpenAttempt: Sendable {
         transaction?.expect(stat.map { Stat(aspect, of: $0) }, at: path)
     }
 
-    func admit(_ operation: OpCode, _ body: ByteBuilder, to store: any CoordinationStore) async throws(AviaryError)
+    func admit(_ operation: OpCode, _ body: ByteBuilder, to store: any TransactionHost) async throws(AviaryError)
         -> DirectWrite?
     {
         guard let transaction else { return nil }
@@ -118,7 +121,7 @@ package final class OpenAttempt: Sendable {
     }
 
     /// A write that fails invalidates nothing. `put` and `createIfMissing` make such writes.
-    private func willFail(_ write: OutsideWrite, in store: any CoordinationStore) async -> Bool {
+    private func willFail(_ write: OutsideWrite, in store: any TransactionHost) async -> Bool {
         do throws(AviaryError) {
             let stat = try await store.statUnvalidated(scheduler.clientPath(write.path))
             return write.fails(on: stat.map { ($0.version, $0.accessVersion) })
@@ -145,12 +148,14 @@ package final class OpenAttempt: Sendable {
     /// Throws `badArguments`, unless the caller is another task and the closure ends within a second. An unstructured task
     /// inherits the marker although the closure does not wait for it.
     private func refuse(_ message: String) async throws(AviaryError) {
-        let deadline = ContinuousClock.now + .seconds(isOfCurrentTask ? 0 : 1)
-        while transaction != nil {
-            guard .now < deadline else { throw AviaryError(.badArguments, message) }
-            guard !Task.isCancelled, !CallLimit.isOver else { throw CallLimit.error("a write inside a transaction") }
-            try? await Task.sleep(for: .milliseconds(5))
+        if isOfCurrentTask { throw AviaryError(.badArguments, message) }
+        // The closure is marked as ended before the coordinator learns of that, so no wake-up is missed.
+        let call = scheduler.coordinate {
+            transaction == nil ? nil : $0.awaitClosure(of: number, until: scheduler.now + .seconds(1), LimitedCall())
         }
+        guard let call else { return }
+        guard await call.value(grace: .zero) != nil else { throw CallLimit.error("a write inside a transaction") }
+        if transaction != nil { throw AviaryError(.badArguments, message) }
     }
 }
 

@@ -2,10 +2,12 @@ package import CoreTypes
 package import ZooKeeperWire
 
 /// What transactions need from an embedded store or a client.
-package protocol TransactionHost: CoordinationStore {
+package protocol TransactionHost: Sendable {
     var transactions: TransactionScheduler { get }
     var dataByteCountMax: Int { get }
 
+    func sync() async throws(AviaryError)
+    func statUnvalidated(_ path: String) async throws(AviaryError) -> NodeStat?
     func makeAttempt() throws(AviaryError) -> any AttemptBackend
     /// Submits a commit outside any attempt. Returns its reply, or nil if the tree may not support transactions.
     func submitCommit(_ body: ByteBuilder) async throws(AviaryError) -> ResultBody?
@@ -13,7 +15,7 @@ package protocol TransactionHost: CoordinationStore {
     func post(_ operation: OpCode, _ body: [UInt8])
 }
 
-/// The view and the commit of one attempt. Only an attempt that holds the `TransactionLock` may use its host's pipeline.
+/// The view and the commit of one attempt. Only an attempt that has the turn may use its host's pipeline.
 package protocol AttemptBackend: AnyObject {
     /// Whether the view has every acknowledged write, so that reads alone need no validation.
     var isViewCurrent: Bool { get }
@@ -29,11 +31,12 @@ package protocol AttemptBackend: AnyObject {
     ) async throws(AviaryError) -> (reply: ResultBody, zxid: Int64)
 }
 
-/// The ownership of a `TransactionLock`.
+/// A transaction's turn, while its backend queues the commit.
 package struct TransactionTurn: Sendable {
-    let lock: TransactionLock
+    let run: TransactionRun
 
-    package var hasSuccessor: Bool { lock.hasWaiters }
+    package var hasSuccessor: Bool { run.hasSuccessor }
 
-    package func end() { lock.unlock() }
+    /// Call it from the transaction's own task.
+    package func end() { run.move(to: .committing) }
 }

@@ -1,149 +1,171 @@
 internal import CoreTypes
+internal import DequeModule
 internal import ZnodeTransactions
 internal import ZooKeeperWire
 
 /// The attempts of one call of `write`.
 ///
-/// Invariant: whenever the caller's actor must run, the lock is either lent or not held.
+/// Invariant: whenever the caller's actor must run, the transaction either has no turn or is `running`.
 // Only one task uses it, on one thread at a time.
 final class TransactionRun: @unchecked Sendable {
+    /// An attempt's requests.
+    private struct Commit {
+        let whole: CommitRequest
+        /// What `body` encodes.
+        var request: CommitRequest
+        let body = ByteBuilder(capacity: 1_024)
+        /// The direct reads that do not fit, and that are validated first.
+        var checks: [CommitRequest] = []
+        /// Thrown if the reads prove valid.
+        var sizeError: AviaryError?
+    }
+
     private let scheduler: TransactionScheduler
     private let host: any TransactionHost
-    private let options: TransactionOptions
-    private let actor: ObjectIdentifier?
-
-    private var backend: (any AttemptBackend)?
-    private var loan: Int?
-    /// When the closure began, if its conflict would lead to priority.
-    private var start: Duration?
-    private var isRetry = false
-    private var awaitsCommits = false
-    private var expiries = ViewExpiries()
-    private var conflictCount = 0
-    private var recentConflicts: [[UInt8]] = []
-    private var hasConflictedWithItself = false
-    private var hasReservation = false
+    private var state: TransactionState
+    private var history: ConflictHistory
+    /// The running attempt, and when it began if its conflict would lead to priority.
+    private var current: (backend: any AttemptBackend, start: Duration?)?
     private var priority: PriorityRequest?
 
-    /// After this many conflicts, a transaction waits for its predecessors. They may fail in a way that the pipeline cannot
-    /// predict, for example on a quota.
-    private static let drainConflictCount = 8
-    /// The default retry limit of a split commit. It has too many reads for priority to protect.
-    private static let splitRetryLimit = 8
-    private static let recentConflictCountMax = 256
-    private static let epoch = ContinuousClock.now
-
-    init(
-        _ scheduler: TransactionScheduler, _ host: any TransactionHost, _ options: TransactionOptions,
-        actor: ObjectIdentifier?
-    ) {
-        (self.scheduler, self.host, self.options, self.actor) = (scheduler, host, options, actor)
+    init(_ state: TransactionState, scheduler: TransactionScheduler, host: any TransactionHost, retryLimit: Int?) {
+        self.state = state
+        self.scheduler = scheduler
+        self.host = host
+        history = ConflictHistory(retryLimit: retryLimit)
     }
 
-    @inline(never)
-    static var now: Duration { epoch.duration(to: .now) }
+    var hasSuccessor: Bool { scheduler.coordinate { !$0.waits[.turn].isEmpty } }
 
-    /// Starts an attempt. Returns nil if the caller must call this again.
-    func begin() async throws(AviaryError) -> WriteTransaction? {
-        if CallLimit.isSet && CallLimit.isOver || isRetry && Task.isCancelled { throw CallLimit.error("transaction") }
-        let (backend, lock, isInTurn) = (try host.makeAttempt(), scheduler.lock, options.lockMilliseconds > 0)
-        if isInTurn, try await !lock.lock(for: actor) { return nil }
-        let transaction: WriteTransaction
-        do throws(AviaryError) {
-            transaction = try await backend.begin(isInTurn: isInTurn, awaitsCommits: awaitsCommits)
-        } catch {
-            if isInTurn { lock.unlock() }
-            throw error
-        }
-        (self.backend, isRetry) = (backend, true)
-        if conflictCount + 1 >= TicketQueue.conflictCount { start = Self.now }
-        if isInTurn {
-            loan = lock.lend(to: actor, milliseconds: min(options.lockMilliseconds, scheduler.viewLifetimeMilliseconds))
-        }
-        return transaction
-    }
-
-    /// Commits the attempt after its closure has ended. Returns false if the closure must run again.
-    func commit(_ transaction: WriteTransaction, _ attempt: OpenAttempt) async throws -> Bool {
-        guard let backend = backend.take() else { return false }
-        let keepsTurn = loan.take().map(scheduler.lock.reclaim) ?? false
-        var turn = keepsTurn ? TransactionTurn(lock: scheduler.lock) : nil
-        defer { turn?.end() }
-        backend.closeView()
-        var duration = start.map { Self.now - $0 }
-        guard try mayCommit(transaction) else { return false }
-        let whole = transaction.draft.request.rooted(at: scheduler.root)
-        var (checks, request) = ([CommitRequest](), whole)
-        let isSpeculative = transaction.draft.isSpeculative
-        if request.writes.isEmpty, request.stats.isEmpty, backend.isViewCurrent, !isSpeculative { return true }
-        let body = ByteBuilder(capacity: 1_024)
-        var sizeError = encode(request, into: body)
-        if sizeError != nil, !whole.stats.isEmpty {
-            // The checks take too long for the lock.
-            turn.take()?.end()
-            let parts = transaction.draft.splitRequest
-            checks = parts.checks.rooted(at: scheduler.root).statBatches(byteCountMax: scheduler.commitByteCountMax)
-            request = parts.commit.rooted(at: scheduler.root)
-            sizeError = encode(request, into: body)
-            reserveReads(of: whole)
-        }
-        if sizeError != nil {
-            // A commit includes the uncommitted data that it has read. It may fit once its predecessors have committed.
-            if isSpeculative, !exchange(&awaitsCommits, with: true) { return false }
-            // The size of the writes can depend on the reads, so this error needs validation too.
-            transaction.draft.discardWrites()
-            request.writes = []
-            if let error = encode(request, into: body) { throw error }
-        }
-        let writer: WritePriority.Writer = priority?.hasTicket == true ? .holder : turn != nil ? .inTurn : .other
-        var direct: OpenAttempt.DirectWrite?
-        if let outer = scheduler.attempt {
-            // For the closure that started this task, the commit is a direct write.
-            turn.take()?.end()
-            direct = try await outer.admit(.multi, body, to: host)
-        } else if let pause = scheduler.reservations.pause(for: body, of: ObjectIdentifier(self))
-            ?? scheduler.priority.pause(for: .multi, body, by: writer)
-        {
-            turn.take()?.end()
-            _ = await pause.value()
-        }
-        var conflicting: [UInt8]?
-        for check in checks where conflicting == nil { conflicting = try await validate(check, transaction, backend) }
-        if !checks.isEmpty { duration = start.map { Self.now - $0 } }
-        if conflicting == nil {
-            if CallLimit.isSet, CallLimit.isOver { throw CallLimit.error("transaction") }
-            let (reply, zxid) = try await backend.commit(
-                transaction, as: body, isReadOnly: request.writes.isEmpty, turn: turn.take())
-            direct?.finish(.ok, reply)
-            (conflicting, transaction.zxid) = (try conflict(of: request, in: reply), zxid)
-        }
-        guard let path = conflicting else {
-            guard let sizeError else { return true }
-            let hint = "; direct reads of the znodes that it touches count too, so read those through the transaction"
-            throw AviaryError(.tooLarge, sizeError.message + (checks.isEmpty ? "" : hint))
-        }
-        direct?.forget()
-        try countConflict(at: path, isOwn: attempt.hasInvalidated(path, in: whole), isSplit: !checks.isEmpty)
-        if !keepsTurn { reserveReads(of: whole) }
-        guard let duration else { return false }
-        priority = priority ?? PriorityRequest(scheduler.priority, host)
-        await priority?.update(
-            claiming: whole.claim(conflicts: recentConflicts), conflict: path, duration: duration,
-            keepsTurn: keepsTurn && checks.isEmpty)
-        return false
+    func move(to stage: TransactionStage) {
+        guard stage != state.stage else { return }
+        scheduler.coordinate { $0.move(&state, to: stage) { scheduler.now } }
     }
 
     func end() {
-        priority?.end()
-        if hasReservation { scheduler.reservations.end(ObjectIdentifier(self)) }
+        priority?.deleteTicket()
+        move(to: .finished)
+    }
+
+    // MARK: Beginning
+
+    /// Starts an attempt. Returns nil if the caller must return to its actor, and call this again.
+    func begin() async throws(AviaryError) -> WriteTransaction? {
+        if CallLimit.isSet && CallLimit.isOver || history.isRetry && Task.isCancelled {
+            throw CallLimit.error("transaction")
+        }
+        let backend = try host.makeAttempt()
+        defer { if state.stage != .running { move(to: .idle) } }
+        if state.turnMilliseconds > 0,
+            let call = scheduler.coordinate({ $0.requestTurn(for: &state) { LimitedCall() } })
+        {
+            guard let isGranted = await call.value() else { throw CallLimit.error("transaction") }
+            guard isGranted else { return nil }
+        }
+        move(to: .opening)
+        let transaction = try await backend.begin(isInTurn: state.hasTurn, awaitsCommits: history.awaitsCommits)
+        history.isRetry = true
+        current = (backend, history.count + 1 >= TicketQueue.conflictCount ? scheduler.now : nil)
+        move(to: .running)
+        return transaction
+    }
+
+    // MARK: Committing
+
+    /// Commits the attempt after its closure has ended. Returns false if the closure must run again.
+    func commit(_ transaction: WriteTransaction, _ attempt: OpenAttempt) async throws -> Bool {
+        guard let (backend, start) = current.take() else {
+            invariantBroken("a commit without an attempt", #fileID, #line)
+        }
+        move(to: .preparing)
+        defer { move(to: .idle) }
+        let keepsTurn = state.hasTurn
+        backend.closeView()
+        var duration = start.map { scheduler.now - $0 }
+        guard try mayCommit(transaction) else { return false }
+        let whole = transaction.draft.request.rooted(at: scheduler.root)
+        if whole.writes.isEmpty, whole.stats.isEmpty, backend.isViewCurrent, !transaction.draft.isSpeculative {
+            return true
+        }
+        guard let commit = try prepare(whole, of: transaction) else { return false }
+        let writer = TransactionScheduler.Coordinator.Writer.commit(state, hasTicket: priority?.hasTicket == true)
+        var direct: OpenAttempt.DirectWrite?
+        if let outer = scheduler.attempt {
+            // For the closure that started this task, the commit is a direct write.
+            move(to: .committing)
+            direct = try await outer.admit(.multi, commit.body, to: host)
+        } else if let pause = scheduler.pause(for: .multi, commit.body, by: writer) {
+            move(to: .committing)
+            _ = await pause.value()
+        }
+        var conflicting: [UInt8]?
+        for check in commit.checks where conflicting == nil {
+            conflicting = try await validate(check, transaction, backend)
+        }
+        if !commit.checks.isEmpty { duration = start.map { scheduler.now - $0 } }
+        if conflicting == nil {
+            if CallLimit.isSet, CallLimit.isOver { throw CallLimit.error("transaction") }
+            if !state.hasTurn { move(to: .committing) }
+            let (reply, zxid) = try await backend.commit(
+                transaction, as: commit.body, isReadOnly: commit.request.writes.isEmpty,
+                turn: state.hasTurn ? TransactionTurn(run: self) : nil)
+            invariant(state.stage == .committing, "a backend has kept the turn")
+            direct?.finish(.ok, reply)
+            conflicting = try conflict(of: commit.request, in: reply)
+            transaction.zxid = zxid
+        }
+        guard let path = conflicting else {
+            guard let error = commit.sizeError else { return true }
+            let hint = "; direct reads of the znodes that it touches count too, so read those through the transaction"
+            throw AviaryError(.tooLarge, error.message + (commit.checks.isEmpty ? "" : hint))
+        }
+        direct?.forget()
+        try history.add(
+            path, name: scheduler.clientPath(path).short, isOwn: attempt.hasInvalidated(path, in: whole),
+            isSplit: !commit.checks.isEmpty)
+        await protectReads(of: commit, duration: duration, keepsTurn: keepsTurn)
+        return false
+    }
+
+    /// Encodes the commit, and splits one that is too large. Returns nil if the closure must run again.
+    private func prepare(_ whole: CommitRequest, of transaction: WriteTransaction) throws(AviaryError) -> Commit? {
+        var commit = Commit(whole: whole, request: whole)
+        commit.sizeError = encode(whole, into: commit.body)
+        if commit.sizeError != nil, !whole.stats.isEmpty {
+            // The checks take too long for a turn.
+            move(to: .committing)
+            let parts = transaction.draft.splitRequest
+            commit.checks = parts.checks.rooted(at: scheduler.root).statBatches(
+                byteCountMax: scheduler.commitByteCountMax)
+            commit.request = parts.commit.rooted(at: scheduler.root)
+            commit.sizeError = encode(commit.request, into: commit.body)
+            reserveReads(of: whole)
+        }
+        guard commit.sizeError != nil else { return commit }
+        // A commit includes the uncommitted data that it has read. It may fit once its predecessors have committed.
+        if transaction.draft.isSpeculative, !exchange(&history.awaitsCommits, with: true) { return nil }
+        // The size of the writes can depend on the reads, so this error needs validation too.
+        transaction.draft.discardWrites()
+        commit.request.writes = []
+        if let error = encode(commit.request, into: commit.body) { throw error }
+        return commit
+    }
+
+    /// After a conflict, makes other writers wait for the next attempt.
+    private func protectReads(of commit: Commit, duration: Duration?, keepsTurn: Bool) async {
+        if !keepsTurn { reserveReads(of: commit.whole) }
+        guard let duration else { return }
+        priority = priority ?? PriorityRequest(for: state.number, scheduler: scheduler, host: host)
+        await priority?.update(
+            for: commit.whole, conflicts: history.paths, duration: duration,
+            keepsTurn: keepsTurn && commit.checks.isEmpty)
     }
 
     private func reserveReads(of request: CommitRequest) {
-        guard options.lockMilliseconds > 0 else { return }
-        hasReservation = true
-        scheduler.reservations.reserve(
-            TicketClaim(request.claim(conflicts: recentConflicts, byteCountMax: .max)), for: ObjectIdentifier(self),
-            lifetime: .milliseconds(min(scheduler.viewLifetimeMilliseconds, 1 << 40)))
+        guard state.turnMilliseconds > 0 else { return }
+        let claim = TicketClaim(request.claim(conflicts: history.paths, byteCountMax: .max))
+        let deadline = scheduler.now + .milliseconds(min(scheduler.viewLifetimeMilliseconds, 1 << 40))
+        scheduler.coordinate { $0.reserve(claim, for: state.number, until: deadline) }
     }
 
     /// Submits a request without writes, and returns the path of its conflict.
@@ -165,10 +187,10 @@ final class TransactionRun: @unchecked Sendable {
 
     private func mayCommit(_ transaction: WriteTransaction) throws -> Bool {
         if transaction.failure?.code == .conflict || transaction.draft.expectsOutdatedStat {
-            awaitsCommits = true
+            history.awaitsCommits = true
             return false
         }
-        if let failure = transaction.failure { try expiries.tolerate(failure) }
+        if let failure = transaction.failure { try history.expiries.tolerate(failure) }
         return transaction.failure == nil
     }
 
@@ -194,31 +216,5 @@ final class TransactionRun: @unchecked Sendable {
         case .failed(let code, let path): throw AviaryError(code, path: scheduler.clientPath(path))
         case nil: throw AviaryError(.system, "cannot decode the result of the transaction")
         }
-    }
-
-    private func countConflict(at path: [UInt8], isOwn: Bool, isSplit: Bool) throws(AviaryError) {
-        conflictCount += 1
-        recentConflicts = recentConflicts.suffix(Self.recentConflictCountMax - 1) + [path]
-        if conflictCount >= Self.drainConflictCount { awaitsCommits = true }
-        let name = scheduler.clientPath(path).short
-        // An idempotent write conflicts only once.
-        if isOwn, exchange(&hasConflictedWithItself, with: true) {
-            throw AviaryError(
-                .badArguments,
-                """
-                \(name): the transaction cannot commit, because its closure changes this znode directly and then reads \
-                it; the direct writes were applied; write through the transaction instead
-                """)
-        }
-        guard let limit = options.retryLimit ?? (isSplit ? Self.splitRetryLimit : nil), conflictCount > limit else {
-            return
-        }
-        let remedy = isSplit ? "move the direct reads out of the closure" : "shorten the closure"
-        throw AviaryError(
-            .conflict,
-            """
-            \(name): the transaction was not applied, because another writer changed this znode or its children, and \
-            the retry limit of \(limit) is reached; try again, or \(remedy)
-            """)
     }
 }

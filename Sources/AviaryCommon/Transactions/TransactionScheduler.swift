@@ -1,22 +1,82 @@
 package import CoreTypes
+internal import Synchronization
 internal import ZnodeTransactions
 package import ZooKeeperWire
 
-/// Coordinates the transactions of one store or client with each other, and with its direct reads and writes.
+/// Runs the transactions of one store or client. It is the asynchronous shell of their `TransactionCoordinator`.
 package final class TransactionScheduler: Sendable {
-    package let priority = WritePriority()
-    let lock = TransactionLock()
-    let reservations = ReadReservations()
+    typealias Coordinator = TransactionCoordinator<LimitedCall<Bool>>
+
+    private let state = Mutex((coordinator: Coordinator(), isTicking: false))
+    // Copies that a write reads without the mutex.
+    private let hasClaim = Atomic(false)
+    private let hasReservation = Atomic(false)
+    private let transactionCount = Atomic(0)
+    let runtime: any LibraryRuntime
     /// The chroot, or empty.
     let root: [UInt8]
     let commitByteCountMax: Int
     let viewLifetimeMilliseconds: Int
+    /// All tickets of a store or client have one path, so that lost deletes cannot fill the queue.
+    let ticketPath: String
 
-    package init(root: String = "", commitByteCountMax: Int, viewLifetimeMilliseconds: Int) {
+    package init(
+        root: String = "", commitByteCountMax: Int, viewLifetimeMilliseconds: Int,
+        runtime: any LibraryRuntime = TaskRuntime()
+    ) {
         self.root = Array(root.utf8)
         self.commitByteCountMax = commitByteCountMax
         self.viewLifetimeMilliseconds = viewLifetimeMilliseconds
+        self.runtime = runtime
+        ticketPath = "\(TicketQueue.parent)/\(TicketQueue.prefix)\(String(runtime.randomNumber(), radix: 16))"
     }
+
+    // MARK: The coordinator
+
+    var now: Duration { .nanoseconds(runtime.nanoseconds) }
+
+    /// Gives the coordinator an input, resumes the calls that it wakes, and keeps its timer running.
+    @inline(__always)
+    func coordinate<Value: Sendable>(isTick: Bool = false, _ input: (inout Coordinator) -> Value) -> Value {
+        let (value, startsTimer) = state.withLock { state in
+            let value = input(&state.coordinator)
+            publish(&state.coordinator)
+            if isTick { state.isTicking = false }
+            return (value, state.coordinator.needsTicks && !exchange(&state.isTicking, with: true))
+        }
+        if startsTimer { scheduleTick() }
+        return value
+    }
+
+    private func publish(_ coordinator: inout Coordinator) {
+        hasClaim.store(coordinator.hasClaim, ordering: .relaxed)
+        hasReservation.store(coordinator.hasReservation, ordering: .relaxed)
+        guard !coordinator.waits.wakeUps.isEmpty else { return }
+        for (call, isGranted) in coordinator.waits.wakeUps { call.end(isGranted) }
+        coordinator.waits.wakeUps.removeAll(keepingCapacity: true)
+    }
+
+    private func scheduleTick() {
+        runtime.schedule(afterNanoseconds: Int64(Coordinator.tickMilliseconds) * 1_000_000) { [self] in
+            coordinate(isTick: true) { $0.tick(now: now) }
+        }
+    }
+
+    /// Returns the call to wait for, or nil if the write may proceed.
+    func pause(for operation: OpCode, _ body: ByteBuilder, by writer: Coordinator.Writer) -> LimitedCall<Bool>? {
+        guard hasClaim.load(ordering: .relaxed) || hasReservation.load(ordering: .relaxed) else { return nil }
+        return coordinate { $0.admit(operation, body.bytes, by: writer) { LimitedCall() } }
+    }
+
+    /// See `TransactionWait.foreignClaim`.
+    package func setForeignClaim(_ claim: TicketClaim?) { coordinate { $0.replaceForeignClaim(with: claim) } }
+
+    /// For the simulator.
+    package var lostWakeUp: TransactionWait? { coordinate { $0.lostWakeUp } }
+
+    package func plantLostWakeUp(of wait: TransactionWait?) { coordinate { $0.waits.ignoredWait = wait } }
+
+    // MARK: Transactions and writes
 
     /// The attempt inside whose closure the calling task runs.
     package var attempt: OpenAttempt? { OpenAttempt.current(of: self) }
@@ -32,11 +92,15 @@ package final class TransactionScheduler: Sendable {
         if attempt?.isOfCurrentTask == true {
             throw AviaryError(.badArguments, "transactions cannot be nested; pass the outer transaction instead")
         }
-        let run = TransactionRun(self, host, options, actor: isolation.map { ObjectIdentifier($0) })
+        let initial = TransactionState(
+            number: transactionCount.wrappingAdd(1, ordering: .relaxed).newValue,
+            actor: isolation.map { ObjectIdentifier($0) },
+            turnMilliseconds: min(options.lockMilliseconds, viewLifetimeMilliseconds))
+        let run = TransactionRun(initial, scheduler: self, host: host, retryLimit: options.retryLimit)
         defer { run.end() }
         while true {
             guard let transaction = try await run.begin() else { continue }
-            let attempt = OpenAttempt(transaction, of: self)
+            let attempt = OpenAttempt(transaction, number: initial.number, of: self)
             var result: Result<Value, any Error>
             do {
                 result = .success(
@@ -57,7 +121,9 @@ package final class TransactionScheduler: Sendable {
     ///
     /// - Returns: false if nothing was written. The caller then uses `run`, which also finds the precise error.
     func commit(_ request: CommitRequest, on host: any TransactionHost) async throws(AviaryError) -> Bool {
-        guard !checksWrites, reservations.isEmpty, request.operationCount <= Limits.multiOperationCountMax else {
+        guard !checksWrites, !hasReservation.load(ordering: .relaxed),
+            request.operationCount <= Limits.multiOperationCountMax
+        else {
             return false
         }
         let body = ByteBuilder(capacity: 512)
@@ -70,19 +136,20 @@ package final class TransactionScheduler: Sendable {
     }
 
     /// Whether a direct write must call `admit`.
-    package var checksWrites: Bool { priority.isHeld || attempt != nil }
+    package var checksWrites: Bool { hasClaim.load(ordering: .relaxed) || attempt != nil }
 
     /// Returns when a direct write may be submitted. The caller passes its reply to the result.
     ///
     /// - Throws: `badArguments` if the write would make the enclosing transaction conflict.
     @inline(never)
-    package func admit(_ operation: OpCode, to store: any CoordinationStore, _ fill: (ByteBuilder) -> Void)
+    package func admit(_ operation: OpCode, to store: any TransactionHost, _ fill: (ByteBuilder) -> Void)
         async throws(AviaryError) -> OpenAttempt.DirectWrite?
     {
-        let (body, attempt) = (ByteBuilder(), attempt)
+        let body = ByteBuilder()
+        let attempt = attempt
         fill(body)
         let direct = try await attempt?.admit(operation, body, to: store)
-        _ = await priority.pause(for: operation, body, by: attempt == nil ? .other : .holder)?.value()
+        _ = await pause(for: operation, body, by: .direct(isInClosure: attempt != nil))?.value()
         return direct
     }
 

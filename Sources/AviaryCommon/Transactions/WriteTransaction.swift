@@ -216,7 +216,7 @@ public final class WriteTransaction: ZnodeReader, @unchecked Sendable {
     }
 
     /// Runs several reads and writes as one step. A client repeats the step after each read that it must fetch.
-    nonisolated(nonsending) func edit<Value: Sendable>(
+    package nonisolated(nonsending) func edit<Value: Sendable>(
         _ path: String, writing data: [UInt8]? = nil, _ step: (inout TransactionDraft) throws -> Value
     ) async throws -> Value {
         try await perform(path, writing: data) { draft, _ throws(ViewFailure) -> Result<Value, any Error> in

@@ -1,30 +1,55 @@
 internal import Synchronization
+internal import ZooKeeperWire
 
 /// The part of the tree on which the result of a read depends.
 final class ReadRegion: Sendable {
-    /// For each path that was read, the number of levels below it in which a change can matter. A znode's Stat changes
-    /// with its children, so the depth is at least 1.
-    private let depths = Mutex<[[UInt8]: Int]>([:])
+    /// How much of a znode was read. Each includes the one before, and a Stat changes with the children.
+    enum Extent: Comparable { case existence, data, stat }
 
-    func add(_ path: String, depth: Int) {
+    private struct Reads {
+        var extent = Extent.existence
+        var ranges: Set<ChildRange> = []
+
+        func lists(_ child: String, withStat: Bool) -> Bool {
+            ranges.contains { (!withStat || $0.detail != .names) && $0.contains(key: Array(child.lastName.utf8)) }
+        }
+    }
+
+    /// More ranges of one znode count as all its children.
+    private static let rangeCountMax = 64
+
+    private let reads = Mutex<[[UInt8]: Reads]>([:])
+
+    func add(_ extent: Extent, of path: String) { change(path) { $0.extent = max($0.extent, extent) } }
+
+    /// The range's limit is ignored.
+    func add(_ range: ChildRange, of path: String) {
+        change(path) { reads in
+            reads.ranges.insert(range)
+            if reads.ranges.count > Self.rangeCountMax { reads.ranges = [ChildRange(detail: .data)] }
+        }
+    }
+
+    private func change(_ path: String, _ body: (inout Reads) -> Void) {
         guard (try? path.checkPath()) != nil else { return }
-        let key = Array(path.utf8)
-        depths.withLock { $0[key] = max($0[key] ?? 0, depth) }
+        reads.withLock { body(&$0[Array(path.utf8), default: Reads()]) }
     }
 
     func isAffected(by event: ZnodeEvent) -> Bool {
-        // A change of data does not reach the parent's Stat.
-        let extraDepth = event.kind == .dataChanged ? 1 : 0
-        return depths.withLock { depths in
-            zip(0...2, sequence(first: event.path) { $0.parentPath }).contains { distance, path in
-                depths[Array(path.utf8)] ?? -1 >= distance + extraDepth
+        reads.withLock { reads in
+            func isRead(_ extent: Extent, of path: String) -> Bool {
+                if let own = reads[Array(path.utf8)], own.extent >= extent { return true }
+                return path.parentPath.flatMap { reads[Array($0.utf8)] }?.lists(path, withStat: extent > .existence)
+                    == true
             }
+            if event.kind == .dataChanged { return isRead(.data, of: event.path) }
+            return isRead(.existence, of: event.path) || event.path.parentPath.map { isRead(.stat, of: $0) } == true
         }
     }
 
     /// The deepest path whose subtree holds the region and `other`, or nil if both are empty.
     func root(including other: String?) -> String? {
-        let paths = depths.withLock { Array($0.keys) } + (other.map { [Array($0.utf8)] } ?? [])
+        let paths = reads.withLock { Array($0.keys) } + (other.map { [Array($0.utf8)] } ?? [])
         let slash = UInt8(ascii: "/")
         guard var common = paths.first?.split(separator: slash) else { return nil }
         for path in paths { common = zip(common, path.split(separator: slash)).prefix { $0 == $1 }.map(\.0) }

@@ -50,7 +50,7 @@ public struct ReadView: ZnodeReader {
 
     /// Returns the data of a znode, or nil if the znode does not exist.
     public nonisolated(nonsending) func find(_ path: String) async throws(AviaryError) -> ZnodeValue? {
-        try await znode(at: path, wantsData: true).map { ZnodeValue(path: path, data: $0.data) }
+        try await znode(at: path, wantsData: true, revealing: .data).map { ZnodeValue(path: path, data: $0.data) }
     }
 
     /// Like `find`, for several znodes. A client's reads share a round trip.
@@ -105,8 +105,10 @@ public struct ReadView: ZnodeReader {
         return znode
     }
 
-    private func znode(at path: String, wantsData: Bool) async throws(AviaryError) -> Znode? {
-        region?.add(path, depth: 1)
+    private func znode(at path: String, wantsData: Bool, revealing extent: ReadRegion.Extent = .stat)
+        async throws(AviaryError) -> Znode?
+    {
+        region?.add(extent, of: path)
         let znode = try await backend.znode(at: path, wantsData: wantsData).map {
             Znode(data: $0.data, stat: NodeStat($0.stat), path: path)
         }
@@ -116,6 +118,7 @@ public struct ReadView: ZnodeReader {
 
     /// Reads one page of a walk, and the names that tie with its last; see `ChildScan`.
     func page(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
+        region?.add(ChildRange(detail: range.detail), of: path)
         var page = try await keyPage(of: path, range)
         while let key = page.resumeKey, page.children.last?.name.ties(with: key) == true {
             var rest = ChildRange(before: key.orderedPrefix + [.max], detail: range.detail)
@@ -130,7 +133,7 @@ public struct ReadView: ZnodeReader {
     }
 
     private func keyPage(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
-        region?.add(path, depth: range.detail == .names ? 1 : 2)
+        region?.add(.existence, of: path)
         guard let attempt else { return try await backend.children(of: path, in: range) }
         attempt.noteRead(
             .children, of: path, try await backend.znode(at: path, wantsData: false).map { NodeStat($0.stat) },
@@ -146,6 +149,11 @@ public struct ReadView: ZnodeReader {
         var (scan, all) = (ChildScan(range), ViewedPage())
         while let next = scan.next { scan.add(try await keyPage(of: path, next)) }
         all.children = scan.children
+        if let region {
+            var covered = range
+            if all.children.count == range.limit, let last = all.children.last { covered.end(with: last.name) }
+            region.add(covered, of: path)
+        }
         return all
     }
 }

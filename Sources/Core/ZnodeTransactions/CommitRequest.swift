@@ -115,6 +115,15 @@ package struct CommitRequest: Sendable {
         return bytes
     }
 
+    /// The paths that a claim needs in order to prevent another conflict like the last one.
+    ///
+    /// A transaction that takes the head of a queue conflicts at another znode each time. Claiming that znode would not help
+    /// the next attempt, so the cause is the listing that led to it.
+    package func causes(ofLastOf conflicts: [[UInt8]]) -> [[UInt8]] {
+        guard let last = conflicts.last else { return [] }
+        return ranges.isEmpty || conflicts.dropLast().contains(last) ? [last] : ranges.map(\.path)
+    }
+
     private var checkedPaths: [[UInt8]] { reads.map(\.path) + ranges.map(\.path) + stats.map(\.path) }
 
     /// Decodes the reply to the multi.

@@ -168,7 +168,10 @@ package final class InProcessEndpoint: PeerEndpoint {
         self.replica = replica
     }
 
-    package func start(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?)
+    package func start(
+        _ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?,
+        isGivenUp: () -> Bool
+    )
         throws
     {
         guard peers.enter(queues, as: identity, serverID: serverID) else { throw Taken() }

@@ -6,10 +6,12 @@ package import ReplicaEngine
 /// The network endpoint of a replica that runs on its own thread. It puts incoming messages into the replica's queues,
 /// and numbers the connections to each peer.
 package protocol PeerEndpoint: AnyObject, Sendable {
-    /// Starts connecting to peers and filling the queues. Blocks until the endpoint is running.
+    /// Starts connecting to peers and filling the queues. Blocks until the endpoint is running, or throws once `isGivenUp`.
     ///
     /// - Parameter cluster: the replica's cluster ID; nil before the bootstrap.
-    func start(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?) throws
+    func start(
+        _ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?,
+        isGivenUp: () -> Bool) throws
 
     /// The replica has become a member of a cluster.
     func founded(_ cluster: ClusterID)

@@ -32,10 +32,10 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     // MARK: The replica's thread
 
     /// Starts the endpoint for a prepared member. Blocks until peers can reach this replica.
-    package func start(for member: ClusterMember) throws {
+    package func start(for member: ClusterMember, isGivenUp: () -> Bool = { false }) throws {
         cluster = member.cluster
         shareMemberships(of: member)
-        try endpoint.start(self, as: member.identity, serverID: member.serverID, cluster: cluster)
+        try endpoint.start(self, as: member.identity, serverID: member.serverID, cluster: cluster, isGivenUp: isGivenUp)
         endpoint.follow(member.addresses)
     }
 

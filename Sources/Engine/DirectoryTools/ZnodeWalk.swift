@@ -166,6 +166,7 @@ extension StoppedTree {
             switch error {
             case .refused(let code):
                 throw EngineError(.damaged, "reading the store failed with ZooKeeper error \(code.rawValue)")
+            case .replyTooLarge: invariantBroken("a walk has a reply limit", #fileID, #line)
             case .fault(let fault): throw EngineError(.damagedStore, "\(fault)")
             }
         }

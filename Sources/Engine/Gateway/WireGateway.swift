@@ -276,6 +276,7 @@ package final class WireGateway {
     package func code(of failure: TreeFailure) -> ErrorCode {
         switch failure {
         case .refused(let error): return error
+        case .replyTooLarge: return .badArguments
         case .fault(let fault):
             log.failedRead(fault, at: now)
             // Report the fault later, because the caller is a connection in the middle of a read.

@@ -5,6 +5,7 @@ package import Logging
 import NIOCore
 import NIOPosix
 import PeerWire
+import PosixIO
 package import ReplicaEngine
 import Synchronization
 
@@ -50,7 +51,10 @@ package final class NetworkEndpoint: PeerEndpoint {
         self.logger = logger
     }
 
-    package func start(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?)
+    package func start(
+        _ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?,
+        isGivenUp: () -> Bool
+    )
         throws
     {
         let loop = group.next()
@@ -58,13 +62,18 @@ package final class NetworkEndpoint: PeerEndpoint {
             cluster: cluster?.value, identity: identity, serverID: serverID, voters: addresses.voters,
             versions: .own(commands: ReplicaEngine.commandVersionMax))
         do {
-            let transport = try loop.flatSubmit {
-                [addresses, logger] () -> EventLoopFuture<NIOLoopBound<EndpointTransport>> in
-                let transport = EndpointTransport(queues, facts: facts)
-                let bound = NIOLoopBound(transport, eventLoop: loop)
-                return transport.start(addresses, on: loop, logger: logger).map { bound }
-            }.wait()
+            let transport = try loop.submit { NIOLoopBound(EndpointTransport(queues, facts: facts), eventLoop: loop) }
+                .wait()
+            let started = loop.flatSubmit { [addresses, logger] in
+                transport.value.start(addresses, on: loop, logger: logger)
+            }
             outbox.withLock { $0.transport = transport }
+            let ended = WakeSignal()
+            started.whenComplete { _ in ended.signal() }
+            while !ended.wait(nanoseconds: 100_000_000) {
+                if isGivenUp() { throw CancellationError() }
+            }
+            try started.wait()
         } catch {
             stop()
             throw error

@@ -15,9 +15,9 @@ package final class AttachedServer: Sendable {
         package let description: String
     }
 
-    // The calling thread waits while the event loop takes the engine.
-    private struct Handover: @unchecked Sendable {
-        let engine: ReplicaEngine
+    // The calling thread waits while the event loop has the value.
+    private struct Handover<Value>: @unchecked Sendable {
+        let value: Value
     }
 
     private let group: MultiThreadedEventLoopGroup
@@ -32,12 +32,12 @@ package final class AttachedServer: Sendable {
         configuration.dataDirectory = engine.status.dataDirectory
         configuration.logDirectory = engine.options.logDirectory ?? configuration.dataDirectory
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let (loop, handover) = (group.next(), Handover(engine: engine))
+        let (loop, handover) = (group.next(), Handover(value: engine))
         do {
             running = try loop.makeFutureWithTask { [configuration] in
                 try await RunningServer.start(
                     configuration: configuration, protection: Protection(), on: loop, logger: logger
-                ) { _, _ in handover.engine }
+                ) { _, _ in handover.value }
             }.wait()
         } catch {
             // `RunningServer.start` has closed the engine.
@@ -48,7 +48,7 @@ package final class AttachedServer: Sendable {
         }
         self.group = group
         // The program's own commands pass through no lookahead.
-        perform { handover.engine.reads.isDrivenByServer = false }
+        perform { handover.value.reads.isDrivenByServer = false }
     }
 
     package var port: Int? { running.addresses.first?.port }
@@ -65,6 +65,8 @@ package final class AttachedServer: Sendable {
         try? group.next().makeFutureWithTask { [running] in try await running.detach() }.wait()
         isDetached.store(true, ordering: .relaxed)
         perform(closeEngine)
+        let server = try? group.next().submit { [running] in Handover(value: running.server.value) }.wait()
         try? group.syncShutdownGracefully()
+        server?.value.releaseGateway()
     }
 }

@@ -192,8 +192,7 @@ package final class RunningServer: Sendable {
         }
         try await eventLoop.flatSubmit { [server] in server.value.drain() }.get()
         timeout.cancel()
-        try await eventLoop.flatSubmit { [server] in server.value.resign() }.get()
-        try await eventLoop.flatSubmit { [server] in server.value.awaitRelease() }.get()
+        try await eventLoop.flatSubmit { [server] in server.value.depart() }.get()
         try? await eventLoop.flatSubmit { [opening] in opening.value.stop() }.get()
         ticker.cancel()
         try await eventLoop.submit { [server, opening] in
@@ -216,6 +215,7 @@ package final class RunningServer: Sendable {
             opening.value.forgetServer()
             server.value.stopServing()
         }.get()
+        try await eventLoop.flatSubmit { [opening] in opening.value.stop() }.get()
     }
 
     /// Why the server is not ready; nil if it is. Read it on the event loop.

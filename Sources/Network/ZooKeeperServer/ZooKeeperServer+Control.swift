@@ -71,7 +71,7 @@ extension ZooKeeperServer {
                     "server \(replica) cannot lead, because it is no voter; choose one of \(engine.listed(engine.voters))"
                 ))
         }
-        return transferLeadership(to: target ?? .none, knowsNext: true).assumeIsolated().map { [self] in
+        return transferLeadership(to: target ?? .none).assumeIsolated().map { [self] in
             guard engine.mode != .leader else {
                 return .failure(
                     """

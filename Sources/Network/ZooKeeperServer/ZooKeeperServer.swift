@@ -21,8 +21,8 @@ package final class ZooKeeperServer {
     var configuration: ServerConfiguration
     let logger: Logger
     let eventLoop: any EventLoop
-    private(set) lazy var gateway = WireGateway(
-        engine, settings: configuration.gatewaySettings(hasClientLoops: clientLoops != nil), host: self, logger: logger)
+    /// Nil before its first use and after `releaseGateway`, because the gateway retains its host.
+    @exclusivity(unchecked) private var ownGateway: WireGateway?
     let sockets: ClientSockets
     /// The event loops that own the client sockets; nil if the sockets are on `eventLoop`.
     let clientLoops: ClientLoops?
@@ -109,6 +109,17 @@ package final class ZooKeeperServer {
     private func writeNotices() {
         logger.log(engine.takeNotices())
     }
+
+    var gateway: WireGateway {
+        if let ownGateway { return ownGateway }
+        let settings = configuration.gatewaySettings(hasClientLoops: clientLoops != nil)
+        let gateway = WireGateway(engine, settings: settings, host: self, logger: logger)
+        ownGateway = gateway
+        return gateway
+    }
+
+    /// Lets the server be freed. Call it after its event loop has ended.
+    func releaseGateway() { ownGateway = nil }
 
     // MARK: Readiness
 

@@ -71,7 +71,10 @@ final class SimulatedSocket: ClientSocket {
         }
         fill(frame)
         frame.overwrite(at: 0, bigEndian: Int32(frame.count - 4))
-        let bytes = [UInt8](copying: frame.bytes)
+        send(bytes: [UInt8](copying: frame.bytes), xid: xid)
+    }
+
+    func send(bytes: [UInt8], xid: Int32 = 0) {
         let cut = world.generator.oneIn(16) ? world.generator.index(bytes.count) : 0
         if cut > 0 { send(Segment(bytes: Array(bytes[..<cut]), xids: [])) }
         guard cut == 0, !inFlight.isEmpty, lastSentAt == world.now, !isMuted, !world.generator.oneIn(4) else {

@@ -107,6 +107,14 @@ struct StepGenerator {
             }
     }
 
+    /// An update that conflicts with every other one of its kind.
+    mutating func hotUpdate() -> [TransactionStep] {
+        [
+            .create(SerialModel.root, nil), .get(SerialModel.root),
+            .set(SerialModel.root, Array("\(random.next())".utf8)),
+        ]
+    }
+
     private mutating func drain() -> [TransactionStep] {
         let list = TransactionStep.list(SerialModel.root, ChildRange(limit: 1, isDescending: random.oneIn(2)))
         return [list, .delete(path()), list, .create(path(), nil), list]

@@ -1,3 +1,4 @@
+import AviaryCommon
 import Gateway
 
 /// A bug that the simulator injects at an interface that it controls: disk, store, link or gateway. The checkers must
@@ -152,6 +153,22 @@ package enum Mutant: String, CaseIterable, Sendable {
     case statsUnchecked
     /// Injected bug: a transaction assumes that its predecessors commit the data that it read.
     case predecessorAssumed
+    /// An exclusive contender for the library's lock does not wait for others.
+    case lockAlwaysShared
+
+    // Injected bugs: the library loses the wake-ups of one kind of `TransactionWait`.
+    case lostTurnWakeUp, lostReservationWakeUp, lostOwnClaimWakeUp, lostForeignClaimWakeUp, lostClosureWakeUp
+
+    var lostTransactionWakeUp: TransactionWait? {
+        switch self {
+        case .lostTurnWakeUp: .turn
+        case .lostReservationWakeUp: .reservation
+        case .lostOwnClaimWakeUp: .ownClaim
+        case .lostForeignClaimWakeUp: .foreignClaim
+        case .lostClosureWakeUp: .closure
+        default: nil
+        }
+    }
 
     var lostWakeUp: Wait? {
         switch self {
@@ -179,9 +196,9 @@ package enum Mutant: String, CaseIterable, Sendable {
     var needsTransactions: Bool {
         [
             .viewSeesNewData, .viewSeesNewChildren, .absenceUnchecked, .childrenUnchecked, .rangesUnchecked,
-            .statsUnchecked, .predecessorAssumed,
+            .statsUnchecked, .predecessorAssumed, .lockAlwaysShared,
         ]
-        .contains(self) || self == .lostPriorityWakeUp
+        .contains(self) || self == .lostPriorityWakeUp || lostTransactionWakeUp != nil
     }
 
     /// The faults that are needed to expose a bug in expiry; nil for other bugs.

@@ -180,7 +180,7 @@ extension SimulatedReplica: ApplyObserver {
 }
 
 extension SimulatedReplica: ClientGateway {
-    func commandApplied(_ result: CommandResult, body: RawSpan) {}
+    func commandApplied(_ result: CommandResult, body: RawSpan) { world.transactors?.note(result, body: body) }
 
     func sessionEvent(_ event: SessionEvent) {
         world.service?.note(event)

@@ -30,7 +30,7 @@ extension World {
         case .grow: grow()
         case .duplicateStops: duplicate?.end()
         case .tenantActs: tenant?.act()
-        case .transactorsAct: transactors?.act()
+        case .libraryRuns: transactors?.runtime.run(at: now)
         case .reconnect(let place, let other): reconnect(place, other)
         case .partitionEnds: network.endPartitions()
         case .diskRecovers(let place): replicas[place].isDiskSlow = false

@@ -35,7 +35,7 @@ extension World {
         let isNew = slot > agreement.highestSlot
         if isNew {
             tenant?.check(applied)
-            transactors?.check(applied)
+            transactors?.checker.check(applied)
             for event in applied.sessionEvents { situations.applied(event) }
         }
         expect { () throws(Violation) in

@@ -161,6 +161,7 @@ package final class World {
             }
             advancePhase()
         }
+        transactors?.stop()
         var undecidedCount = 0
         if failure == nil { undecidedCount = checkHistory() }
         if failure == nil, options.mutant == nil {
@@ -194,7 +195,7 @@ package final class World {
         for replica in replicas { start(replica) }
         if origin.kind == .standalone { schedule(.grow, after: generator.next() % 6_000_000) }
         if tenant != nil { schedule(.tenantActs, after: 100_000) }
-        if transactors != nil { schedule(.transactorsAct, after: 100_000) }
+        transactors?.start()
         for index in clients.indices { schedule(.clientActs(index), after: generator.next() % 100_000) }
         schedule(.nemesis, after: generator.next() % 1_000_000)
         if sessionPlan != .ordinary, !options.isSlow { schedule(.sessionFault, after: 1_500_000) }
@@ -239,7 +240,8 @@ package final class World {
         switch phase {
         case .safety:
             let factor = max(
-                hardship.stepCountFactor, sessionPlan.stepCountFactor, options.isChanging || options.isSlow ? 3 : 1)
+                hardship.stepCountFactor, sessionPlan.stepCountFactor,
+                options.isChanging || options.isSlow || options.runsTransactions ? 3 : 1)
             if stepCount >= UInt64(options.stepCount * factor) {
                 phase = .quorum
                 service?.endRest()
@@ -247,7 +249,7 @@ package final class World {
             }
         case .quorum: if trial?.advance(self) ?? true { beginLiveness() }
         case .liveness:
-            if isQuiet && haveConverged && areAllReadmitted { return beginEnd() }
+            if isQuiet && haveConverged && areAllReadmitted, transactors?.settle() != false { return beginEnd() }
             if now > deadline {
                 fail(.liveness, "the cluster did not converge within \(Self.livenessMicroseconds) us: \(situation)")
             }
@@ -330,7 +332,8 @@ package final class World {
             if let first = client.outstanding.first { text += ", waits for \(history.describe(first.operation))" }
             return text
         }
-        return (replicas + waiting).joined(separator: "; ")
+        let library = transactors.map { ["the library has \($0.runtime.taskCount) unfinished tasks"] } ?? []
+        return (replicas + waiting + library).joined(separator: "; ")
     }
 
     // MARK: Failing

@@ -117,6 +117,8 @@ package struct WorldCounters: Hashable, Sendable {
         package let leasedReads = "reads by a lease"
         package let readOnlyReads = "reads in read-only mode"
         package let wireViewReads = "view reads through the gateway"
+        package let libraryLocks = "locks of the library"
+        package let claimedJobs = "jobs claimed"
         package let wireFeedPages = "feed pages through the gateway"
     }
 
@@ -147,7 +149,9 @@ package struct WorldCounters: Hashable, Sendable {
             : [\.changesAsked, \.votersChanged, \.leasedReads]
         var optional = impossible + [\.refusedStarts, \.standalonesGrown]
         if !runsTransactions {
-            optional += [\.pipelinedCommits, \.failedCommits, \.oldViewReads, \.wireViewReads]
+            optional += [
+                \.pipelinedCommits, \.failedCommits, \.oldViewReads, \.wireViewReads, \.libraryLocks, \.claimedJobs,
+            ]
         }
         let excused = optional.map { Self.names[keyPath: $0] } + (runsTransactions ? [] : [Self.name(of: .priority)])
         return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)

@@ -25,7 +25,7 @@ enum WorldEvent {
     case observerWaitEnds(Int, runCount: Int)
     case duplicateStops
     case tenantActs
-    case transactorsAct
+    case libraryRuns
     case resume(Int, pause: Int)
     case restart(Int)
     case reconnect(Int, Int)

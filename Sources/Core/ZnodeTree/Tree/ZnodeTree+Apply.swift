@@ -163,6 +163,7 @@ extension ZnodeTree {
             try execute(OpCode(rawValue: header.kind), body, context: context, output: output)
         } catch {
             switch error {
+            case .replyTooLarge: invariantBroken("a write has a reply limit", #fileID, #line)
             case .fault(let fault): throw fault
             case .refused(let code):
                 ownerChanges.removeAll(keepingCapacity: true)
@@ -278,4 +279,6 @@ package enum TreeFailure: Error, Equatable, Sendable {
     case refused(ErrorCode)
     /// The store could not be read. There is no result, and apply stops.
     case fault(StorageFault)
+    /// The reply to a read would exceed the size that its caller allows.
+    case replyTooLarge
 }

@@ -195,7 +195,7 @@ extension ZnodeTree {
                 wanted.append(name)
                 if request.wantsStats { child.stat.encode(into: stats) }
                 if request.wantsData { data.append(juteBytes: child.data) }
-                guard stats.count + data.count <= byteCountMax else { throw .refused(.badArguments) }
+                guard stats.count + data.count <= byteCountMax else { throw .replyTooLarge }
             }
             names = wanted
         }
@@ -242,7 +242,7 @@ extension ZnodeTree {
                     else { continue }
                     paths.append(child)
                     byteCount += child.count + 4
-                    guard byteCount <= byteCountMax else { throw .refused(.badArguments) }
+                    guard byteCount <= byteCountMax else { throw .replyTooLarge }
                 }
                 last = names.last ?? []
             } while names.count == min(countMax, 1_024) && paths.count <= countMax

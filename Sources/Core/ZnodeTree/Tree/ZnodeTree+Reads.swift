@@ -205,7 +205,7 @@ extension ZnodeTree {
             byteCount += child.name.byteCount
             return byteCount <= nameByteCountMax
         }
-        guard byteCount <= nameByteCountMax else { throw .refused(.badArguments) }
+        guard byteCount <= nameByteCountMax else { throw .replyTooLarge }
         guard count == node.childCount, digest == node.childNamesDigest else {
             throw .fault(ZnodeTree.missingChildren(of: node, count: count))
         }

@@ -96,6 +96,7 @@ final class LargeReadJob: Sendable {
         var fault: TreeFailure?
         func code(_ failure: TreeFailure) -> ErrorCode {
             if case .refused(let code) = failure { return code }
+            if failure == .replyTooLarge { return .badArguments }
             fault = failure
             return .systemError
         }
@@ -106,6 +107,7 @@ final class LargeReadJob: Sendable {
             case .view(let view):
                 let answer = try view.read { try self.answer(from: &$0, into: bytes, code: code) }
                 if case .failed(let code) = answer { throw TreeFailure.refused(code) }
+                if answer == .tooLarge { throw TreeFailure.replyTooLarge }
             }
             _ = bytes.endReply(at: 0)
         } catch {

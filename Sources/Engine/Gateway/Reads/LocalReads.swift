@@ -40,7 +40,7 @@ final class LocalReads {
         let firstMax = operation.mayHaveLargeReply ? min(byteCountMax, Self.immediateByteCountMax) : byteCountMax
         let wasOfKeeperClient = isOfKeeperClient
         var result = answer(operation, body: body, byteCountMax: firstMax, into: scratch, connection)
-        if firstMax < byteCountMax, result == .failed(.badArguments) {
+        if firstMax < byteCountMax, result == .tooLarge {
             isOfKeeperClient = wasOfKeeperClient
             if request.startJob(body) { return }
             scratch.removeAll()
@@ -123,7 +123,9 @@ final class LocalReads {
 
     /// Maps any failure to an error reply: a malformed request, a refusal by the tree, or a store fault.
     private func failure(_ error: any Error) -> LocalAnswer {
-        if let failure = error as? TreeFailure { return .failed(gateway.code(of: failure)) }
+        if let failure = error as? TreeFailure {
+            return failure == .replyTooLarge ? .tooLarge : .failed(gateway.code(of: failure))
+        }
         return .failed(error is JuteError ? .marshallingError : .systemError)
     }
 
@@ -379,6 +381,8 @@ enum LocalAnswer: Equatable {
     /// Success. The reply's body, if any, is in the buffer that was passed in.
     case body
     case failed(ErrorCode)
+    /// The reply would exceed the limit of this attempt. If no other may follow, the client gets `badArguments`.
+    case tooLarge
     /// The connection exceeded its watch limit, and must be dropped.
     case tooManyWatches
 }

@@ -19,6 +19,7 @@ struct LocalRequest {
         case .body: connection.reply(operation, xid: xid, zxid: zxid, body: body, receivedAt: receivedAt)
         case .failed(let error):
             connection.reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
+        case .tooLarge: reply(.failed(.badArguments), body: RawSpan())
         case .tooManyWatches: connection.cutOff(connection.reads.watches.excess)
         }
     }

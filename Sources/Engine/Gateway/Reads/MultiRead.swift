@@ -29,28 +29,26 @@ struct MultiRead {
             let start = bytes.count
             // Limit the size of the reply and the number of visited znodes. A small request could otherwise ask for
             // gigabytes, or scan the whole tree repeatedly.
-            guard start <= byteCountMax,
-                seenCount <= Self.seenZnodeCountMax
-            else { return .failed(.badArguments) }
+            guard start <= byteCountMax, seenCount <= Self.seenZnodeCountMax else { return .tooLarge }
             let operation = header.operation == .filteredList ? .getChildren2 : header.operation
             MultiHeader(operation: operation, error: .ok).encode(into: bytes)
             let answer: LocalAnswer?
             do {
                 answer = try read(header.operation, &reader, &seenCount)
             } catch let failure as TreeFailure {
-                answer = .failed(code(failure))
+                answer = failure == .replyTooLarge ? .tooLarge : .failed(code(failure))
             }
             switch answer {
             case .body?: break
             case .failed(let code)?:
-                // A list operation that failed has still used CPU time. So one that exceeded the size limit ends the
-                // whole request, and one that an ACL denied counts against the limit on visited znodes.
-                if code == .badArguments, isKeeper || bytes.count > byteCountMax { return .failed(.badArguments) }
+                if code == .badArguments, isKeeper { return .failed(.badArguments) }
+                // A list that an ACL has denied has still used CPU time.
                 let isList = header.operation == .filteredList || header.operation == .filteredListWithData
                 if code == .noAuth, isList { seenCount += Self.seenZnodeCountMax / 100 }
                 bytes.truncate(to: start)
                 MultiHeader(operation: isKeeper ? operation : .error, error: code).encode(into: bytes)
                 if !isKeeper { bytes.append(bigEndian: code.rawValue) }
+            case .tooLarge?: return .tooLarge
             case .tooManyWatches?: return .tooManyWatches
             case nil: return .failed(.marshallingError)
             }

@@ -268,6 +268,9 @@ struct EngineOpening {
             if let base { sequence = try log.append(base: LogBase(slot: base.slot, description: [])) }
             try waitUntilDurable(sequence, log)
         } catch {
+            if let cause = log.status.shortage, !cause.isOutOfSpace {
+                throw EngineError(file: cause, purpose: "cannot initialize the transaction log")
+            }
             throw EngineError(.diskFull, "\(directory.logPath): cannot initialize the transaction log: \(error)")
         }
         if let failure = log.failure { throw EngineError(.directoryNotUsable, "\(directory.logPath): \(failure)") }
@@ -391,6 +394,9 @@ extension ReplicaEngine {
             step { $0.applied(through: appliedSlot, into: &$1) }
             log.submit()
             guard isStuck, !consensus.isProposing else { continue }
+            if let cause = log.status.shortage, !cause.isOutOfSpace {
+                throw EngineError(file: cause, purpose: "cannot write the transaction log")
+            }
             throw EngineError(
                 .diskFull,
                 "\(directory.logPath): cannot write the transaction log: the disk is full; free some space and start again"

@@ -45,6 +45,7 @@ package final class LocalView: ViewSource, Sendable {
             switch error {
             case .refused(.viewExpired): throw .expired(tree.withLock { _ in view.ending ?? .closed })
             case .refused(let code): throw .refused(code)
+            case .replyTooLarge: throw .refused(.badArguments)
             case .fault(let fault): throw .fault(fault.description)
             }
         }

@@ -1,0 +1,28 @@
+package import AviaryCommon
+internal import NIOCore
+
+/// The event loop and the network of one session. Its timers and `execute` run on that loop, in order.
+package protocol ClientRuntime: LibraryRuntime {
+    /// Any thread may call it.
+    func execute(_ body: @escaping @Sendable () -> Void)
+    /// Runs blocking work off the loop.
+    func offload(_ body: @escaping @Sendable () -> Void)
+    /// Later calls `opened` or `dialFailed` of the session.
+    func dial(_ server: ServerAddress, timeoutMilliseconds: Int64, for session: SessionMachine)
+    /// Called after each connection that has failed.
+    func reloadKeys()
+}
+
+/// An open connection to a server.
+package protocol ServerChannel: AnyObject, Sendable {
+    func write(_ bytes: RawSpan)
+    func close()
+}
+
+extension ClientRuntime {
+    var now: NIODeadline { .uptimeNanoseconds(UInt64(nanoseconds)) }
+
+    func schedule(in delay: TimeAmount, _ body: @escaping @Sendable () -> Void) {
+        schedule(afterNanoseconds: max(delay.nanoseconds, 0), body)
+    }
+}
