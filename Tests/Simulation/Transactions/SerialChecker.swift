@@ -3,10 +3,11 @@ import ZnodeTree
 import ZooKeeperWire
 
 /// When a commit is first applied, its calls run again on `SerialModel`, and must give the results that the program saw. A view
-/// must match the model at the view's zxid. A call of `write` commits at most once, and exactly once if it returns.
+/// must match the model at the view's zxid. A call of `write` writes at most once, and returns only after a commit.
 final class SerialChecker {
     final class Call {
-        fileprivate var zxid: Zxid?
+        fileprivate var isValidated = false
+        fileprivate var writeZxid: Zxid?
         var hasReturned = false
     }
 
@@ -15,6 +16,8 @@ final class SerialChecker {
         let steps: [TransactionStep]
         var results: [TransactionStep.Result] = []
         var isSpeculative = false
+        /// The commit changes nothing, so a client may send it again after a lost connection.
+        var isReadOnly = false
         /// The closure throws, so the commit only validates its reads.
         let isAborted: Bool
     }
@@ -44,7 +47,8 @@ final class SerialChecker {
                 world.counters.failedCommits += 1
                 continue
             }
-            if let earlier = exchange(&attempt.call.zxid, with: result.zxid) {
+            attempt.call.isValidated = true
+            if !attempt.isReadOnly, let earlier = exchange(&attempt.call.writeZxid, with: result.zxid) {
                 return world.fail(
                     .safety,
                     "one transaction committed at the zxids \(earlier.rawValue) and \(result.zxid.rawValue): \(attempt.steps)"
@@ -72,7 +76,7 @@ final class SerialChecker {
 
     /// Call it when all slots have been checked.
     func finish() {
-        for call in attempts.map(\.call) where call.hasReturned && call.zxid == nil {
+        for call in attempts.map(\.call) where call.hasReturned && !call.isValidated {
             world.fail(.safety, "a transaction has returned without a commit")
         }
     }

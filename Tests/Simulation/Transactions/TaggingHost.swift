@@ -5,8 +5,10 @@ import ZooKeeperWire
 /// Passes everything to another host, but lets the checker tag each commit, and a mutant alter it.
 // Only the world's thread uses it.
 struct TaggingHost: TransactionHost, @unchecked Sendable {
+    typealias Tagger = (WriteTransaction, ByteBuilder, _ isReadOnly: Bool) -> Void
+
     let base: any TransactionHost
-    let tag: (WriteTransaction, ByteBuilder) -> Void
+    let tag: Tagger
 
     var transactions: TransactionScheduler { base.transactions }
     var dataByteCountMax: Int { base.dataByteCountMax }
@@ -21,9 +23,9 @@ struct TaggingHost: TransactionHost, @unchecked Sendable {
 
     private final class Attempt: AttemptBackend {
         private let base: any AttemptBackend
-        private let tag: (WriteTransaction, ByteBuilder) -> Void
+        private let tag: Tagger
 
-        init(_ base: any AttemptBackend, tag: @escaping (WriteTransaction, ByteBuilder) -> Void) {
+        init(_ base: any AttemptBackend, tag: @escaping Tagger) {
             self.base = base
             self.tag = tag
         }
@@ -39,7 +41,7 @@ struct TaggingHost: TransactionHost, @unchecked Sendable {
         func commit(_ transaction: WriteTransaction, as body: ByteBuilder, isReadOnly: Bool, turn: TransactionTurn?)
             async throws(AviaryError) -> (reply: ResultBody, zxid: Int64)
         {
-            tag(transaction, body)
+            tag(transaction, body, isReadOnly)
             return try await base.commit(transaction, as: body, isReadOnly: isReadOnly, turn: turn)
         }
     }

@@ -130,12 +130,13 @@ final class Transactors {
         // An empty ACL fails only at commit, so its successors read writes that never happen.
         let acl = steps.random.oneIn(10) ? ACL([ACLEntry]()) : .worldAnyoneAll
         var startsTask = isSlow && steps.random.oneIn(2)
-        let host = TaggingHost(base: base) { [self] transaction, body in
+        let host = TaggingHost(base: base) { [self] transaction, body, isReadOnly in
             if world.options.mutant != nil {
                 body.removeAll()
                 mutated(transaction.draft).encode(into: body)
             }
             attempt.isSpeculative = transaction.draft.isSpeculative
+            attempt.isReadOnly = isReadOnly
             checker.tag(for: attempt).append(to: body)
         }
         let options = TransactionOptions(lockMilliseconds: steps.random.oneIn(5) ? 0 : 10)
