@@ -124,13 +124,15 @@ public struct Cluster: Sendable {
         let deadline = ContinuousClock.now + .seconds(10)
         var isRequested = false
         while try await store.onEngine({ engine, _ in engine.commandVersion < engine.options.commandVersionMax }) {
+            let isGivenUp = CallLimit.isOver || Task.isCancelled
+            if isGivenUp, !isRequested { throw CallLimit.error("finalizeUpgrade") }
             let refusal = try await store.onEngine { engine, _ in
                 let refusal = engine.stopReason ?? engine.finalizeRefusal
                 if refusal == nil { engine.requestFinalize() }
                 return refusal
             }
             isRequested = isRequested || refusal == nil
-            if .now > deadline || CallLimit.isOver || Task.isCancelled {
+            if .now > deadline || isGivenUp {
                 if let refusal, !isRequested { throw AviaryError(.notReady, "cannot finalize the upgrade: \(refusal)") }
                 throw AviaryError(
                     .outcomeUnknown, "the upgrade may still be finalized, so do not roll back; call this again")

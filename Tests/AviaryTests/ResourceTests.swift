@@ -5,22 +5,29 @@ import Testing
 @testable import Aviary
 
 struct ResourceTests {
-    // The engine is only compared with nil.
-    private struct WeakEngine: @unchecked Sendable { weak var value: ReplicaEngine? }
+    /// Ends a stream when it is freed.
+    private final class Sentinel {
+        private let end: AsyncStream<Void>.Continuation
 
-    @Test("a closed store with a client port is freed")
+        init(_ end: AsyncStream<Void>.Continuation) { self.end = end }
+
+        deinit { end.finish() }
+    }
+
+    @Test("a closed store with a client port is freed", .timeLimit(.minutes(15)))
     func clientPortIsFreed() async throws {
-        func openAndClose() async throws -> WeakEngine {
+        let (lifetime, end) = AsyncStream.makeStream(of: Void.self)
+        do {
             var options = StoreOptions()
             options.clientPort = 0
             let store = try await MetadataStore.inMemory(options: options)
-            let engine = try await store.onEngine { engine, _ in WeakEngine(value: engine) }
+            try await store.onEngine { engine, _ in
+                engine.diagnoseOutages { [sentinel = Sentinel(end)] in withExtendedLifetime(sentinel) { nil } }
+            }
             try await store.close()
-            return engine
         }
-        let engine = try await openAndClose()
-        for _ in 0..<3_000 where engine.value != nil { try await Task.sleep(for: .milliseconds(10)) }
-        #expect(engine.value == nil)
+        for await _ in lifetime {}
+        #expect(!Task.isCancelled)
     }
 
     @Test("an observation runs again only for changes in the range that it has read", arguments: [false, true])
@@ -39,7 +46,7 @@ struct ResourceTests {
         let writer = Task {
             for name in ["a", "c", "x", "m/child", descending ? "d" : "w"] {
                 try await store.put("/list/\(name)", "outside")
-                try await Task.sleep(for: .milliseconds(10))
+                try await store.delete("/list/\(name)")
             }
             try await store.put("/list/mm", "inside")
         }

@@ -350,7 +350,9 @@ def test_the_chart_replaces_a_zookeeper_subchart(release):
         assert text in release.refusal(f"helm template app parent --set zookeeper.{wrong}")
     release.shell("helm install app parent")
     release.settle(1)
-    release.shell(f"kubectl exec aviary-0 -- aviaryctl ls --server aviary.{release.nodes.namespace}.svc.cluster.local:2182")
+    release.shell(
+        f"kubectl exec aviary-0 -- aviaryctl ls --server aviary.{release.nodes.namespace}.svc.cluster.local:2182"
+    )
     assert "2Gi" in release.shell("kubectl get pvc")
     # Kubernetes would refuse another class for the existing volumes.
     release.shell("helm upgrade app parent --set global.storageClass=other")
@@ -423,7 +425,9 @@ def test_a_move_from_zookeeper_keeps_sessions(release, report):
         install, move = manual("chart").split("aviaryctl migrate")
         release.shell("IMAGE=aviary\n" + install)
         service = release.nodes.call("GET", "services/aviary")["spec"]["clusterIP"]
-        with Witness([f"{address}:2181" for address in [service, *(each.address for each in site.machines)]]) as witness:
+        with Witness(
+            [f"{address}:2181" for address in [service, *(each.address for each in site.machines)]]
+        ) as witness:
             release.shell("aviaryctl migrate" + move)
             release.settle(3)
             with release.logging("stopped cleanly", 0):

@@ -52,7 +52,9 @@ def test_the_units_reload_names_the_keys_that_need_a_restart(server):
     server.start()
     server.settings |= {"maxClientCnxns": 77, "aviary.maxStrangers": 50, "enforceQuota": "true"}
     command = server.command()
-    _, *words = unit.SERVICE["ExecReload"].replace("/etc/aviary/zoo.cfg", command[command.index("--config") + 1]).split()
+    _, *words = (
+        unit.SERVICE["ExecReload"].replace("/etc/aviary/zoo.cfg", command[command.index("--config") + 1]).split()
+    )
     assert aviaryctl_json(*words)["needs_restart"] == ["enforceQuota"]
     assert "need a restart: enforceQuota" in aviaryctl(*words)
     del server.settings["enforceQuota"]

@@ -116,7 +116,9 @@ def test_an_upgrade_to_the_reserve_stops_only_growth(server, disk):
     time.sleep(2)
     disk.fill(leaving=150 << 20)
     # The server log can have this condition from before the compaction.
-    wait_until(lambda: "condition_low_disk_space" in aviaryctl("status", disk.view / "data"), 60, "the reserve is reached")
+    wait_until(
+        lambda: "condition_low_disk_space" in aviaryctl("status", disk.view / "data"), 60, "the reserve is reached"
+    )
     use_the_allowance(server, "/0")
 
 

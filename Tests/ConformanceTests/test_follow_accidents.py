@@ -66,7 +66,9 @@ def test_a_leader_behind_forwarders_is_found_and_prevents_the_cutover(tmp_path):
             assert b"--zookeeper-address" in pod.run("tail-zookeeper", status=1).stderr
             tail = pod.tail("--zookeeper-address", leader.hosts)
         move.start_zookeeper()
-        links = [stack.enter_context(contextlib.closing(Link(to))) for to in (free_port(), free_port(), leader.peer_port)]
+        links = [
+            stack.enter_context(contextlib.closing(Link(to))) for to in (free_port(), free_port(), leader.peer_port)
+        ]
         with outsider(tmp_path / "new", ensemble(*(link.port for link in links), client_port=free_port())) as follower:
             follower.launch().wait_for(zxid=1)
             assert "this import is connected" in follower.refusal(tail)

@@ -222,7 +222,9 @@ def test_an_untrusted_tree_is_not_served(tmp_path, fault, reason):
             client.create("/conf", value)
             wait_until_logged(victim, value)
             # A timer appends that record, and the next write syncs it.
-            wait_until(lambda: client.set("/conf", b"") and "/conf" in znodes(victim.data), 60, "it is logged as chosen")
+            wait_until(
+                lambda: client.set("/conf", b"") and "/conf" in znodes(victim.data), 60, "it is logged as chosen"
+            )
             client.set("/conf", later)
             wait_until_logged(victim, later)
         if fault == "removed":

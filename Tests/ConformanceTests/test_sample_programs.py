@@ -176,7 +176,20 @@ def test_collections_work_while_command_version_6_is_held(tmp_path, server):
     assert programs.lines("failed") == [] and versions(server)[0] == 5
 
 
-def test_an_embedded_cluster_holds_its_upgrade_until_it_is_finalized(server, tmp_path):
+def test_collections_work_in_a_standalone_store_that_holds_its_upgrade(server, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOLD_UPGRADES", "1")
+    aviaryctl("snapshot", hold_at_version_5(server).data, "--to", tmp_path / "backup")
+    aviaryctl("restore", tmp_path / "backup", tmp_path / "1")
+    with Programs("records", 1, tmp_path) as programs:
+        programs.start(1)
+        programs.wait_for_more("rebuilt", 1)
+        programs.stop()
+    assert programs.lines("failed") == [] and "commands 5" in (tmp_path / "1/identity").read_text()
+
+
+def test_an_embedded_cluster_holds_its_upgrade_until_it_is_finalized(server, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOLD_UPGRADES", "1")
+
     def have_version(version):
         return all(f"commands {version}" in (tmp_path / f"{number}/identity").read_text() for number in (1, 2, 3))
 

@@ -1,5 +1,6 @@
 import CLMDB
 import CoreTypes
+import Glibc
 import LMDB
 import PosixIO
 import SystemPackage
@@ -129,6 +130,21 @@ struct LMDBFileTests {
         #expect(
             #expect(throws: LMDBError.self) { try MappedFile(sample.file.path, sample.file.geometry) }?.kind
                 == .truncated)
+    }
+
+    @Test("a child process does not inherit a file that is being built")
+    func closeOnExec() throws {
+        let directory = try ScratchDirectory("lmdb-exec")
+        let path = directory.file("file").string
+        let builder = try FileBuilder(path, databaseCount: 1, byteCountMax: 1 << 20)
+        var file = stat()
+        try #require(stat(path, &file) == 0)
+        let descriptors = (Int32(0)..<65_536).filter { descriptor in
+            var opened = stat()
+            return fstat(descriptor, &opened) == 0 && opened.st_dev == file.st_dev && opened.st_ino == file.st_ino
+        }
+        #expect(Set(descriptors.map { fcntl($0, F_GETFD) }) == [FD_CLOEXEC])
+        try builder.finish()
     }
 
     @Test("takes no key out of order")

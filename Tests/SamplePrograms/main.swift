@@ -31,7 +31,7 @@ if arguments.count > 6, let number = Int(arguments[5]) {
 
 var options = StoreOptions()
 options.clientPort = getenv("CLIENT_PORT").map { atol($0) }
-options.holdsUpgrades = program == "hold" || program == "finalize"
+options.holdsUpgrades = getenv("HOLD_UPGRADES") != nil
 let store: any TransactionalStore =
     directory.contains(":")
     ? try await ZooKeeperClient.connect(directory)
@@ -42,7 +42,7 @@ let work = Task {
     case "backup": _ = try await (store as? MetadataStore)?.snapshot(to: name)
     case "bursts": try await Bursts(store: store, journal: journal).run(name)
     case "stores": try await ManyStores(journal: journal).run(count: Int(name) ?? 0)
-    case "hold": try await Task.sleep(for: .seconds(600))
+    case "hold": for await _ in AsyncStream(Void.self, { _ in }) {}
     case "finalize": try await (store as? MetadataStore)?.cluster.finalizeUpgrade()
     case "jobs": try await JobQueue(store, journal, name).run()
     case "records": try await RecordStress(store: store, journal: journal, journalPath: arguments[3], name: name).run()

@@ -1,4 +1,5 @@
 package import AviaryCommon
+package import CoreTypes
 internal import NIOCore
 
 /// The event loop and the network of one session. Its timers and `execute` run on that loop, in order.
@@ -15,7 +16,8 @@ package protocol ClientRuntime: LibraryRuntime {
 
 /// An open connection to a server.
 package protocol ServerChannel: AnyObject, Sendable {
-    func write(_ bytes: RawSpan)
+    /// Empties the builder before it sends, because a failing write can deliver replies, which cause more requests.
+    func write(emptying frames: ByteBuilder)
     func close()
 }
 

@@ -1,4 +1,5 @@
 internal import AviaryCommon
+internal import CoreTypes
 internal import Logging
 internal import NIOCore
 internal import NIOPosix
@@ -57,9 +58,10 @@ private final class SocketLink: ServerChannel {
 
     init(_ channel: any Channel) { self.channel = channel }
 
-    func write(_ bytes: RawSpan) {
-        var buffer = channel.allocator.buffer(capacity: bytes.byteCount)
-        _ = bytes.withUnsafeBytes { buffer.writeBytes($0) }
+    func write(emptying frames: ByteBuilder) {
+        var buffer = channel.allocator.buffer(capacity: frames.count)
+        _ = frames.bytes.withUnsafeBytes { buffer.writeBytes($0) }
+        frames.removeAll()
         channel.writeAndFlush(buffer, promise: nil)
     }
 

@@ -91,7 +91,6 @@ final class ServerConnection {
         let frames = frames
         guard frames.count > 0 else { return }
         lastSentAt = runtime.now
-        channel.write(frames.bytes)
-        frames.removeAll()
+        channel.write(emptying: frames)
     }
 }

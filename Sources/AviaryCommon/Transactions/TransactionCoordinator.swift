@@ -61,6 +61,7 @@ struct TransactionCoordinator<Waiter> {
         invariant(transaction.stage.mayPrecede(.queued), "a transaction is queued twice")
         guard turn == nil else {
             transaction.stage = .queued
+            transaction.waitSerial = waits.nextSerial
             return waits.add(
                 .init(waiter: makeWaiter(), cause: transaction.number, actor: transaction.actor), to: .turn)
         }
@@ -85,7 +86,11 @@ struct TransactionCoordinator<Waiter> {
                 waits.wake(.closure) { $0.cause == number }
             }
         case .committing, .idle, .finished:
-            if hasTurn { passTurn() } else if former == .queued { waits.remove(cause: number, from: .turn) }
+            if hasTurn {
+                passTurn()
+            } else if former == .queued {
+                waits.remove(serial: transaction.waitSerial, from: .turn)
+            }
         }
         transaction.hasTurn = turn?.owner == number
         guard stage == .finished else { return }

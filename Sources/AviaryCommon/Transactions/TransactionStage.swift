@@ -36,4 +36,6 @@ struct TransactionState {
     var stage = TransactionStage.idle
     /// As of the last change of stage.
     var hasTurn = false
+    /// Its entry in the wait table while it is queued.
+    var waitSerial = 0
 }

@@ -22,10 +22,13 @@ struct WaitTable<Waiter> {
         let cause: Int
         var actor: ObjectIdentifier?
         var deadline: Duration?
+        /// Assigned by `add`, in ascending order.
+        var serial = 0
     }
 
     private var queues = [Deque<Entry>](repeating: [], count: TransactionWait.allCases.count)
     private(set) var count = 0
+    private(set) var nextSerial = 0
     /// The waiters to resume, and whether each has got what it waited for. The shell empties it.
     var wakeUps: [(waiter: Waiter, isGranted: Bool)] = []
     /// A bug that the simulator plants.
@@ -34,6 +37,9 @@ struct WaitTable<Waiter> {
     subscript(wait: TransactionWait) -> Deque<Entry> { queues[wait.rawValue] }
 
     mutating func add(_ entry: Entry, to wait: TransactionWait) -> Waiter {
+        var entry = entry
+        entry.serial = nextSerial
+        nextSerial += 1
         queues[wait.rawValue].append(entry)
         count += 1
         return entry.waiter
@@ -56,10 +62,18 @@ struct WaitTable<Waiter> {
         queues[wait.rawValue].removeAll(where: matches)
     }
 
-    /// Removes a waiter that has given up.
-    mutating func remove(cause: Int, from wait: TransactionWait) {
-        guard let index = self[wait].firstIndex(where: { $0.cause == cause }) else { return }
-        queues[wait.rawValue].remove(at: index)
-        count -= 1
+    /// Removes a waiter that has given up. Thousands can give up at once, so this is a binary search.
+    mutating func remove(serial: Int, from wait: TransactionWait) {
+        var range = self[wait].indices
+        while !range.isEmpty {
+            let middle = range.lowerBound + range.count / 2
+            let found = self[wait][middle].serial
+            if found == serial {
+                queues[wait.rawValue].remove(at: middle)
+                count -= 1
+                return
+            }
+            range = found < serial ? middle + 1..<range.upperBound : range.lowerBound..<middle
+        }
     }
 }

@@ -38,6 +38,9 @@ extension ReplicaEngine {
         if isInstalling { gateway.servingChanged(false) }
     }
 
+    /// Lets a closed engine be freed although its gateways retain it.
+    package func unregisterGateways() { gateways.removeAll() }
+
     /// Creates an attachment ID, which identifies one connection's hold on a session.
     package func makeAttachment(for gateway: any ClientGateway) -> AttachmentID {
         gateways.makeAttachment(for: gateway)

@@ -119,7 +119,10 @@ package final class ZooKeeperServer {
     }
 
     /// Lets the server be freed. Call it after its event loop has ended.
-    func releaseGateway() { ownGateway = nil }
+    func releaseGateway() {
+        ownGateway = nil
+        engine.unregisterGateways()
+    }
 
     // MARK: Readiness
 

@@ -1,5 +1,4 @@
 internal import CLMDB
-internal import Glibc
 
 /// Writes a new LMDB file from rows in key order. It syncs nothing, and must not be used after an error.
 ///
@@ -24,10 +23,7 @@ internal import Glibc
         try check(unsafe mdb_env_set_mapsize(environment, (byteCountMax / 65_536 + 1) * 65_536), "create", path)
         try check(unsafe mdb_env_set_maxdbs(environment, UInt32(databaseCount)), "create", path)
         try check(unsafe mdb_env_open(environment, path, flags, 0o600), "create", path)
-        // LMDB lets a child process inherit this descriptor.
-        var descriptor: Int32 = -1
-        try check(unsafe mdb_env_get_fd(environment, &descriptor), "create", path)
-        _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+        try check(unsafe aviary_mdb_close_on_exec(environment), "create", path)
         try check(unsafe mdb_txn_begin(environment, nil, 0, &transaction), "write", path)
     }
 

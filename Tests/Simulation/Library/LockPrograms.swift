@@ -19,7 +19,7 @@ final class LockPrograms {
             runtime.spawn { [self] in
                 while world.phase == .safety {
                     try? await contend()
-                    try await runtime.sleep(microseconds: 100_000)
+                    try await runtime.letTimePass(microseconds: 100_000)
                 }
             }
         }
@@ -35,7 +35,7 @@ final class LockPrograms {
             holders.append((holding, isShared))
             defer { holders.removeAll { $0.holding === holding } }
             // Some holders outlast their sessions.
-            try await runtime.sleep(
+            try await runtime.letTimePass(
                 microseconds: runtime.random.around(runtime.random.oneIn(8) ? UInt64(timeout) * 1_000 : 100_000))
             try await holding.release()
         }

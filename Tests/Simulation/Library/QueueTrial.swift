@@ -22,7 +22,7 @@ final class QueueTrial {
     func start() {
         runtime.spawn { [self] in
             // Old tickets end, and the servers regain their time for priority.
-            try await runtime.sleep(microseconds: 7_000_000)
+            try await runtime.letTimePass(microseconds: 7_000_000)
             try await runtime.connect().write { transaction in
                 for number in 10..<90 { try await transaction.put("\(Self.path)/\(number)", "job") }
             }
@@ -40,7 +40,7 @@ final class QueueTrial {
         let job = try await client.write { transaction -> String? in
             attemptCount += 1
             guard let job = try await transaction.childNames(of: Self.path, limit: 1).first else { return nil }
-            try await runtime.sleep(microseconds: microseconds)
+            try await runtime.letTimePass(microseconds: microseconds)
             try await transaction.delete("\(Self.path)/\(job)")
             return job
         }

@@ -38,7 +38,7 @@ final class SimulatedRuntime: ClientRuntime, TaskExecutor, @unchecked Sendable {
         }
     }
 
-    func sleep(microseconds: UInt64) async throws {
+    func letTimePass(microseconds: UInt64) async throws {
         await withCheckedContinuation { done in
             schedule(afterNanoseconds: Int64(microseconds) * 1_000) { done.resume() }
         }
@@ -56,7 +56,7 @@ final class SimulatedRuntime: ClientRuntime, TaskExecutor, @unchecked Sendable {
         try await client.sync()
         while try await client.exists(Tenant.root) == nil {
             guard world?.phase == .safety else { throw CancellationError() }
-            try await sleep(microseconds: 100_000)
+            try await letTimePass(microseconds: 100_000)
         }
         return client
     }
@@ -149,7 +149,11 @@ private final class LibraryChannel: ServerChannel, SocketPeer, @unchecked Sendab
         socket.peer = self
     }
 
-    func write(_ bytes: RawSpan) { if !runtime.isStopped { socket.send(bytes: [UInt8](copying: bytes)) } }
+    func write(emptying frames: ByteBuilder) {
+        let bytes = [UInt8](copying: frames.bytes)
+        frames.removeAll()
+        if !runtime.isStopped { socket.send(bytes: bytes) }
+    }
 
     func close() {
         socket.peer = nil

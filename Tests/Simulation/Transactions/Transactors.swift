@@ -39,7 +39,7 @@ final class Transactors {
         runtime.spawn { [self] in
             while world.phase == .safety {
                 act()
-                try await runtime.sleep(microseconds: steps.random.around(steps.random.oneIn(2) ? 500 : 30_000))
+                try await runtime.letTimePass(microseconds: steps.random.around(steps.random.oneIn(2) ? 500 : 30_000))
             }
             ticket.take()?.close()
             embedded.take()?.host.end()
@@ -149,7 +149,7 @@ final class Transactors {
             if exchange(&startsTask, with: false) {
                 runtime.spawn { [self] in try await transact(steps.hotUpdate(), on: base, isSlow: false) }
             }
-            if isSlow { try await runtime.sleep(microseconds: 50_000) }
+            if isSlow { try await runtime.letTimePass(microseconds: 50_000) }
             if attempt.isAborted { throw Abort() }
         }
         attempt.call.hasReturned = true

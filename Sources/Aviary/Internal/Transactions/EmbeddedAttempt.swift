@@ -52,8 +52,8 @@ final class EmbeddedAttempt: AttemptBackend {
         var draft =
             pipeline?.predictions.begin(view, settledCount: settled.count, commitCount: settled.commitCount)
             ?? TransactionDraft(view)
-        // A standalone store activates the version when a commit needs it.
-        draft.checksRanges = !store.isReplica || version >= CommandVersion.sixth
+        // A standalone store activates the version when a commit needs it, unless it holds upgrades.
+        draft.checksRanges = version >= CommandVersion.sixth || !store.isReplica && !store.options.holdsUpgrades
         return WriteTransaction(draft, zxid: view.zxid, dataByteCountMax: store.options.dataByteCountMax)
     }
 

@@ -9,8 +9,12 @@ package struct ClusterDeparture {
     private var stage: Stage
     private var deadline: Tick
     private var attemptTick: Tick
+    /// When this replica was last up to date.
+    private var currentTick: Tick
 
     private static let releaseMilliseconds: UInt64 = 10_000
+    /// Outlasts an election. After that, the members have probably stopped talking to a removed replica.
+    private static let stallMilliseconds: UInt64 = 3_000
     private static let attemptCount: UInt64 = 3
 
     package init(of engine: ReplicaEngine, now: Tick) {
@@ -18,6 +22,7 @@ package struct ClusterDeparture {
         let isLeader = engine.mode == .leader && engine.voters.count > 1
         stage = isLeader ? .transferring : .awaitingRelease
         attemptTick = now
+        currentTick = now
         deadline = now.adding(
             milliseconds: isLeader ? max(engine.transferMilliseconds, 1_500) : Self.releaseMilliseconds)
     }
@@ -25,8 +30,9 @@ package struct ClusterDeparture {
     /// Call it within each turn of the driver, until it returns true.
     package mutating func advance(now: Tick) -> Bool {
         if stage == .transferring { transfer(now: now) }
-        let isNeeded =
-            engine.isLeftOut && !engine.hasReleasedLeavers && engine.health(of: engine.options.replica) == .current
+        if engine.health(of: engine.options.replica) == .current { currentTick = now }
+        let isInTouch = now < currentTick.adding(milliseconds: Self.stallMilliseconds)
+        let isNeeded = engine.isLeftOut && !engine.hasReleasedLeavers && isInTouch
         if stage == .awaitingRelease && (now >= deadline || !isNeeded) || engine.stopReason != nil { stage = .complete }
         return stage == .complete
     }

@@ -14,7 +14,9 @@ from ..server import CHECKOUT, ENDS_WITH_THE_TESTS, Aviary, wait_until
 
 SSHD = CHECKOUT / ".build/sshd/usr/sbin/sshd"
 AVIARY_USER = 1234
-PASSWD = f"root:*:0:0::/run:/bin/sh\nsshd:*:99:99::/run:/bin/false\naviary:*:{AVIARY_USER}:{AVIARY_USER}::/:/bin/false\n"
+PASSWD = (
+    f"root:*:0:0::/run:/bin/sh\nsshd:*:99:99::/run:/bin/false\naviary:*:{AVIARY_USER}:{AVIARY_USER}::/:/bin/false\n"
+)
 BOOT = """
 mount --bind etc /etc; mount --bind lib /var/lib; mount -t tmpfs -o mode=755 run /run; mkdir /run/sshd /run/bin
 for program; do touch "/run/bin/${program##*/}"; mount --bind "$program" "/run/bin/${program##*/}"; done
