@@ -336,10 +336,9 @@ final class EngineDriver: @unchecked Sendable {
         if gathers, releasedCount > 0, !engine.hasDeferredWork {
             writeCount += gather(gathering.missingCount(of: releasedCount, arrivedCount: writeCount))
         }
-        engine.endOfInput(writesLog: writesLog && isDiskFast)
-        gathering.earlyCount = gathers ? mailbox.writeCount : 0
-        engine.processCompletions()
-        if gateway.resubmitPending(with: engine) { engine.endOfInput() }
+        DriverTurn(input: writesLog && isDiskFast ? .forThisThread : .forLogThread, completions: .resuming).run(
+            on: engine, afterInput: { _ in gathering.earlyCount = gathers ? mailbox.writeCount : 0 },
+            react: { gateway.resubmitPending(with: engine) })
         if let tickets, tickets.changesHands(at: Int64(MonotonicClock.nanoseconds)) {
             let isForeign = tickets.isHeld && !gateway.sessions.values.contains { $0.id == tickets.holder?.session }
             transactions.setForeignClaim(isForeign ? tickets.claim : nil)
@@ -429,8 +428,7 @@ final class EngineDriver: @unchecked Sendable {
             touchTick = now
             gateway.touchAll(engine, at: now)
         }
-        engine.tick(now: now)
-        engine.endOfInput()
+        DriverTurn(tick: now).run(on: engine)
         engine.watchHealth()
         reporter?.report(engine, watchCount: gateway.watches.count, now: now)
     }

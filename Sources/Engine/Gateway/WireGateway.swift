@@ -99,9 +99,8 @@ package final class WireGateway {
     /// Called after a standalone server has taken input. Once enough commands have accumulated, this passes them to the
     /// transaction log, so that the disk works while the other sockets are read. Otherwise the writes of nearly all
     /// clients would share one sync, and this thread and the disk would take turns being idle.
-    func inputTaken() { if takenByteCount >= Self.partByteCount { handToLog() } }
-
-    private func handToLog() {
+    func inputTaken() {
+        guard takenByteCount >= Self.partByteCount else { return }
         takenByteCount = 0
         engine.endOfInput()
     }
@@ -121,11 +120,9 @@ package final class WireGateway {
         let writesLog = mayWriteLog
         if writesLog { outputs.write() }
         takenByteCount = 0
-        if engine.endOfInput(writesLog: writesLog) {
-            // The sync may have stalled for longer than a session's lease.
-            noteTime()
-            engine.processCompletions(resumes: false)
-        }
+        // The sync may stall for longer than a session's lease.
+        DriverTurn(input: writesLog ? .forThisThread : .forLogThread).run(
+            on: engine, afterInput: { if $0 { noteTime() } })
         outputs.write()
         engine.reads.loadPending()
     }
@@ -141,11 +138,20 @@ package final class WireGateway {
     /// Runs `body` as if it were a whole turn: the commands that it submits are passed to the transaction log, and its
     /// output is written, before this call returns.
     package func asOneTurn(_ body: () -> Void) {
-        assertOwningThread()
         noteTime()
+        run(DriverTurn(), body)
+    }
+
+    private func run(_ turn: DriverTurn, _ body: () -> Void = {}) {
+        assertOwningThread()
         let wasScheduled = exchange(&scheduler.isTurnEndScheduled, with: true)
-        body()
-        handToLog()
+        turn.run(
+            on: engine,
+            react: {
+                body()
+                takenByteCount = 0
+                return true
+            })
         outputs.write()
         engine.reads.loadPending()
         scheduler.isTurnEndScheduled = wasScheduled
@@ -154,12 +160,9 @@ package final class WireGateway {
 
     /// Called when another thread has completed work for the engine.
     package func processCompletions(resumes: Bool = false) {
-        asOneTurn {
-            // Pass the requests that were just read to the transaction log first, so that its thread writes them while
-            // this thread applies the completed slots.
-            if takenByteCount > 0 { handToLog() }
-            engine.processCompletions(resumes: resumes)
-        }
+        noteTime()
+        let hasInput = exchange(&takenByteCount, with: 0) > 0
+        run(DriverTurn(input: hasInput ? .forLogThread : .none, completions: resumes ? .resuming : .all))
     }
 
     /// Answers `GatewayHost.schedulePoll`.
@@ -169,8 +172,8 @@ package final class WireGateway {
     ///
     /// - Parameter check: the host's own periodic work, which runs ten times a second.
     package func tick(check: () -> Void = {}) {
-        asOneTurn {
-            engine.tick(now: nowTick)
+        noteTime()
+        run(DriverTurn(tick: nowTick)) {
             for connection in exchange(&withheld, with: []) { retry(withheld: connection) }
             sessions.updateMode(self)
             load.tick(at: now)
