@@ -50,14 +50,14 @@ def test_acls_files_and_recursive_lists_with_settings_from_the_environment(serve
 def test_the_units_reload_names_the_keys_that_need_a_restart(server):
     server.settings["dataDir"] = server.data
     server.start()
-    server.settings |= {"maxClientCnxns": 77, "aviary.maxStrangers": 50, "enforceQuota": "true"}
+    server.settings |= {"maxClientCnxns": 77, "aviary.maxStrangers": 50, "tickTime": 1000}
     command = server.command()
     _, *words = (
         unit.SERVICE["ExecReload"].replace("/etc/aviary/zoo.cfg", command[command.index("--config") + 1]).split()
     )
-    assert aviaryctl_json(*words)["needs_restart"] == ["enforceQuota"]
-    assert "need a restart: enforceQuota" in aviaryctl(*words)
-    del server.settings["enforceQuota"]
+    assert aviaryctl_json(*words)["needs_restart"] == ["tickTime"]
+    assert "need a restart: tickTime" in aviaryctl(*words)
+    del server.settings["tickTime"]
     server.command()
     assert aviaryctl_json(*words) == {"changed": [], "needs_restart": []}
 

@@ -17,4 +17,4 @@ def test_many_stores_open_and_a_lack_of_descriptors_is_named(tmp_path):
     lines = journal.read_text().splitlines()
     refusals = [line for line in lines if "refused" in line]
     assert any("opened 200" in line for line in lines) and refusals
-    assert [line for line in refusals if "open files" not in line or "diskFull" in line or "damaged" in line] == []
+    assert [line for line in refusals if "file limit" not in line or "diskFull" in line or "damaged" in line] == []

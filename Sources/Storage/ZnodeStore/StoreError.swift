@@ -54,6 +54,7 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         switch kind {
         case .outOfSpace: "free space on the file system, or enlarge it"
         case .mapFull: "raise the limit on the store's size"
+        case .failed where what.hasSuffix("\(Errno.tooManyOpenFiles)"): "raise the open file limit"
         case .failed: "check the kernel log; the operation can be retried"
         case .ioError: "check the disk and the kernel log"
         case .damaged: StoreError.rebuildRemedy

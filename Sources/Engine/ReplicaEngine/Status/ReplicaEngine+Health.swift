@@ -75,7 +75,8 @@ extension ReplicaEngine {
                 .upgradeHeld,
                 "aviary.holdUpgrades keeps command version \(commandVersion) active, so the features and safety fixes of "
                     + "version \(options.commandVersionMax) wait",
-                remedy: "when all members are upgraded and you need no rollback, run aviaryctl cluster finalize")
+                remedy: "when all members are upgraded and you need no rollback, run aviaryctl cluster finalize, "
+                    + "or call cluster.finalizeUpgrade() in an embedded store")
         }
         return healthMonitor.update(found)
     }

@@ -211,7 +211,7 @@ struct LogOpening {
         // If both the disk and the segment are full, an existing log can still be opened and read, but a new one cannot
         // be created.
         if outcome != .wrote, shared.catalog.live.isEmpty {
-            throw shared.shortage ?? FileError(.allocate, directory, errno: .noSpace)
+            throw shared.shortage ?? writer.lastStall ?? FileError(.allocate, directory, errno: .noSpace)
         }
     }
 }

@@ -43,6 +43,8 @@ final class LogWriter: @unchecked Sendable {
     @safe @exclusivity(unchecked) private var position: WriterPosition
     /// The open file of the active segment; nil before the first write to it, and after a failed write.
     private var file: (any File)?
+    /// The last transient error, also that of a mark.
+    private(set) var lastStall: FileError?
     /// The segment that the writer is switching to. Set from the first attempt to write its first group until that
     /// group is durable, so that a retry never returns to the previous segment.
     private var beginning: PreparedSegment?
@@ -120,6 +122,7 @@ final class LogWriter: @unchecked Sendable {
             shared.fail(error)
             return .failed
         }
+        lastStall = error
         // A mark that could not be written blocks no client, so it does not count as a shortage.
         let isNew = shared.locked {
             shared.lacksRoom = error.isOutOfSpace
