@@ -122,6 +122,7 @@ struct WorldTests {
             counters.add(report.counters)
         }
         #expect(counters.pipelinedCommits > 0 && counters.failedCommits > 0 && counters.oldViewReads > 0)
+        #expect(counters.claimedJobs > 0 && counters.libraryLocks > 0)
     }
 
     @Test("five voters and one observer meet all guarantees")
