@@ -246,7 +246,8 @@ def test_many_connections_come_and_go(server):
                 wire.close_session()
             wire.close()
     wait_until(lambda: server.figure("global_sessions") == 0, 30, "the dropped sessions expire", pause=0.2)
-    assert server.figure("num_alive_connections") <= 1
+    # The previous query's connection may still be closing.
+    wait_until(lambda: server.figure("num_alive_connections") <= 1, 30, "only the query is connected", pause=0.2)
 
 
 def test_too_many_connections_of_one_address(server):

@@ -48,7 +48,7 @@ def test_acls_files_and_recursive_lists_with_settings_from_the_environment(serve
 
 
 def test_the_units_reload_names_the_keys_that_need_a_restart(server):
-    server.settings["dataDir"] = server.data
+    server.settings |= {"dataDir": server.data, "tickTime": 2000}
     server.start()
     server.settings |= {"maxClientCnxns": 77, "aviary.maxStrangers": 50, "tickTime": 1000}
     command = server.command()
@@ -57,7 +57,7 @@ def test_the_units_reload_names_the_keys_that_need_a_restart(server):
     )
     assert aviaryctl_json(*words)["needs_restart"] == ["tickTime"]
     assert "need a restart: tickTime" in aviaryctl(*words)
-    del server.settings["tickTime"]
+    server.settings["tickTime"] = 2000
     server.command()
     assert aviaryctl_json(*words) == {"changed": [], "needs_restart": []}
 

@@ -281,7 +281,7 @@ def test_service(tmp_path):
     """systemd has nothing to say of the unit, its program being there."""
     need("systemd-analyze")
     unit = tmp_path / "aviary.service"
-    unit.write_text((PACKAGE / "aviary.service").read_text().replace("/usr/bin/aviaryd", str(Aviary.find())))
+    unit.write_text((PACKAGE / "aviary.service").read_text().replace("/usr/bin/aviary", f"{Aviary.find().parent}/aviary"))
     run = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True, timeout=60)
     assert run.returncode == 0 and "aviary.service" not in run.stderr, run.stderr
 

@@ -52,7 +52,9 @@ def measure(data, new, count: int, report):
         timed(f"restore of a {name}", "restore", source, new, expecting="restored")
         assert aviaryctl_json("inspect", new)["znodes"] == count + more
         shutil.rmtree(new)
-    flip(tables(data)[-1], 0)
+    # The kill can leave a table that the store does not use.
+    for table in tables(data):
+        flip(table, 0)
     timed("repair of the store", "repair", data, expecting="nothing is missing")
     segment = next(file for file in sorted(data.glob("log/log-*")) if b"/tail-5" in file.read_bytes())
     flip(segment, segment.read_bytes().index(b"/tail-5"))
