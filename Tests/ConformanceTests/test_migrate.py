@@ -110,7 +110,7 @@ def test_mistakes_in_a_cluster_are_found_while_zookeeper_serves(tmp_path):
         secret = site.old[1].etc / "aviary/secret"
         assert "list every server's host" in site.run("aviaryctl migrate zk1 zk2", [1])
         with changed(site.old[1].lib / "aviary/myid", "2", "3"):
-            assert "check the myid files" in site.run(manual("move"), [1])
+            assert "check myid" in site.run(manual("move"), [1])
         with changed(secret, "these", "other"):
             assert "peer links do not work" in site.run(manual("move") + " --timeout 5", [1])
         os.chown(secret, 0, 0)
