@@ -1,6 +1,8 @@
 import AviaryClient
 import AviaryCommon
 import CoreTypes
+import ReplicaEngine
+import ZnodeTree
 import ZooKeeperWire
 
 /// After the faults, six clients with closures of different speeds empty one job queue. Priority must bound every claim's attempts.
@@ -21,8 +23,10 @@ final class QueueTrial {
 
     func start() {
         runtime.spawn { [self] in
-            // Old tickets end, and the servers regain their time for priority.
-            try await runtime.letTimePass(microseconds: 7_000_000)
+            // The servers regain their time for priority. Each abandoned ticket first holds it, which takes as long to regain.
+            let ticketCount = world.replicas.compactMap { $0.engine?.read(PriorityTicket.all).count }.max() ?? 0
+            let ticketSeconds = 2 * UInt64(TicketQueue.hold.components.seconds)
+            try await runtime.letTimePass(microseconds: (7 + UInt64(ticketCount) * ticketSeconds) * 1_000_000)
             try await runtime.connect().write { transaction in
                 for number in 10..<90 { try await transaction.put("\(Self.path)/\(number)", "job") }
             }
