@@ -32,7 +32,8 @@ package final class AttachedServer: Sendable {
         configuration.dataDirectory = engine.status.dataDirectory
         configuration.logDirectory = engine.options.logDirectory ?? configuration.dataDirectory
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let (loop, handover) = (group.next(), Handover(value: engine))
+        let loop = group.next()
+        let handover = Handover(value: engine)
         do {
             running = try loop.makeFutureWithTask { [configuration] in
                 try await RunningServer.start(

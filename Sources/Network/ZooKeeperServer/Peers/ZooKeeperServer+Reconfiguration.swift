@@ -192,7 +192,8 @@ extension ZooKeeperServer {
                 return .failure(
                     "the change has not been committed by a quorum yet, but may still be: see aviaryctl cluster status")
             }
-            return engine.servers?.lines == plan.next.lines
+            // Another change may have followed this one, as when a clone stores its new addresses.
+            return (try? engine.servers?.changed(by: change))?.lines == engine.servers?.lines
                 ? ControlMessage()
                 : .failure("the server list was changed concurrently: see aviaryctl cluster status")
         }.nonisolated()
