@@ -12,7 +12,8 @@ struct CollectionsCommand: AsyncParsableCommand {
         abstract: "Compare typed collections with SQLite, and measure one client's transactions.",
         discussion: """
             Loads the same JSON records, with one unique index, into an embedded store and into SQLite (WAL mode, \
-            synchronous=FULL). Then measures lookups through the index and single inserts, in alternating rounds.
+            synchronous=FULL). Then measures lookups through the index and single inserts, in alternating rounds. \
+            After that, it migrates all records beside a writer, and verifies them.
 
             Finally, the tasks of one Swift client increment separate znodes in transactions, through the client \
             port of an embedded store.
@@ -88,6 +89,7 @@ struct CollectionsCommand: AsyncParsableCommand {
             // Otherwise the store's checkpoint would slow SQLite's next round.
             try await Task.sleep(for: .seconds(seconds))
         }
+        try await MigrationCost(store: aviary.store).measure(&findings)
         try await aviary.store.close()
         try sqlite.database.close()
     }

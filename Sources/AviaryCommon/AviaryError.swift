@@ -50,7 +50,7 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let diskFull = Code(.diskFull)
         /// The directory is already open, in this process or another.
         public static let directoryInUse = Code(.directoryInUse)
-        /// The directory was written by a newer version.
+        /// The directory was written by a newer version of Aviary, or the collection by a newer version of the program.
         public static let newerVersion = Code(.newerVersion)
         /// The directory cannot be read or written.
         public static let directoryNotUsable = Code(.directoryNotUsable)

@@ -34,6 +34,14 @@ struct OrderedKeyTests {
         try check(numbers)
         try check([0, 9, 10, UInt64.max])
         try check([false, true])
+        try check([-.infinity, -1.5, -.leastNonzeroMagnitude, 0, 1e-300, 2, .infinity, Double.nan])
+        try check(strings.map { Data($0.utf8) })
+        let names = strings.map { KeyTuple(1, $0, 2).encodedKey.name }
+        for text in letters + ["..", "./", "0.", "~~"] {
+            let bounds = KeyRange<KeyTuple<Int, String, Int>>.prefix(1, startingWith: text).names
+            let inside = names.map { String(utf8: bounds.after ?? []) < $0 && $0 < String(utf8: bounds.before ?? []) }
+            #expect(inside == strings.map { $0.utf8.starts(with: text.utf8) }, "\(text)")
+        }
         try check(Set(numbers.map { Date(timeIntervalSinceReferenceDate: Double($0) / 1e6) }).sorted())
         try check(
             numbers.compactMap {
@@ -48,10 +56,12 @@ struct OrderedKeyTests {
     func golden() {
         let keys: [any OrderedKey] = [
             42, Int8(-42), "a b/\u{E9}", "", "..", true, Date(timeIntervalSinceReferenceDate: 1), KeyTuple("web", 7),
+            -0.0, Data([10, 255]), Data(),
         ]
         #expect(
             keys.map(\.encodedKey.name) == [
-                "b42", "Y57", "a%20b.~~~C3~A9", "$", "..$", "true", "bff0000000000000", "web#a7",
+                "b42", "Y57", "a%20b.~~~C3~A9", "$", "..$", "true", "bff0000000000000", "web#a7", "8000000000000000",
+                "0AFF", "$",
             ])
     }
 }

@@ -72,7 +72,7 @@ struct CollectionTests {
                     4, -5,
                 ])
             #expect(try await User.all.records(KeyRange(after: "a"), by: User.byCity, in: view).count == 6)
-            try await store.delete(plain.recordsPath + "/a1")
+            try await store.set(plain.recordsPath + "/a1", Array(#"{"id":1,"email":"edited"}"#.utf8))
             await expectError(.damaged) {
                 try await store.read { try await User.all.find("1", by: User.byEmail, in: $0) }
             }

@@ -31,8 +31,8 @@ class Programs:
         self.running: dict[int, subprocess.Popen] = {}
         self.names: dict[int, str] = {}
 
-    def start(self, number: int):
-        program = Aviary.executable.parent / "sample-programs"
+    def start(self, number: int, release: pathlib.Path | None = None):
+        program = (release or Aviary.executable).parent / "sample-programs"
         assert program.exists(), f"{program} is not built: swift build --product sample-programs"
         self.lives += 1
         self.names[number] = f"p{number}.{self.lives}"

@@ -14,6 +14,7 @@ from support.disk import SmallDisk
 from support.disturbances import Load, judge
 from support.server import wait_until
 from test_compaction import wait_for_run, write_scattered
+from test_sample_programs import Programs
 from test_upgrade import exchange
 from test_upgrade_from_0_3 import assert_expire_in_time, create_ttls, rewrite_all_files
 
@@ -95,3 +96,24 @@ def test_an_upgrade_without_space_changes_nothing(server, former, tmp_path):
         with kazoo(server.start(wrapper=disk.wrapper)) as client:
             assert client.get("/9")[0] == bytes(500_000)
         server.kill()
+
+
+@pytest.mark.parametrize("old", [1, 2])
+def test_its_programs_share_a_collection_until_a_migration(former, server, tmp_path, old):
+    """Both programs check records and indexes against a model. Program 1 creates the collection, and rebuilds an index."""
+    with Programs("records", 2, tmp_path, server.start()) as programs:
+        for number in (1, 2):
+            programs.start(number, former if number == old else None)
+            programs.wait_for_more("rebuilt", 2)
+        programs.stop()
+        assert programs.lines("failed") == []
+
+        programs.kind = "migrate-records"
+        programs.start(1)
+        assert programs.running[1].wait(60) == 0 and programs.lines("failed") == []
+        written = programs.lines("inserted")
+        programs.kind = "records"
+        programs.start(2, former)
+        programs.running[2].wait(60)
+        assert "not a list of indexes" in " ".join(programs.lines("failed")[0])
+        assert programs.lines("inserted") == written

@@ -121,7 +121,7 @@ def test_the_collections_benchmark_compares_with_sqlite(tmp_path):
     command = [Aviary.executable.parent / "aviary-bench", "collections", *sizes]
     output = subprocess.run(command, capture_output=True, check=True, timeout=120).stdout
     figures = json.loads(output)["findings"]["figures"]
-    assert len(figures) == 16 and all(figure["rounds"][0] > 0 for figure in figures), figures
+    assert len(figures) == 22 and all(figure["rounds"][0] > 0 for figure in figures), figures
 
 
 @pytest.mark.alone

@@ -46,7 +46,7 @@ struct RecordStress: Sendable {
     private static let unloggedIDs = 1_000...
     private static let byTag = RecordIndex("tag", unique: true, key: \Item.tag)
     private static let byColor = RecordIndex("color", key: \Item.color)
-    private static let items = RecordCollection("/items", key: \Item.id).indexed(by: byTag).indexed(by: byColor)
+    static let items = RecordCollection("/items", key: \Item.id).indexed(by: byTag).indexed(by: byColor)
 
     func run() async throws {
         var round = 0

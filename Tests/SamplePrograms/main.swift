@@ -2,6 +2,7 @@
 //
 //   sample-programs jobs|records|settings|scheduler DIRECTORY JOURNAL NAME [NUMBER PORT...]
 //   sample-programs jobs|records|settings|scheduler HOST:PORT JOURNAL NAME
+//   sample-programs deploys|migrate-records DIRECTORY|HOST:PORT JOURNAL NAME
 //   sample-programs bursts DIRECTORY JOURNAL TASKSxWRITESxBYTES
 //   sample-programs backup DIRECTORY JOURNAL FILE
 //   sample-programs stores DIRECTORY JOURNAL COUNT
@@ -46,12 +47,16 @@ let work = Task {
     case "finalize": try await (store as? MetadataStore)?.cluster.finalizeUpgrade()
     case "jobs": try await JobQueue(store, journal, name).run()
     case "records": try await RecordStress(store: store, journal: journal, journalPath: arguments[3], name: name).run()
+    case "migrate-records": try await RecordStress.items.migration(to: 2).migrate(in: store)
+    case "deploys": try await Deploys(store: store).run()
     case "settings": try await SettingsService(store, journal, name).run()
     case "scheduler": try await Scheduler(store, journal, name).run()
     default: fatalError("there is no program \(program)")
     }
 }
 let input = Task.detached {
+    // That program reads its commands from standard input.
+    guard program != "deploys" else { return }
     _ = readLine()
     work.cancel()
 }

@@ -93,7 +93,9 @@ struct CreateCommand: AsyncParsableCommand {
         let bytes = try data.read() ?? []
         try await server.ask(dataByteCount: bytes.count) { client in
             let mode: NodeMode = sequential ? .persistentSequential : .persistent
-            print(try await client.create(path, bytes, mode: mode, access: rules, withParents: parents).path)
+            try await CollectionMarks.changing(path, to: bytes, creates: true, in: client) {
+                print(try await client.create(path, bytes, mode: mode, access: rules, withParents: parents).path)
+            }
         }
     }
 }
@@ -126,7 +128,9 @@ struct SetCommand: AsyncParsableCommand {
     func run() async throws {
         guard let bytes = try data.read() else { throw ValidationError("give the new data, or --file") }
         try await server.ask(dataByteCount: bytes.count) { client in
-            print("version \(try await client.set(path, bytes, version: version).version)")
+            try await CollectionMarks.changing(path, to: bytes, version: version, in: client) {
+                print("version \(try await client.set(path, bytes, version: version).version)")
+            }
         }
     }
 }
@@ -144,15 +148,25 @@ struct RemoveCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        guard recursive else { return try await server.ask { try await $0.delete(path, version: version) } }
+        guard recursive else {
+            return try await server.ask { client in
+                try await CollectionMarks.changing(path, version: version, in: client) {
+                    try await client.delete(path, version: version)
+                }
+            }
+        }
         try await server.run { client in
+            var marks = CollectionMarks(client)
+            try await server.timed { try await marks.begin(at: path) }
             var removal = TreeRemoval(client, server)
             do {
                 try await removal.delete(path)
             } catch {
                 if removal.count > 0 { printError("aviaryctl: stopped after deleting \(removal.count) znodes") }
+                _ = await server.timed { await marks.finish() }
                 throw error
             }
+            _ = await server.timed { await marks.finish() }
             print("\(removal.count) znodes deleted")
         }
     }

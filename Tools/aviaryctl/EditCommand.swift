@@ -103,7 +103,9 @@ struct EditCommand: AsyncParsableCommand {
             try await EditCommand.run(place, past.archive) { store in
                 let old = try store.get(path)
                 print("\(shown(path.utf8)): \(shown(old.data ?? [])), version \(old.stat.version)")
-                print("is now version \(try await store.set(path, Array(data.utf8)).version)")
+                try await CollectionMarks.changing(path, to: Array(data.utf8), in: store) {
+                    print("is now version \(try await store.set(path, Array(data.utf8)).version)")
+                }
             }
         }
     }
@@ -137,7 +139,7 @@ struct EditCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await EditCommand.run(place, past.archive) { store in
-                try await store.delete(path)
+                try await CollectionMarks.changing(path, in: store) { try await store.delete(path) }
                 print("\(shown(path.utf8)): deleted")
             }
         }

@@ -7,12 +7,16 @@ declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d
 
 # build_former COMMIT FOLDER
 build_former() {
-    [ -x "$2/aviaryctl" ] && return 0
-    phase "build aviaryd and aviaryctl of $1"
-    rm -rf "$2" && mkdir -p "$2/source" && git archive "$1" | tar -x -C "$2/source" &&
-        swift build -c release --package-path "$2/source" --product aviaryd &&
-        swift build -c release --package-path "$2/source" --product aviaryctl &&
-        mv "$2"/source/.build/release/{aviaryd,aviaryctl} "$2" && rm -rf "$2/source"
+    local product products=(aviaryd aviaryctl)
+    if git merge-base --is-ancestor "${release_commits[0.4]}" "$1"; then products+=(sample-programs); fi
+    [ -x "$2/${products[-1]}" ] && return 0
+    phase "build ${products[*]} of $1"
+    { rm -rf "$2" && mkdir -p "$2/source" && git archive "$1" | tar -x -C "$2/source"; } || return
+    for product in "${products[@]}"; do
+        swift build -c release --package-path "$2/source" --product "$product" || return
+        mv "$2/source/.build/release/$product" "$2" || return
+    done
+    rm -rf "$2/source"
 }
 
 # upgrade RELEASE|COMMIT: a commit gets the tests of the last release that it contains.

@@ -23,7 +23,7 @@ protocol AccountStore: Sendable {
 
 struct AviaryAccounts: AccountStore {
     private static let byEmail = RecordIndex("email", unique: true, key: \Account.email)
-    private static let accounts = RecordCollection("/accounts", key: \Account.id).indexed(by: byEmail)
+    static let accounts = RecordCollection("/accounts", key: \Account.id).indexed(by: byEmail)
 
     let store: MetadataStore
 

@@ -30,6 +30,28 @@ public struct KeyRange<Key: OrderedKey>: Sendable {
     where Key == KeyTuple<First, Second, repeat each Rest> {
         KeyRange(prefix: first.encodedKey.followed(by: second.encodedKey))
     }
+
+    /// The strings that start with some text.
+    public static func starting(with text: String) -> KeyRange where Key == String { KeyRange(after: [], text: text) }
+
+    /// The tuples whose first part starts with some text.
+    public static func starting<each Rest: OrderedKey>(with text: String) -> KeyRange
+    where Key == KeyTuple<String, repeat each Rest> {
+        KeyRange(after: [], text: text)
+    }
+
+    /// The tuples with this first part, whose second part starts with some text.
+    public static func prefix<First, each Rest: OrderedKey>(_ first: First, startingWith text: String) -> KeyRange
+    where Key == KeyTuple<First, String, repeat each Rest> {
+        KeyRange(after: first.encodedKey.bytes + [EncodedKey.separator], text: text)
+    }
+
+    private init(after parts: [UInt8], text: String) {
+        let start = parts + text.encodedKey.bytes.filter { $0 != UInt8(ascii: "$") }
+        guard !start.isEmpty else { return }
+        // No character's encoding reaches "~~". After a dot, those bytes would turn the dot into a slash.
+        names.narrow(after: EncodedKey(bytes: start).lowerBound, before: start + "~~".utf8)
+    }
 }
 
 /// The exclusive bounds of a range of znode names.

@@ -2,8 +2,8 @@ public import FoundationEssentials
 
 /// A type whose values can be the keys of a ``RecordCollection`` or a ``RecordIndex``.
 ///
-/// Integers, `String`, `Bool`, `UUID`, `Date` and ``KeyTuple`` conform. Another type conforms by returning the encoding of
-/// one of those. A `RawRepresentable` type needs no code.
+/// Integers, `Double`, `String`, `Data`, `Bool`, `UUID`, `Date` and ``KeyTuple`` conform. Another type conforms by returning the
+/// encoding of one of those. A `RawRepresentable` type needs no code.
 public protocol OrderedKey: Sendable {
     /// The key as a znode name. It must never change for stored keys.
     var encodedKey: EncodedKey { get }
@@ -13,6 +13,8 @@ public protocol OrderedKey: Sendable {
 public struct EncodedKey: Hashable, Sendable {
     /// Sorts before every other byte of an encoding.
     static let separator = UInt8(ascii: "#")
+    /// Sorts after every encoding. It begins the temporary name of a record whose new primary key is another's old one.
+    static let parkingPrefix = Array("~~".utf8)
 
     var bytes: [UInt8]
 
@@ -109,7 +111,6 @@ extension Bool: OrderedKey {
 extension String: OrderedKey {
     /// The escaped text. Keys compare by their UTF-8 bytes, without Unicode normalization.
     public var encodedKey: EncodedKey {
-        func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10) }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(utf8.count)
         for byte in utf8 {
@@ -130,11 +131,24 @@ extension UUID: OrderedKey {
     public var encodedKey: EncodedKey { EncodedKey(bytes: Array(uuidString.utf8)) }
 }
 
-extension Date: OrderedKey {
-    /// Sixteen hexadecimal digits, which keep the full precision.
+extension Double: OrderedKey {
+    /// Sixteen hexadecimal digits, which keep the full precision. Both zeros are one key, and NaN sorts last.
     public var encodedKey: EncodedKey {
-        let seconds = timeIntervalSinceReferenceDate
-        let bits = seconds < 0 ? ~seconds.bitPattern : seconds.bitPattern | 1 << 63
+        let bits = self < 0 ? ~bitPattern : bitPattern | 1 << 63
         return EncodedKey(bytes: Array(bits.paddedHexadecimal.utf8))
     }
 }
+
+extension Date: OrderedKey {
+    /// The encoding of the seconds since 2001.
+    public var encodedKey: EncodedKey { timeIntervalSinceReferenceDate.encodedKey }
+}
+
+extension Data: OrderedKey {
+    /// Two hexadecimal digits per byte.
+    public var encodedKey: EncodedKey {
+        isEmpty ? "".encodedKey : EncodedKey(bytes: flatMap { [digit($0 >> 4), digit($0 & 15)] })
+    }
+}
+
+private func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10) }

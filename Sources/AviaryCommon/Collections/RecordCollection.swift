@@ -11,13 +11,14 @@ internal import ZooKeeperWire
 /// ```
 ///
 /// A collection is only a description. Its calls take a view or a transaction of any store or client. Each record is a
-/// znode that holds JSON.
+/// znode that holds JSON. Declare a collection once, because the first use of a declaration checks its keys against some
+/// stored records.
 public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sendable {
-    private let key: @Sendable (Record) -> Key
-    private let indexKeys: [@Sendable (Record) -> EncodedKey?]
-    private let writer: CollectionWriter
+    private var queries: CollectionReader<Record>
 
-    private var layout: CollectionLayout { writer.layout }
+    private var schema: RecordSchema<Record> { queries.schema }
+    private var layout: CollectionLayout { schema.layout }
+    private var writer: CollectionWriter<Record> { CollectionWriter(schema: schema) }
 
     /// Declares a collection. The first write creates its znodes.
     ///
@@ -30,45 +31,80 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         _ path: String, ephemeral: Bool = false, access: [AccessRule] = [.open],
         key: @escaping @Sendable (Record) -> Key
     ) {
-        self.init(CollectionLayout(path, indexes: [], isEphemeral: ephemeral, acl: ACL(access)), key, [])
+        let layout = CollectionLayout(path, isEphemeral: ephemeral, acl: ACL(access))
+        queries = CollectionReader(schema: RecordSchema(layout, key: { key($0).encodedKey }, indexKeys: []))
     }
 
-    private init(
-        _ layout: CollectionLayout, _ key: @escaping @Sendable (Record) -> Key,
-        _ indexKeys: [@Sendable (Record) -> EncodedKey?]
-    ) {
-        self.key = key
-        self.indexKeys = indexKeys
-        writer = CollectionWriter(layout: layout) { value in
-            do {
-                let record = try value.decoded(Record.self)
-                return indexKeys.map { $0(record) }
-            } catch {
-                throw AviaryError(
-                    .damaged,
-                    "cannot index a stored record: \(error); make the type decode it, or drop the indexes, rewrite "
-                        + "the record and build them again")
-            }
-        }
+    private func changed(to layout: CollectionLayout, adding keys: [@Sendable (Record) -> [EncodedKey]] = [])
+        -> RecordCollection
+    {
+        var changed = self
+        changed.queries.schema = RecordSchema(layout, key: schema.key, indexKeys: schema.indexKeys + keys)
+        return changed
     }
 
-    /// Returns the collection with one more index. If the collection was written without it, call `buildIndexes`.
+    /// Returns the collection with one more index. If the collection was written without it, call `migrate`.
     public func indexed(by index: RecordIndex<Record, some OrderedKey>) -> RecordCollection {
-        let indexed = CollectionLayout(
-            layout.path, indexes: layout.indexes + [index.definition], isEphemeral: layout.isEphemeral, acl: layout.acl)
-        return RecordCollection(indexed, key, indexKeys + [index.key])
+        changed(to: layout.adding(indexes: [index.definition]), adding: [index.keys])
+    }
+
+    /// Returns the collection with its next version, which `migrate` stores. The first version is 1.
+    ///
+    /// - Parameters:
+    ///   - version: 2 for the first migration, then 3, and so on.
+    ///   - convert: must depend only on its argument. Its types need only the members that change. The members of `New`
+    ///     replace those of `Old`, and all others stay.
+    public func migration<Old: Codable & SendableMetatype, New: Encodable & SendableMetatype>(
+        to version: Int, _ convert: @escaping @Sendable (Old) throws -> New
+    ) -> RecordCollection {
+        let migration = RecordMigration(version: version) { json, path in
+            let old = try DataOrigin(path).decode(Old.self, from: json)
+            let encoder = JSONEncoder.records
+            return try RecordMerge.convert(
+                stored: json, seen: encoder.bytes(of: old), new: encoder.bytes(of: convert(old)), path: path)
+        }
+        return changed(to: layout.adding(migrations: [migration]))
+    }
+
+    /// Returns the collection with a next version that leaves the records' members as they are.
+    ///
+    /// - Parameters:
+    ///   - version: 2 for the first migration, then 3, and so on.
+    ///   - index: if the primary key changes, the name of a declared unique index that has the new key. It finds the
+    ///     records while they move.
+    public func migration(to version: Int, keyFrom index: String? = nil) -> RecordCollection {
+        changed(to: layout.adding(migrations: [RecordMigration(version: version, keyIndex: index)]))
+    }
+
+    /// Returns the collection with queries that skip a record instead of throwing, if they cannot decode it or its keys
+    /// disagree with the stored ones.
+    ///
+    /// - Parameter report: receives the record's path and the error, each time that a query or an attempt meets it.
+    public func skippingUnreadable(_ report: @escaping @Sendable (_ path: String, _ error: any Error) -> Void)
+        -> RecordCollection
+    {
+        var changed = self
+        changed.queries.onUnreadable = report
+        return changed
     }
 
     /// The parent of the records' znodes, for watches and the change feed.
     public var recordsPath: String { layout.records.path }
 
     /// The path of a record's znode.
-    public func path(of record: Record) -> String { layout.records.path(of: key(record).encodedKey) }
+    public func path(of record: Record) -> String { layout.records.path(of: schema.key(record)) }
 
     /// Decodes the changes of records in a transaction of the change feed. `record` is nil for a deletion.
     public func changes(in transaction: CommittedTransaction) throws -> [(path: String, record: Record?)] {
-        try transaction.changes.filter { $0.kind != .accessChanged && $0.path.parentPath == recordsPath }.map {
-            ($0.path, $0.kind == .deleted ? nil : try DataOrigin($0.path).decode(Record.self, from: $0.data))
+        try transaction.changes.compactMap { change in
+            guard change.kind != .accessChanged, change.path.parentPath == recordsPath else { return nil }
+            if change.kind == .deleted { return (change.path, nil) }
+            do {
+                return (change.path, try schema.decode(ZnodeValue(path: change.path, data: change.data)))
+            } catch {
+                try queries.skip(change.path, error)
+                return nil
+            }
         }
     }
 
@@ -76,8 +112,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
 
     /// Returns the record with a primary key, or nil.
     public nonisolated(nonsending) func find(_ key: Key, in reader: some ZnodeReader) async throws -> Record? {
-        try layout.check()
-        return try await reader.find(layout.records.path(of: key.encodedKey))?.decoded(Record.self)
+        try await queries.find(key.encodedKey, by: nil, in: reader)?.record
     }
 
     /// Returns the first record with a key in an index, or nil.
@@ -89,12 +124,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         guard index.definition.isUnique else {
             return try await records(.equal(to: key), by: index, limit: 1, in: reader).first
         }
-        let (parent, name) = (layout.entries[try layout.number(of: index.definition)], key.encodedKey)
-        try await layout.checkReady(index.definition, in: reader)
-        guard let entry = try await reader.find(parent.path(of: name)) else { return nil }
-        guard let record = try await reader.find(recordPath(of: entry))?.decoded(Record.self), index.key(record) == name
-        else { throw layout.mismatch(at: entry.path) }
-        return record
+        return try await queries.find(key.encodedKey, by: index.definition, in: reader)?.record
     }
 
     /// Returns the records in a range of primary keys, in their order. For the next page, pass the last as `following`.
@@ -102,34 +132,53 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         _ range: KeyRange<Key> = .all, following: Record? = nil, limit: Int = .max, descending: Bool = false,
         in reader: some ZnodeReader
     ) async throws -> [Record] {
-        let bounds = range.names.following(following.map { key($0).encodedKey }, descending: descending)
-        return try await layout.values(of: layout.records, bounds, limit: limit, descending: descending, in: reader)
-            .map { try $0.decoded(Record.self) }
+        let query = RecordQuery(bounds: range.names, isDescending: descending)
+        return try await queries.records(query, following: following, limit: limit, in: reader)
     }
 
-    /// Returns the records in a range of an index, ordered by its key and then by the primary key.
+    /// Returns the records in a range of an index, ordered by its key and then by the primary key. A record with
+    /// several keys in the range appears once.
     ///
     /// - Throws: `notReady` if the index is not built.
     public nonisolated(nonsending) func records<IndexKey>(
         _ range: KeyRange<IndexKey> = .all, by index: RecordIndex<Record, IndexKey>, following: Record? = nil,
         limit: Int = .max, descending: Bool = false, in reader: some ZnodeReader
     ) async throws -> [Record] {
-        func name(_ record: Record) -> EncodedKey? {
-            index.definition.entry(index.key(record), of: key(record).encodedKey)
-        }
-        let parent = layout.entries[try layout.number(of: index.definition)]
-        try await layout.checkReady(index.definition, in: reader)
-        if let following, name(following) == nil {
-            throw AviaryError(.badArguments, "\(parent.path.short): the record to follow is not in this index")
-        }
-        let bounds = range.names.following(following.flatMap(name), descending: descending)
-        let entries = try await layout.values(of: parent, bounds, limit: limit, descending: descending, in: reader)
-        return try zip(entries, await reader.find(entries.map(recordPath))).map { entry, value in
-            guard let record = try value?.decoded(Record.self), name(record)?.name == entry.name else {
-                throw layout.mismatch(at: entry.path)
-            }
-            return record
-        }
+        let query = RecordQuery(bounds: range.names, index: index.definition, isDescending: descending)
+        return try await queries.records(query, following: following, limit: limit, in: reader)
+    }
+
+    /// Returns the number of records in a range of primary keys, including those that cannot be decoded.
+    public nonisolated(nonsending) func count(_ range: KeyRange<Key> = .all, in reader: some ZnodeReader) async throws
+        -> Int
+    {
+        try await queries.count(RecordQuery(bounds: range.names), hasManyKeys: false, in: reader)
+    }
+
+    /// Returns the number of records in a range of an index.
+    public nonisolated(nonsending) func count<IndexKey>(
+        _ range: KeyRange<IndexKey> = .all, by index: RecordIndex<Record, IndexKey>, in reader: some ZnodeReader
+    ) async throws -> Int {
+        let query = RecordQuery(bounds: range.names, index: index.definition)
+        return try await queries.count(query, hasManyKeys: index.hasManyKeys, in: reader)
+    }
+
+    /// Returns the records in a range of primary keys as a sequence of any length, optionally after an earlier scan's token.
+    public func scan(
+        _ range: KeyRange<Key> = .all, after token: PageToken? = nil, descending: Bool = false,
+        in store: any TransactionalStore
+    ) -> RecordScan<Record> {
+        let query = RecordQuery(bounds: range.names, isDescending: descending)
+        return RecordScan(reader: queries, query: query, start: token, store: store)
+    }
+
+    /// Like `scan`, for a range of an index.
+    public func scan<IndexKey>(
+        _ range: KeyRange<IndexKey> = .all, by index: RecordIndex<Record, IndexKey>, after token: PageToken? = nil,
+        descending: Bool = false, in store: any TransactionalStore
+    ) -> RecordScan<Record> {
+        let query = RecordQuery(bounds: range.names, index: index.definition, isDescending: descending)
+        return RecordScan(reader: queries, query: query, start: token, store: store)
     }
 
     /// Returns the records in a range, and then again whenever they change. To observe any other query, pass it to
@@ -139,56 +188,126 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         store.observe { try await records(range, in: $0) }
     }
 
-    private func recordPath(of entry: ZnodeValue) -> String {
-        layout.records.path(of: EncodedKey(bytes: entry.data ?? []))
-    }
-
     // MARK: Writes
 
     /// Adds a record.
     ///
     /// - Throws: `nodeExists` if its primary key, or its key in a unique index, is taken. The closure may continue.
     public nonisolated(nonsending) func insert(_ record: Record, in transaction: WriteTransaction) async throws {
-        let (key, contents) = try encode(record)
-        _ = try await writer.write(contents, as: key, replaces: false, in: transaction)
+        try await writer.write(schema.encode(record), replaces: false, in: transaction)
     }
 
     /// Adds a record in a transaction of its own. That is faster than `write`, because it needs no reads and no lock.
     ///
     /// - Throws: `nodeExists` if its primary key, or its key in a unique index, is taken; the errors of `write`.
     public nonisolated(nonsending) func insert(_ record: Record, into store: any TransactionalStore) async throws {
-        try await writer.insert([encode(record)], into: store)
+        try await writer.insert([schema.encode(record)], into: store)
     }
 
     /// Like `insert(_:into:)`, for several records. Adds all of them or none.
     public nonisolated(nonsending) func insert(
         contentsOf records: some Sequence<Record>, into store: any TransactionalStore
     ) async throws {
-        try await writer.insert(records.map(encode), into: store)
+        try await writer.insert(records.map(schema.encode), into: store)
     }
 
-    /// Adds a record, or replaces the one with the same primary key.
+    /// Adds a record, or replaces the one with the same primary key. Stored members that `Record` lacks are kept.
     ///
-    /// - Throws: `nodeExists` if another record has its key in a unique index. The closure may continue.
+    /// - Throws: `nodeExists` if another record has its key in a unique index; `newerVersion` if the unknown members cannot
+    ///   be kept. The closure may continue.
     public nonisolated(nonsending) func put(_ record: Record, in transaction: WriteTransaction) async throws {
-        let (key, contents) = try encode(record)
-        _ = try await writer.write(contents, as: key, replaces: true, in: transaction)
+        try await writer.write(schema.encode(record), replaces: true, in: transaction)
     }
 
     /// Deletes a record, and returns whether it existed.
     @discardableResult
     public nonisolated(nonsending) func delete(_ key: Key, in transaction: WriteTransaction) async throws -> Bool {
-        try await writer.write(nil, as: key.encodedKey, replaces: true, in: transaction)
+        try await writer.delete(key.encodedKey, in: transaction)
     }
 
-    /// The keys are those of the record as it will be read, because its encoding may round or normalize it.
-    private func encode(_ record: Record) throws -> (EncodedKey, CollectionWriter.Contents) {
-        let data = try recordEncoder.encode(record).withUnsafeBytes { [UInt8]($0) }
-        let stored = try DataOrigin(recordsPath).decode(Record.self, from: data)
-        return (key(stored).encodedKey, (data, indexKeys.map { $0(stored) }))
+    /// Deletes the record at a path that an error or a report has named, and returns whether it existed.
+    @discardableResult
+    public nonisolated(nonsending) func deleteRecord(at path: String, in transaction: WriteTransaction) async throws
+        -> Bool
+    {
+        guard path.parentPath == recordsPath else {
+            throw AviaryError(.badArguments, "\(path.short): not a record; give a child of \(recordsPath.short)")
+        }
+        return try await writer.delete(named: [EncodedKey(name: path.lastName)], in: transaction) > 0
     }
 
-    // MARK: Indexes
+    /// Deletes the first `limit` records in a range of primary keys, and returns their number.
+    ///
+    /// - Throws: `tooLarge` if they exceed the size of a transaction. Set a limit, and repeat until the result is 0.
+    @discardableResult
+    public nonisolated(nonsending) func deleteAll(
+        _ range: KeyRange<Key>, limit: Int = .max, in transaction: WriteTransaction
+    ) async throws -> Int {
+        let names = try await queries.names(RecordQuery(bounds: range.names), limit: limit, in: transaction)
+        return try await writer.delete(named: names, in: transaction)
+    }
+
+    /// Like `deleteAll`, for a range of an index.
+    @discardableResult
+    public nonisolated(nonsending) func deleteAll<IndexKey>(
+        _ range: KeyRange<IndexKey>, by index: RecordIndex<Record, IndexKey>, limit: Int = .max,
+        in transaction: WriteTransaction
+    ) async throws -> Int {
+        let query = RecordQuery(bounds: range.names, index: index.definition)
+        return try await writer.delete(named: queries.names(query, limit: limit, in: transaction), in: transaction)
+    }
+
+    // MARK: Maintenance
+
+    /// Receives the name of a stage, and the number of records or entries that this call has visited in it.
+    public typealias Progress = @Sendable (_ stage: String, _ count: Int) -> Void
+
+    /// Brings the stored collection to this declaration, while other writers continue. It stores the declared versions,
+    /// builds indexes, converts records, and repairs a collection that is marked for repair. A later call resumes it.
+    ///
+    /// Once it has begun, programs that declare an older version or lack an index can no longer write to the collection.
+    ///
+    /// - Returns: the report of the repair, if one was due.
+    /// - Throws: `newerVersion` if this program is too old; `damaged` for an undeclared change of a key, or a record that
+    ///   cannot be converted; the errors of `buildIndexes`.
+    @discardableResult
+    public func migrate(in store: any TransactionalStore, progress: Progress = { _, _ in }) async throws
+        -> CollectionReport?
+    {
+        try await Migrator(schema: schema, store: store).run(progress: progress)
+        return try await store.exists(layout.paths.repairMark) == nil ? nil : repair(in: store, progress: progress)
+    }
+
+    /// Compares all records with the declared keys and the indexes. It changes nothing, and other writers continue.
+    public func verify(in store: any TransactionalStore, progress: Progress = { _, _ in }) async throws
+        -> CollectionReport
+    {
+        try await Scrubber(schema: schema, store: store, repairs: false).run(progress: progress)
+    }
+
+    /// Like `verify`, and makes the indexes agree with this program's keys. It deletes no record. The indexes stay in use.
+    @discardableResult
+    public func repair(in store: any TransactionalStore, progress: Progress = { _, _ in }) async throws
+        -> CollectionReport
+    {
+        try await Scrubber(schema: schema, store: store, repairs: true).run(progress: progress)
+    }
+
+    /// Calls `repair` whenever the collection is marked for it, as `aviaryctl` does after a change. It runs until its task is
+    /// cancelled, or a repair throws.
+    public func repairWhenMarked(in store: any TransactionalStore, report: @Sendable (CollectionReport) -> Void)
+        async throws
+    {
+        try layout.check()
+        for try await mark in store.observe({ try await $0.stat(layout.paths.repairMark)?.createdZxid })
+        where mark != nil {
+            try await Batches(layout: layout, store: store).run { _ in
+                try await store.read { try await KeyCheck(schema: schema).runOnce(in: $0) }
+                report(try await repair(in: store))
+                return false
+            }
+        }
+    }
 
     /// Builds the declared indexes that are not ready, while other writers continue. A later call resumes an interrupted
     /// build. Once a build has begun, programs that do not declare the index can no longer write to the collection.
@@ -201,17 +320,11 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         in store: any TransactionalStore,
         progress: @Sendable (_ index: String, _ recordCount: Int) -> Void = { _, _ in }
     ) async throws {
-        try await IndexBuilder(writer: writer, store: store).build(progress: progress)
+        try await IndexBuilder(schema: schema, store: store).build(progress: progress)
     }
 
     /// Removes a stored index, if it exists. A later call resumes an interrupted removal.
     public func dropIndex(named name: String, in store: any TransactionalStore) async throws {
-        try await IndexBuilder(writer: writer, store: store).drop(name)
+        try await IndexBuilder(schema: schema, store: store).drop(name)
     }
 }
-
-private let recordEncoder = {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return encoder
-}()

@@ -1,9 +1,11 @@
 /// A secondary index of a ``RecordCollection``.
 ///
-/// The name identifies the stored index. To change its key, add an index with another name, and drop the old one.
+/// The name identifies the stored index. When its key changes, raise its `version`.
 public struct RecordIndex<Record, Key: OrderedKey>: Sendable {
-    let definition: IndexDefinition
-    let key: @Sendable (Record) -> EncodedKey?
+    private(set) var definition: IndexDefinition
+    /// Returns distinct keys, in order.
+    let keys: @Sendable (Record) -> [EncodedKey]
+    let hasManyKeys: Bool
 
     /// Declares an index.
     ///
@@ -13,18 +15,40 @@ public struct RecordIndex<Record, Key: OrderedKey>: Sendable {
     ///   - key: returns nil to leave a record out. It must depend only on the record's encoded properties.
     public init(_ name: String, unique: Bool = false, key: @escaping @Sendable (Record) -> Key?) {
         definition = IndexDefinition(name: name, isUnique: unique)
-        self.key = { key($0)?.encodedKey }
+        keys = { key($0).map { [$0.encodedKey] } ?? [] }
+        hasManyKeys = false
+    }
+
+    /// Declares an index with any number of keys per record, such as its tags.
+    @_disfavoredOverload
+    public init<Keys: Sequence<Key> & SendableMetatype>(
+        _ name: String, unique: Bool = false, keys: @escaping @Sendable (Record) -> Keys
+    ) {
+        definition = IndexDefinition(name: name, isUnique: unique)
+        self.keys = { Set(keys($0).map(\.encodedKey)).sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) } }
+        hasManyKeys = true
+    }
+
+    /// Returns the index with a version other than 1. `RecordCollection.migrate` rebuilds an index whose stored version is
+    /// lower.
+    public func version(_ version: Int) -> RecordIndex {
+        var index = self
+        index.definition.version = version
+        return index
     }
 }
 
 struct IndexDefinition: Equatable {
     let name: String
     let isUnique: Bool
+    var version = 1
 
     var hasValidName: Bool {
         !name.isEmpty && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") }
     }
 
-    /// The name of the entry for a record.
-    func entry(_ key: EncodedKey?, of record: EncodedKey) -> EncodedKey? { isUnique ? key : key?.followed(by: record) }
+    /// The names of the entries for a record.
+    func entries(_ keys: [EncodedKey], of record: EncodedKey) -> [EncodedKey] {
+        isUnique ? keys : keys.map { $0.followed(by: record) }
+    }
 }

@@ -209,6 +209,24 @@ public final class WriteTransaction: ZnodeReader, @unchecked Sendable {
         lock.withLock { _ in if !hasEnded { _ = draft.expect(stat, at: Array(path.utf8)) } }
     }
 
+    var isRemote: Bool { remote != nil }
+
+    /// Reads the committed state on which this attempt is based. The commit does not validate those reads.
+    func unvalidatedReader() -> any ZnodeReader {
+        let fetched = remote?.cache.map(FetchedView.init)
+        return lock.withLock { _ in
+            let reader = WriteTransaction(
+                TransactionDraft(fetched ?? draft.source), zxid: zxid, remote: fetched, dataByteCountMax: 0)
+            reader.hasEnded = hasEnded
+            return reader
+        }
+    }
+
+    /// For data that a step of `edit` has computed.
+    func checkSize(of data: [UInt8], at path: @autoclosure () -> String) throws(AviaryError) {
+        if data.count > dataByteCountMax { try check(data.count, atMost: dataByteCountMax, "bytes of data", path()) }
+    }
+
     /// Lets a client fetch znodes in one round trip. The reads that follow report any error.
     @inline(__always)
     nonisolated(nonsending) func prefetch(_ paths: @autoclosure () -> [[UInt8]], wantsData: Bool = true) async {

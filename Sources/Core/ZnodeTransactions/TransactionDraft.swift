@@ -5,7 +5,7 @@ package import ZooKeeperWire
 /// then a view.
 ///
 /// Invariants:
-/// - Every fact that a result or an error reveals is part of a condition in `request`.
+/// - Every fact that a result or an error reveals is part of a condition in `request`, except for the `peek` methods.
 /// - A method that throws has written nothing, so it can be repeated after `ViewFailure.notFetched`.
 package struct TransactionDraft {
     /// The state of a znode before this transaction, as far as a condition may still need it.
@@ -25,7 +25,7 @@ package struct TransactionDraft {
     private static let reservedPrefix = Array("/zookeeper/".utf8)
     private static let slash = UInt8(ascii: "/")
 
-    private let source: any ViewSource
+    package let source: any ViewSource
     var predecessors: ZnodeOverlay
     /// Its entries, `origins` and `recorded.reads` have the same indexes.
     private(set) var own = ZnodeOverlay()
@@ -218,6 +218,31 @@ package struct TransactionDraft {
             rest.limit *= 2
         }
         return names
+    }
+
+    /// Nil if an uncommitted write has set the data.
+    package mutating func peekModifiedZxid(at path: [UInt8]) throws(ViewFailure) -> Int64? {
+        let index = try touch(path)
+        return own.entries[index].state.modifiedZxid
+    }
+
+    /// The children that may have some data; nil if there are more than `countMax` to search. The caller must read each.
+    package mutating func peekChildren(of path: [UInt8], holding data: [UInt8], countMax: Int) throws(ViewFailure)
+        -> [[UInt8]]?
+    {
+        let index = try touch(path)
+        guard own.entries[index].state.children.count <= countMax else { return nil }
+        var scan = ChildScan(ChildRange(detail: .data))
+        if try source.znode(at: path, wantsData: false) != nil {
+            while let next = scan.next { scan.add(try source.children(of: path, in: next)) }
+        }
+        var names = SortedNames()
+        for child in scan.children where child.znode?.data == data { names.insert(child.name) }
+        for entry in predecessors.entries + own.entries where entry.state.data == data {
+            let (parent, name) = Self.split(entry.path)
+            if parent == path { names.insert(name) }
+        }
+        return names.all
     }
 
     // MARK: Writes

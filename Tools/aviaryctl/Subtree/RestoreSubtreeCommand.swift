@@ -16,6 +16,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             The command is an ordinary client: ACLs and quotas apply, watches fire, and its writes are audited. It is \
             not atomic. If it is interrupted, run it again.
 
+            A typed collection keeps its present version and list of indexes, and is marked for repair.
+
             Example:
               aviaryctl restore-subtree /var/lib/aviary /config --to-time 2026-03-01T04:05:06 --dry-run
             """)
@@ -37,6 +39,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         var (missing, same, changed, ephemeral): (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
         /// The largest znode to be written, if it needs a request of its own.
         var largest: (path: String, byteCount: Int)?
+        var markedCollections: [String] = []
         var conflicts: UInt64 { changed + ephemeral }
         var all: UInt64 { missing + same + conflicts }
 
@@ -86,11 +89,14 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         }
         var (comparison, totals) = (SubtreeComparison(client, server), Totals())
         var (lines, progress) = (LineBuffer(), ProgressReporter())
-        try await saved.forEachPage { page in
-            let differences = try await comparison.differences(of: page)
+        var collections = RestoredCollections(client, server)
+        var isInSource = false
+        try await saved.forEachPage { whole in
+            isInSource = true
+            let (page, differences) = try await collections.filter(whole, comparison.differences(of: whole))
             totals.add(differences)
             let byteCount =
-                switch differences[0] {
+                switch differences.first {
                 case .missing: page[0].byteCount
                 case .changed(_, data: true, _) where onConflict == .overwrite: page[0].setByteCount
                 default: 0
@@ -102,7 +108,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             lines.flush()
             progress.note("comparing", totals.all, of: nil, "znodes")
         }
-        guard totals.all > 0 else {
+        guard isInSource else {
             throw ExitCode(66).printing(
                 "\(shown(path.utf8)) is not in the source; choose a point in time before its deletion")
         }
@@ -128,11 +134,16 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         var (comparison, totals, progress) = (SubtreeComparison(client, server), Totals(), ProgressReporter())
         let writer = SubtreeWriter(client, server, overwrites: onConflict == .overwrite)
         var counters = SubtreeCounters(client, server)
+        var collections = RestoredCollections(client, server)
+        var marks = CollectionMarks(client)
         do {
-            try await saved.forEachPage { page in
-                let differences = try await comparison.differences(of: page)
+            try await saved.forEachPage { whole in
+                let (page, differences) = try await collections.filter(whole, comparison.differences(of: whole))
                 totals.add(differences)
                 try refuseConflicts(totals, "another client wrote them during the restore")
+                let changed = zip(page, differences).filter { writer.writesData(for: $1) }
+                    .flatMap { collections.collections(containing: $0.0.path) }
+                await server.timed { await marks.begin(changed) }
                 try await writer.write(page, differences)
                 counters.note(page, differences)
                 progress.note("restoring", totals.all, of: total, "znodes")
@@ -140,8 +151,10 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             if !skipCounters { try await counters.raise() }
         } catch {
             printError("aviaryctl: the restore is incomplete; remove the cause, and run it again to continue")
+            _ = await server.timed { await marks.finish() }
             throw error
         }
+        totals.markedCollections = await server.timed { await marks.finish() }
         return totals
     }
 
@@ -177,7 +190,12 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             ("created", totals.missing), ("overwritten", overwritten), ("kept", totals.conflicts - overwritten),
             ("unchanged", totals.same),
         ]
-        if json { return print(jsonObject([("restored", .flag(!dryRun))] + counts.map { ($0.0, .number($0.1)) })) }
+        if json {
+            var members: [(String, JSONValue)] = [("restored", .flag(!dryRun))] + counts.map { ($0.0, .number($0.1)) }
+            let marked = totals.markedCollections
+            if !marked.isEmpty { members.append(("marked_for_repair", .list(marked.map { .text($0) }))) }
+            return print(jsonObject(members))
+        }
         print((dryRun ? "dry run: " : "") + counts.map { "\($0.1) \($0.0)" }.joined(separator: ", "))
     }
 }

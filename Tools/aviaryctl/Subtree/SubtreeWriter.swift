@@ -20,6 +20,14 @@ struct SubtreeWriter {
         self.overwrites = overwrites
     }
 
+    func writesData(for difference: SubtreeComparison.Difference) -> Bool {
+        switch difference {
+        case .missing: true
+        case .changed(_, let data, _): data && overwrites
+        case .same, .ephemeral: false
+        }
+    }
+
     func write(_ page: [SavedZnode], _ differences: [SubtreeComparison.Difference]) async throws {
         var transaction = Transaction()
         var acls: [ACLChange] = []

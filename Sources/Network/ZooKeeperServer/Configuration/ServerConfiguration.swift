@@ -59,8 +59,7 @@ package struct ServerConfiguration: Sendable, Equatable {
     /// Ports that serve only `/metrics`.
     package var metrics: [HTTPEndpoint] = []
 
-    /// `admin.snapshot.enabled`: whether the admin port serves snapshots to clients that have all permissions on the
-    /// root.
+    /// `admin.snapshot.enabled`: whether the admin port serves snapshots to administrators.
     package var isSnapshotCommandEnabled = true
     /// Whether reads see every previously acknowledged write by default. A session can override this.
     package var readsAreLinearizable = false

@@ -1,0 +1,82 @@
+import Aviary
+import BenchmarkSupport
+import ToolOutput
+
+/// Measures a migration that rewrites every account, while one task updates random accounts.
+struct MigrationCost {
+    private struct Balance: Codable { var balance: Int }
+
+    private struct Writes {
+        var increments = 0
+        var longestNanoseconds: UInt64 = 0
+        var peakByteCount: UInt64 = 0
+    }
+
+    private static let accounts = AviaryAccounts.accounts.migration(to: 2) { (old: Balance) in
+        Balance(balance: old.balance * 100)
+    }
+
+    let store: MetadataStore
+
+    func measure(_ findings: inout Findings) async throws {
+        let count = try await store.read { try await AviaryAccounts.accounts.count(in: $0) }
+        ProgressReporter.step("migrating \(count) records")
+        let byteCount = ProcessUsage.own.anonymousBytes
+        let (batches, progress) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let start = monotonicNanoseconds()
+        let writer = Task {
+            // The new version can write only once the migration has begun.
+            await batches.first { true }
+            return try await update(among: count)
+        }
+        defer { writer.cancel() }
+        try await Self.accounts.migrate(in: store) { _, _ in progress.yield() }
+        let rate = perSecond(count, since: start)
+        writer.cancel()
+        let writes = try await writer.value
+        findings.add("migration", "Aviary", "rate", .perSecond, [rate])
+        findings.add("migration", "Aviary", "heap before", .bytes, [Double(byteCount)])
+        findings.add("migration", "Aviary", "peak heap", .bytes, [Double(writes.peakByteCount)])
+        findings.add("updates meanwhile", "Aviary", "rate", .perSecond, [perSecond(writes.increments, since: start)])
+        findings.add("updates meanwhile", "Aviary", "longest", .nanoseconds, [Double(writes.longestNanoseconds)])
+        try await check(count: count, increments: writes.increments, &findings)
+    }
+
+    /// Increments balances until its task is cancelled.
+    private func update(among count: Int) async throws -> Writes {
+        var writes = Writes()
+        repeat {
+            let id = Int.random(in: 0..<count)
+            let start = monotonicNanoseconds()
+            // Cancellation must not leave the outcome of a write unknown.
+            try await Task {
+                try await store.write { transaction in
+                    guard var account = try await Self.accounts.find(id, in: transaction) else {
+                        throw BenchmarkError("the migration has lost account \(id)")
+                    }
+                    account.balance += 1
+                    try await Self.accounts.put(account, in: transaction)
+                }
+            }.value
+            writes.longestNanoseconds = max(writes.longestNanoseconds, monotonicNanoseconds() - start)
+            if writes.increments.isMultiple(of: 16) {
+                writes.peakByteCount = max(writes.peakByteCount, ProcessUsage.own.anonymousBytes)
+            }
+            writes.increments += 1
+        } while !Task.isCancelled
+        return writes
+    }
+
+    private func check(count: Int, increments: Int, _ findings: inout Findings) async throws {
+        ProgressReporter.step("verifying \(count) records")
+        let start = monotonicNanoseconds()
+        let report = try await Self.accounts.verify(in: store)
+        findings.add("verification", "Aviary", "rate", .perSecond, [perSecond(count, since: start)])
+        let surplus = try await Self.accounts.scan(in: store).reduce(0) {
+            $0 + $1.record.balance - Account($1.record.id).balance * 100
+        }
+        guard report.recordCount == count, report.problemCount == 0, surplus == increments else {
+            throw BenchmarkError("the migrated records are wrong: \(surplus) of \(increments) increments, \(report)")
+        }
+    }
+}

@@ -1,0 +1,99 @@
+internal import FoundationEssentials
+internal import Synchronization
+
+/// One declared step from a version of a collection to a later one.
+struct RecordMigration: Sendable {
+    let version: Int
+    /// The unique index whose key becomes the primary key.
+    var keyIndex: String?
+    var convert: (@Sendable (_ json: [UInt8], _ path: String) throws -> [UInt8])?
+}
+
+/// A program's declaration of a collection. It converts between records, their stored data and their keys.
+final class RecordSchema<Record: Codable & Sendable>: Sendable {
+    /// A record to be written.
+    struct Encoded {
+        let key: EncodedKey
+        let json: [UInt8]
+        /// Its keys in each declared index.
+        let indexKeys: [[EncodedKey]]
+    }
+
+    let layout: CollectionLayout
+    let key: @Sendable (Record) -> EncodedKey
+    /// One for each of `layout.indexes`.
+    let indexKeys: [@Sendable (Record) -> [EncodedKey]]
+    /// Whether `KeyCheck` has passed on stored records.
+    let hasCheckedKeys = Atomic(false)
+    /// The catalog that an insert without a closure expects.
+    let expectedCatalog: Mutex<[UInt8]>
+
+    init(
+        _ layout: CollectionLayout, key: @escaping @Sendable (Record) -> EncodedKey,
+        indexKeys: [@Sendable (Record) -> [EncodedKey]]
+    ) {
+        self.layout = layout
+        self.key = key
+        self.indexKeys = indexKeys
+        expectedCatalog = Mutex(layout.complete.data)
+    }
+
+    /// The keys are those of the record as it will be read, because its encoding may round or normalize it.
+    func encode(_ record: Record) throws -> Encoded {
+        let json = try JSONEncoder.records.bytes(of: record)
+        let stored = try decode(json, at: layout.records.path)
+        return Encoded(key: key(stored), json: json, indexKeys: allIndexKeys(of: stored))
+    }
+
+    func allIndexKeys(of record: Record) -> [[EncodedKey]] { indexKeys.map { $0(record) } }
+
+    /// The names of a record's entries in one index.
+    func entries(of record: Record, named name: EncodedKey, in number: Int) -> [EncodedKey] {
+        layout.indexes[number].entries(indexKeys[number](record), of: name)
+    }
+
+    func data(of json: [UInt8]) -> [UInt8] { VersionedJSON(json, version: layout.version).data }
+
+    func decode(_ value: ZnodeValue) throws -> Record { try decode(currentJSON(of: value), at: value.path) }
+
+    func decode(_ json: [UInt8], at path: String) throws -> Record {
+        try DataOrigin(path).decode(Record.self, from: json)
+    }
+
+    /// Applies the migrations that a stored record has missed.
+    func currentJSON(of value: ZnodeValue) throws -> [UInt8] {
+        let stored = try versioned(value)
+        var json = stored.json
+        for migration in layout.migrations where migration.version > stored.version {
+            json = try migration.convert?(json, value.path) ?? json
+        }
+        return json
+    }
+
+    func versioned(_ value: ZnodeValue) throws -> VersionedJSON {
+        let stored = VersionedJSON(stored: value.data ?? [])
+        guard stored.version <= layout.version else {
+            throw AviaryError.tooOld(for: value.path, stored: stored.version, declared: layout.version)
+        }
+        return stored
+    }
+
+    /// The JSON that replaces a stored record.
+    ///
+    /// - Parameter former: the decoded `value`, or nil if it cannot be decoded.
+    func merge(_ json: [UInt8], into value: ZnodeValue, former: Record?) throws -> [UInt8] {
+        let stored = try (try? currentJSON(of: value)) ?? versioned(value).json
+        let seen = former.flatMap { try? JSONEncoder.records.bytes(of: $0) }
+        return try RecordMerge.replace(stored: stored, seen: seen, new: json, path: value.path) {
+            try? JSONEncoder.records.bytes(of: self.decode($0, at: value.path))
+        }
+    }
+
+    /// Whether decoding replaces a value, as an enum with a fallback case does. The record's keys may then be wrong.
+    func misreads(_ value: ZnodeValue) -> Bool {
+        guard let stored = try? JSONTree(currentJSON(of: value)),
+            let seen = try? JSONTree(JSONEncoder.records.bytes(of: decode(value)))
+        else { return true }
+        return stored.contradicts(seen)
+    }
+}

@@ -1,0 +1,79 @@
+internal import FoundationEssentials
+
+/// The place of a record in a ``RecordScan``. Another scan in the same order can continue after it, even in another process.
+public struct PageToken: RawRepresentable, Hashable, Codable, Sendable {
+    /// Text that is safe in a URL. It reveals the record's keys.
+    public let rawValue: String
+
+    /// Takes any text. A scan throws `badArguments` if it is not a token for its order.
+    public init(rawValue: String) { self.rawValue = rawValue }
+
+    fileprivate init(_ position: EncodedKey, order: [UInt8]) { rawValue = Data(order + position.bytes).encodedKey.name }
+
+    fileprivate func position(in order: [UInt8]) -> EncodedKey? {
+        let digits = Array(rawValue.utf8)
+        let bytes = stride(from: 0, to: digits.count, by: 2).compactMap {
+            UInt8(String(decoding: digits[$0...].prefix(2), as: UTF8.self), radix: 16)
+        }
+        guard 2 * bytes.count == digits.count, bytes.starts(with: order) else { return nil }
+        return EncodedKey(entryData: Array(bytes.dropFirst(order.count)))
+    }
+}
+
+/// The records in a range of a ``RecordCollection``, each with the token that continues after it.
+///
+/// Each page of 128 records is read from a new view, so a scan can take any time. A record whose keys change meanwhile can
+/// appear twice, or not at all.
+public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
+    let reader: CollectionReader<Record>
+    let query: RecordQuery
+    let start: PageToken?
+    let store: any TransactionalStore
+
+    /// An iterator that holds one page.
+    public struct Iterator: AsyncIteratorProtocol {
+        private let scan: RecordScan
+        /// Identifies the key, its version and the direction.
+        private let order: [UInt8]
+        private var page: ArraySlice<CollectionReader<Record>.Match> = []
+        private var position: EncodedKey?
+        private var hasEnded = false
+
+        private var layout: CollectionLayout { scan.reader.schema.layout }
+
+        init(_ scan: RecordScan) {
+            self.scan = scan
+            let index = scan.query.index.map { "\($0.name).\($0.version)" } ?? ""
+            order = Array("\(scan.reader.schema.layout.keyVersion).\(index)\(scan.query.isDescending ? "<" : ">")".utf8)
+            position = scan.start?.position(in: order)
+        }
+
+        /// Returns the next record, or nil at the end.
+        ///
+        /// - Throws: `badArguments` for a wrong token; the errors of `RecordCollection.records`.
+        public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async throws
+            -> (record: Record, token: PageToken)?
+        {
+            while page.isEmpty, !hasEnded {
+                guard scan.start == nil || position != nil else {
+                    throw AviaryError(
+                        .badArguments,
+                        "\(layout.path.short): the page token is not for this index, version and direction; start without a token"
+                    )
+                }
+                if Task.isCancelled { throw CallLimit.error(layout.path.short) }
+                let view = try await scan.store.openView()
+                defer { view.close() }
+                let (matches, end) = try await scan.reader.page(scan.query, after: position, count: 128, in: view)
+                page = matches[...]
+                position = end
+                hasEnded = end == nil
+            }
+            guard let match = page.popFirst(), let record = match.record else { return nil }
+            return (record, PageToken(match.position, order: order))
+        }
+    }
+
+    /// Creates an iterator that starts after the scan's token.
+    public func makeAsyncIterator() -> Iterator { Iterator(self) }
+}
