@@ -55,7 +55,8 @@ struct CollectionMaintenanceTests {
             try await Customer.all.insert(added, into: store)
             try await store.write { try await Customer.all.put(Customer(id: 138, email: "e", cities: []), in: $0) }
             #expect(try await Customer.all.find("u139", by: Customer.byEmail, in: store.openView())?.cities == ["c1"])
-            #expect(try await Customer.all.migrate(in: store) { _, count in #expect(count == 12) } == nil)
+            let report = try await Customer.all.migrate(in: store) { _, count in #expect(count == 12) }
+            #expect(report == nil)
             #expect(
                 try await store.get("/users/indexes").text == "version 2\ncity multiple ready 2\nemail unique ready\n")
             #expect(
@@ -160,7 +161,7 @@ struct CollectionMaintenanceTests {
     func largeDelete() async throws {
         let blind = RecordCollection("/users", key: \Customer.id).indexed(by: Customer.byEmail)
             .indexed(by: RecordIndex("city", keys: \Customer.cities))
-        try await withUsers(200, .standalone) { store in
+        try await withUsers(200, .standalone) { store async throws in
             #expect(try await store.write { try await blind.deleteAll(.all, in: $0) } == 200)
             #expect(try await User.all.count(by: User.byEmail, in: store.openView()) == 0)
             #expect(try await User.all.migrate(in: store)?.repairedCount ?? 0 > 0)
@@ -191,7 +192,7 @@ struct CollectionMaintenanceTests {
             #expect(
                 try await User.all.scan(descending: true, in: store).reduce(into: []) { $0.append($1.record.id) }
                     == (0..<140).reversed())
-            try await store.write { transaction in
+            try await store.write { transaction async throws in
                 #expect(try await User.all.count(.starting(with: "u13"), by: User.byEmail, in: transaction) == 11)
                 #expect(try await User.all.deleteAll(.equal(to: "c0"), by: User.byCity, limit: 5, in: transaction) == 5)
                 #expect(try await User.all.deleteAll(KeyRange(before: 20), in: transaction) == 15)

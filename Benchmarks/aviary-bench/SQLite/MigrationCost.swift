@@ -1,5 +1,6 @@
 import Aviary
 import BenchmarkSupport
+import CoreTypes
 import ToolOutput
 
 /// Measures a migration that rewrites every account, while one task updates random accounts.
@@ -45,8 +46,9 @@ struct MigrationCost {
     /// Increments balances until its task is cancelled.
     private func update(among count: Int) async throws -> Writes {
         var writes = Writes()
+        var generator = SplitMix64(seed: 1)
         repeat {
-            let id = Int.random(in: 0..<count)
+            let id = Int.random(in: 0..<count, using: &generator)
             let start = monotonicNanoseconds()
             // Cancellation must not leave the outcome of a write unknown.
             try await Task {

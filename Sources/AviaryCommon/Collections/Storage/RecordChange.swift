@@ -60,7 +60,7 @@ struct RecordChange<Record: Codable & Sendable> {
         let path = parent.bytes(of: name)
         _ = try draft.exists(path)
         if case .set = write { return writes.append((path, write)) }
-        if try !draft.exists(parent.bytes), !writes.contains(where: { $0.path == parent.bytes }) {
+        if !(try draft.exists(parent.bytes)), !writes.contains(where: { $0.path == parent.bytes }) {
             _ = try draft.exists(Array(layout.path.utf8))
             writes.append((parent.bytes, layout.creation([])))
             needsRepair = !indexes.isEmpty
