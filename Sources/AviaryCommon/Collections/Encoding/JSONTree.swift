@@ -24,6 +24,9 @@ enum JSONTree: Hashable {
     var members: [[UInt8]: JSONTree]? { if case .object(let members) = self { members } else { nil } }
     var elements: [JSONTree]? { if case .array(let elements) = self { elements } else { nil } }
 
+    /// The name of the case, if the tree has the form that Swift gives an enum without raw values.
+    var enumCase: [UInt8]? { members?.count == 1 && members?.first?.value.members != nil ? members?.first?.key : nil }
+
     /// The tree with sorted arrays, because a `Set` has another order each time that it is encoded.
     var unordered: JSONTree {
         switch self {

@@ -74,8 +74,10 @@ struct RecordMerge {
         let isUnchanged = seen == new && !isMigration
         switch (stored, new) {
         case (.object(let members), .object(var result)):
-            // The fallback case of an enum with associated values has no member in common with the stored case.
-            if isUnchanged, !members.isEmpty, members.keys.allSatisfy({ result[$0] == nil }) { return stored }
+            // A decoder ignores an unknown case beside a known one, but a newer decoder would reject the pair.
+            if let name = stored.enumCase, [seen ?? new, new].allSatisfy({ $0.enumCase ?? name != name }) {
+                return isUnchanged ? stored : new
+            }
             for (name, value) in members.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
                 let seenValue = seen?.members?[name]
                 if let newValue = result[name] {
