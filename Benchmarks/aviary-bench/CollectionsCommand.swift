@@ -89,7 +89,7 @@ struct CollectionsCommand: AsyncParsableCommand {
             // Otherwise the store's checkpoint would slow SQLite's next round.
             try await Task.sleep(for: .seconds(seconds))
         }
-        try await MigrationCost(store: aviary.store).measure(&findings)
+        try await MigrationCost(store: aviary.store, loadedCount: records).measure(&findings)
         try await aviary.store.close()
         try sqlite.database.close()
     }

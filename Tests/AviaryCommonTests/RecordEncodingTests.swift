@@ -27,6 +27,19 @@ struct RecordEncodingTests {
             }
         }
 
+        struct Size: Codable {
+            var form = 2
+            var amount: Int
+
+            init(from decoder: any Decoder) throws {
+                let members = try [String: Int](from: decoder)
+                amount = members["amount", default: 0] * (members["form"] == 1 ? 1_000 : 1)
+            }
+        }
+
+        var size: Size?
+        var byFlag: [Bool: Step]?
+        var colors: [Color]?
         var first: Step?
         var steps: [Step]?
         var set: Set<Step>?
@@ -91,6 +104,33 @@ struct RecordEncodingTests {
         #expect(
             try put("{'steps':[{'name':'a'},{'name':'b','done':null}]}") { $0.steps = [Plan.Step(name: "c")] }
                 == "{'steps':[{'name':'c'}]}")
+    }
+
+    @Test("an element is never given another's members")
+    func guesses() throws {
+        #expect(throws: AviaryError.self) { try put("{'steps':[{'name':'a','x':1}]}") { $0.steps?[0].name = "b" } }
+        let pairs = try put("{'byFlag':[true,{'name':'a','x':1},false,{'name':'b','x':2}]}") {
+            $0.byFlag = [true: Plan.Step(name: "b"), false: Plan.Step(name: "a")]
+        }
+        #expect(pairs.contains("true,{'name':'b','x':1}") && pairs.contains("false,{'name':'a','x':2}"))
+        let undecodable = "{'first':1,'steps':[{'name':'a','x':1},{'name':'b','x':2}]}"
+        #expect(try put(undecodable) { $0.steps = [Plan.Step(name: "b")] } == "{'steps':[{'name':'b','x':2}]}")
+        func convert(to new: String) throws -> String {
+            let texts = [#"[{"n":0,"x":1},{"n":1,"x":2}]"#, #"[{"n":0},{"n":1}]"#, new].map { Array($0.utf8) }
+            return String(utf8: try RecordMerge.convert(stored: texts[0], seen: texts[1], new: texts[2], path: "/a"))
+        }
+        #expect(try convert(to: #"[{"m":0},{"m":1}]"#) == #"[{"m":0,"x":1},{"m":1,"x":2}]"#)
+        for new in [#"[{"n":1},{"n":0}]"#, "2"] { #expect(throws: AviaryError.self) { try convert(to: new) } }
+    }
+
+    @Test("a decoder may convert an older form, or replace an unknown value")
+    func convertingDecoder() throws {
+        #expect(
+            try put("{'size':{'amount':1,'form':1},'z':1}") { $0.size?.amount += 1 }
+                == "{'size':{'amount':1001,'form':2},'z':1}")
+        #expect(try put("{'colors':['red','blue']}") { $0.colors?.removeFirst() } == "{'colors':['blue']}")
+        #expect(schema.misreads(ZnodeValue(path: "/a", data: Array(#"{"colors":["red","blue"]}"#.utf8))))
+        #expect(!schema.misreads(ZnodeValue(path: "/a", data: Array(#"{"colors":["red"],"z":1}"#.utf8))))
     }
 
     @Test("records have the documented versions")

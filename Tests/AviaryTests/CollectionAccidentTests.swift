@@ -79,6 +79,7 @@ struct CollectionAccidentTests {
                 try await changed.records(following: job(3, "a"), limit: 3, in: store.openView())
             }
             await expectError(.damaged) { try await changed.find("a", in: store.openView()) }
+            try await store.create("/jobs/needs-repair")
             await expectError(.damaged) { try await changed.insert(job(4, "d"), into: store) }
         }
     }

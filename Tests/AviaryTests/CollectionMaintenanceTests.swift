@@ -55,8 +55,7 @@ struct CollectionMaintenanceTests {
             try await Customer.all.insert(added, into: store)
             try await store.write { try await Customer.all.put(Customer(id: 138, email: "e", cities: []), in: $0) }
             #expect(try await Customer.all.find("u139", by: Customer.byEmail, in: store.openView())?.cities == ["c1"])
-            let report = try await Customer.all.migrate(in: store) { _, count in #expect(count == 12) }
-            #expect(report == nil)
+            try await Customer.all.migrate(in: store) { _, count in #expect(count == 12) }
             #expect(
                 try await store.get("/users/indexes").text == "version 2\ncity multiple ready 2\nemail unique ready\n")
             #expect(
@@ -67,7 +66,14 @@ struct CollectionMaintenanceTests {
             #expect(
                 try await Customer.all.records(KeyRange(from: "x"), by: Customer.byCity, in: view).map(\.id) == [500])
             #expect(try await Customer.all.records(by: Customer.byCity, following: added, in: view).isEmpty)
-            #expect(try await Customer.all.verify(in: store).problems == [])
+            // calls: begin
+            try await Customer.all.migrate(in: store) { stage, count in print("\(stage): \(count)") }
+            let report = try await Customer.all.verify(in: store)
+            for problem in report.problems { print(problem.kind, problem.path, problem.message) }
+            // calls: end
+            #expect(report.problemCount == 0 && report.recordCount == 141)
+            try await store.set("/users/records/c500", [])
+            #expect(try await Customer.all.count(by: Customer.byCity, in: store.openView()) == 140)
         }
     }
 
@@ -101,6 +107,7 @@ struct CollectionMaintenanceTests {
         let moved = RecordCollection("/users", key: key).indexed(by: User.byEmail).indexed(by: User.byCity)
             .indexed(by: RecordIndex("next", unique: true, key: key)).migration(to: 2, keyFrom: "next")
         try await withUsers(140, deployment) { store in
+            try await store.setAccess("/users/records/a1", [.readable], version: nil)
             await beginMigration(of: moved, in: store)
             await expectError(.notReady) { try await moved.dropIndex(named: "next", in: store) }
             try await moved.insert(User(id: 1_135, email: "parked"), into: store)
@@ -114,6 +121,7 @@ struct CollectionMaintenanceTests {
             #expect(during.map(key) == ((0..<140).map { $0 * 2 }.filter { $0 != 274 } + [135]).sorted())
             try await moved.migrate(in: store)
             #expect(try await moved.records(in: store.openView()) == during)
+            #expect(try await store.access(of: "/users/records/a2") == [.readable])
             #expect(try await moved.verify(in: store).problems == [])
         }
     }
@@ -154,6 +162,46 @@ struct CollectionMaintenanceTests {
             task.cancel()
             _ = await task.result
             #expect(try await User.all.records(by: User.byEmail, in: store.openView()).map(\.id) == [1, 0, 3, 4, 5])
+        }
+    }
+
+    @Test("a migration that the data blocks leaves a way out")
+    func blockedMigration() async throws {
+        let key: @Sendable (User) -> Int = { $0.id / 2 }
+        let moved = RecordCollection("/users", key: key).indexed(by: User.byEmail).indexed(by: User.byCity)
+            .indexed(by: RecordIndex("next", unique: true, key: key)).migration(to: 2, keyFrom: "next")
+        try await withUsers(3, .standalone) { store in
+            await expectError(.nodeExists) { try await moved.migrate(in: store) }
+            try await User.all.dropIndex(named: "next", in: store)
+            try await store.write { try await User.all.delete(1, in: $0) }
+            try await store.set("/users/records/a0", [])
+            await expectError(.damaged, saying: "deleteRecord") { try await moved.migrate(in: store) }
+            try await store.write { try await moved.deleteRecord(at: "/users/records/a0", in: $0) }
+            #expect(try await moved.migrate(in: store)?.problems == [])
+            // A restore brings back two records, each under the other's new name, and a copy of a present one.
+            for (name, id) in [("a5", 12), ("a6", 10)] {
+                try await store.write { try await $0.put("/users/records/\(name)", json: User(id: id, email: name)) }
+            }
+            try await store.write { try await $0.put("/users/records/a2", json: User(id: 2, email: "u2", city: "c0")) }
+            #expect(try await moved.records(in: store.openView()).map(\.id) == [2])
+            #expect(try await store.write { try await moved.delete(5, in: $0) } == false)
+            #expect(try await moved.repair(in: store).problems == [])
+            #expect(try await moved.records(in: store.openView()).map(\.id) == [2, 10, 12])
+        }
+    }
+
+    @Test("added records stop no program, and only one with all indexes can repair them")
+    func addedRecords() async throws {
+        let older = RecordCollection("/users", key: \User.id).indexed(by: User.byCity)
+        try await withUsers(5, .standalone) { store in
+            for id in 5..<9 {
+                try await store.write { try await $0.put("/users/records/a\(id)", json: User(id: id, email: "\(id)")) }
+            }
+            try await older.indexed(by: User.byEmail).insert(User(id: 9, email: "9"), into: store)
+            try await store.create("/users/needs-repair")
+            await expectError(.badArguments, saying: "email") { try await older.migrate(in: store) }
+            await expectError(.badArguments, saying: "email") { try await older.verify(in: store) }
+            #expect(try await User.all.migrate(in: store)?.repairedCount == 4)
         }
     }
 

@@ -138,6 +138,9 @@ struct CollectionTests {
                     try await large.insert(user, into: store)
                 }
             }
+            await expectError(.badArguments, saying: "/users/indexes/email/x") {
+                try await User.all.insert(User(id: -2, email: String(repeating: "x", count: 70_000)), into: store)
+            }
             let inserted = Count()
             try await inParallel(5) { task in
                 guard task < 4 else {

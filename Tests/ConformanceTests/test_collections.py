@@ -233,6 +233,7 @@ def test_aviaryctl_marks_only_what_it_changes(application):
     assert application.call(3, "migrate") is None
     assert "counts as version 1" in application.control("set", "/jobs/records/n7", json.dumps(job(1)))
     assert MARKED in application.control("restore-subtree", backup, old_path(2))
+    assert application.call(3, "put", job(2, "done")) is True and application.call(3, "byState") == [2, 1]
     assert application.call(3, "migrate") == [old_path(2)]
 
     # This is how the manual undoes a migration.
@@ -250,5 +251,15 @@ def test_an_offline_edit_marks_the_collection(tmp_path):
         assert MARKED in aviaryctl("edit", "set", application.store, old_path(3), json.dumps(job(3, "done")))
         application.start()
         assert application.call(1, "migrate") == [] and application.call(1, "byState") == [3, 2]
+    finally:
+        application.stop()
+
+
+def test_a_migration_adapts_to_a_small_request_limit(tmp_path, server):
+    application = Application(tmp_path, server.start(["--max-frame-bytes", "16384"]))
+    try:
+        for number in range(100):
+            assert application.call(1, "insert", [job(number)]) is True
+        assert application.call(3, "migrate") is None and application.call(3, "verify") == []
     finally:
         application.stop()

@@ -18,6 +18,8 @@ struct MigrationCost {
     }
 
     let store: MetadataStore
+    /// Later IDs have gaps, which the inserts into SQLite have used.
+    let loadedCount: Int
 
     func measure(_ findings: inout Findings) async throws {
         let count = try await store.read { try await AviaryAccounts.accounts.count(in: $0) }
@@ -28,7 +30,7 @@ struct MigrationCost {
         let writer = Task {
             // The new version can write only once the migration has begun.
             await batches.first { true }
-            return try await update(among: count)
+            return try await update()
         }
         defer { writer.cancel() }
         try await Self.accounts.migrate(in: store) { _, _ in progress.yield() }
@@ -44,11 +46,11 @@ struct MigrationCost {
     }
 
     /// Increments balances until its task is cancelled.
-    private func update(among count: Int) async throws -> Writes {
+    private func update() async throws -> Writes {
         var writes = Writes()
         var generator = SplitMix64(seed: 1)
         repeat {
-            let id = Int.random(in: 0..<count, using: &generator)
+            let id = Int.random(in: 0..<loadedCount, using: &generator)
             let start = monotonicNanoseconds()
             // Cancellation must not leave the outcome of a write unknown.
             try await Task {

@@ -21,6 +21,8 @@ public struct EncodedKey: Hashable, Sendable {
     /// The name of the znode.
     public var name: String { String(utf8: bytes) }
 
+    var isParked: Bool { bytes.starts(with: Self.parkingPrefix) }
+
     init(bytes: [UInt8]) { self.bytes = bytes }
 
     fileprivate init(magnitude: UInt64, isNegative: Bool) {

@@ -233,7 +233,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         guard path.parentPath == recordsPath else {
             throw AviaryError(.badArguments, "\(path.short): not a record; give a child of \(recordsPath.short)")
         }
-        return try await writer.delete(named: [EncodedKey(name: path.lastName)], in: transaction) > 0
+        return try await writer.deleteRecord(named: EncodedKey(name: path.lastName), in: transaction)
     }
 
     /// Deletes the first `limit` records in a range of primary keys, and returns their number.
@@ -285,7 +285,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         try await Scrubber(schema: schema, store: store, repairs: false).run(progress: progress)
     }
 
-    /// Like `verify`, and makes the indexes agree with this program's keys. It deletes no record. The indexes stay in use.
+    /// Like `verify`, and makes the indexes agree with this program's keys. The indexes stay in use.
     @discardableResult
     public func repair(in store: any TransactionalStore, progress: Progress = { _, _ in }) async throws
         -> CollectionReport

@@ -8,6 +8,8 @@ enum JSONTree: Hashable {
     /// The text of a string, number, Boolean or null.
     case scalar([UInt8])
 
+    private static let null = JSONTree.scalar(Array("null".utf8))
+
     /// Returns nil if the text is malformed.
     init?(_ text: [UInt8]) {
         var parser = Parser(rest: text[...])
@@ -21,6 +23,7 @@ enum JSONTree: Hashable {
         return text
     }
 
+    var isScalar: Bool { if case .scalar = self { true } else { false } }
     var members: [[UInt8]: JSONTree]? { if case .object(let members) = self { members } else { nil } }
     var elements: [JSONTree]? { if case .array(let elements) = self { elements } else { nil } }
 
@@ -37,22 +40,39 @@ enum JSONTree: Hashable {
         }
     }
 
-    /// Whether a string or number that both trees have differs by more than its spelling. Arrays are not compared.
+    /// The values of an array in the form that Swift gives a dictionary whose keys are not strings or integers.
+    var pairs: [JSONTree: JSONTree]? {
+        guard let elements, elements.count.isMultiple(of: 2) else { return nil }
+        var pairs: [JSONTree: JSONTree] = [:]
+        for index in stride(from: 0, to: elements.count, by: 2) {
+            guard elements[index].isScalar, !elements[index + 1].isScalar,
+                pairs.updateValue(elements[index + 1], forKey: elements[index]) == nil
+            else { return nil }
+        }
+        return pairs
+    }
+
+    /// Whether the other tree has replaced a value of this one. Absent members, order and spelling do not count.
     func contradicts(_ other: JSONTree) -> Bool {
         switch (self, other) {
+        case (.null, _): return false
         case (.object(let members), .object(let others)):
+            if let name = enumCase, other.enumCase ?? name != name { return true }
             return members.contains { name, value in others[name].map(value.contradicts) ?? false }
-        case (.scalar(let first), .scalar(let second)) where first != second:
+        case (.array(let elements), .array(let others)):
+            return Set(elements).subtracting(others).contains { others.allSatisfy($0.contradicts) }
+        case (.scalar(let first), .scalar(let second)):
+            guard first != second else { return false }
             let texts = [first, second].map { String(utf8: $0).lowercased() }
             return Double(texts[0]).map { $0 != Double(texts[1]) } ?? (texts[0] != texts[1])
-        default: return false
+        default: return true
         }
     }
 
     /// Whether this tree may have data that the other lacks.
     func exceeds(_ other: JSONTree) -> Bool {
         switch (self, other) {
-        case (.scalar(Array("null".utf8)), _): false
+        case (.null, _): false
         case (.scalar, .scalar): contradicts(other)
         case (.object(let members), .object(let others)):
             members.contains { name, value in value.exceeds(others[name] ?? .scalar([])) }

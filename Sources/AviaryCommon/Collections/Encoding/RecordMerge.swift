@@ -4,22 +4,25 @@
 /// is what the program writes. A member that only `stored` has is unknown. One that `seen` has too was removed.
 struct RecordMerge {
     private let path: String
-    /// A migration's values replace the stored ones even if they look unchanged, and it removes nothing unseen.
+    /// A migration removes nothing unseen, and changes the elements of an array in their places.
     private let isMigration: Bool
+    /// Whether a stored value stays if the program has not changed what it decoded from it.
+    private let keepsUnchanged: Bool
     /// The unknown members to keep, numbered in the order of the traversal; nil for all.
     private let kept: Set<Int>?
     private var unknownCount = 0
 
-    private init(path: String, isMigration: Bool = false, kept: Set<Int>? = nil) {
+    private init(path: String, isMigration: Bool = false, keepsUnchanged: Bool, kept: Set<Int>? = nil) {
         self.path = path
         self.isMigration = isMigration
+        self.keepsUnchanged = keepsUnchanged
         self.kept = kept
     }
 
     /// Merges the result of a migration's closure.
     static func convert(stored: [UInt8], seen: [UInt8], new: [UInt8], path: String) throws -> [UInt8] {
         guard stored != seen else { return new }
-        var whole = RecordMerge(path: path, isMigration: true)
+        var whole = RecordMerge(path: path, isMigration: true, keepsUnchanged: false)
         guard let storedTree = JSONTree(stored), let newTree = JSONTree(new) else { throw whole.refusal }
         return try whole.merge(storedTree, JSONTree(seen), newTree).text
     }
@@ -39,27 +42,36 @@ struct RecordMerge {
     ) throws -> [UInt8] {
         guard stored != seen, let storedTree = JSONTree(stored), let newTree = JSONTree(new) else { return new }
         let seenTree = seen.flatMap(JSONTree.init)
-        var whole = RecordMerge(path: path)
+        var whole = RecordMerge(path: path, keepsUnchanged: true)
         guard try whole.merge(storedTree, seenTree, newTree) != newTree else { return new }
 
         func meaning(_ text: [UInt8]) -> JSONTree? { reencode(text).flatMap(JSONTree.init)?.unordered }
         let intended = meaning(new)
-        func text(keeping kept: Set<Int>?) throws -> [UInt8]? {
-            var part = RecordMerge(path: path, kept: kept)
-            let text = try part.merge(storedTree, seenTree, newTree).text
-            return meaning(text) == intended ? text : nil
+        // A decoder that converts an older form needs all of its results stored together.
+        for keepsUnchanged in [true, false] {
+            func text(keeping kept: Set<Int>?) throws -> [UInt8]? {
+                var part = RecordMerge(path: path, keepsUnchanged: keepsUnchanged, kept: kept)
+                let text = try part.merge(storedTree, seenTree, newTree).text
+                return meaning(text) == intended ? text : nil
+            }
+            func ignored(among numbers: Range<Int>) throws -> [Int] {
+                if try text(keeping: Set(numbers)) != nil { return Array(numbers) }
+                let half = numbers.count / 2
+                return half == 0
+                    ? [] : try ignored(among: numbers.prefix(half)) + ignored(among: numbers.dropFirst(half))
+            }
+            if let text = try text(keeping: nil) { return text }
+            guard try text(keeping: []) != nil else { continue }
+            if let text = try text(keeping: Set(ignored(among: 0..<whole.unknownCount))) { return text }
         }
-        if let text = try text(keeping: nil) { return text }
-        let ignored = try (0..<whole.unknownCount).filter { try text(keeping: [$0]) != nil }
-        guard let text = try text(keeping: Set(ignored)) else { throw whole.refusal }
-        return text
+        throw whole.refusal
     }
 
     private var refusal: AviaryError {
         if isMigration {
             return AviaryError(
                 .badArguments,
-                "\(path.short): the migration would lose members that its old type lacks; declare them there")
+                "\(path.short): the migration moves or removes a value with members that its argument's type lacks")
         }
         return AviaryError(
             .newerVersion,
@@ -71,7 +83,7 @@ struct RecordMerge {
 
     private mutating func merge(_ stored: JSONTree, _ seen: JSONTree?, _ new: JSONTree) throws -> JSONTree {
         if seen == stored { return new }
-        let isUnchanged = seen == new && !isMigration
+        let isUnchanged = seen == new && keepsUnchanged
         switch (stored, new) {
         case (.object(let members), .object(var result)):
             // A decoder ignores an unknown case beside a known one, but a newer decoder would reject the pair.
@@ -90,20 +102,14 @@ struct RecordMerge {
                 }
             }
             return .object(result)
-        case (.array(let elements), .array(var result)):
-            guard let seen = seen?.elements else {
-                for index in result.indices.prefix(elements.count) where !elements[index].contradicts(result[index]) {
-                    result[index] = try merge(elements[index], nil, result[index])
-                }
-                return .array(result)
-            }
-            guard stored.exceeds(.array(seen)) else { return new }
-            guard let origins = ElementOrigins(stored: elements, seen: seen, new: result) else {
+        case (.array, .array(var result)):
+            guard seen.map(stored.exceeds) != false else { return new }
+            guard let origins = ElementOrigin.find(stored, seen, new, isMigration: isMigration) else {
                 if isUnchanged { return stored }
                 throw refusal
             }
-            for index in result.indices {
-                if let origin = origins[index] { result[index] = try merge(origin.stored, origin.seen, result[index]) }
+            for case (let index, let origin?) in origins.enumerated() {
+                result[index] = try merge(origin.stored, origin.seen, result[index])
             }
             return .array(result)
         default:
@@ -114,64 +120,6 @@ struct RecordMerge {
 
     /// A migration that removes a member may have renamed it.
     private func checkRemoval(of stored: JSONTree, _ seen: JSONTree?) throws {
-        if case .scalar = stored { return }
-        if isMigration, let seen, stored.exceeds(seen) { throw refusal }
-    }
-}
-
-/// Finds the stored element from which each element of a changed array stems.
-///
-/// An unchanged element may move, and a changed one must stay in its place. Anything else is a guess.
-private struct ElementOrigins {
-    private let seen: [JSONTree]
-    /// In the order of `seen`.
-    private var stored: [JSONTree]
-    /// For each new element, its index in `seen`.
-    private var origins: [Int?]
-
-    /// Returns nil if an element with unknown data cannot be followed.
-    init?(stored original: [JSONTree], seen: [JSONTree], new: [JSONTree]) {
-        guard original.count == seen.count else { return nil }
-        self.seen = seen
-        stored = Self.align(original, with: seen)
-        let before = seen.map(\.unordered)
-        let after = new.map(\.unordered)
-        origins = after.indices.map { $0 < before.count && before[$0] == after[$0] ? $0 : nil }
-        var unmatched = Dictionary(grouping: Set(before.indices).subtracting(origins.compactMap { $0 }).sorted(by: >)) {
-            before[$0]
-        }
-        for index in origins.indices where origins[index] == nil { origins[index] = unmatched[after[index]]?.popLast() }
-
-        let hasTwins = Set(before).count < Set(stored.map(\.unordered)).count
-        let keepsPlaces = stored == original && origins.enumerated().allSatisfy { $1 ?? $0 == $0 }
-        guard !hasTwins || keepsPlaces && new.count >= seen.count else { return nil }
-
-        let changed = origins.indices.filter { origins[$0] == nil }
-        for index in unmatched.values.joined() where !changed.isEmpty && stored[index].exceeds(seen[index]) {
-            guard seen[index].members != nil || seen[index].elements != nil else { continue }
-            let likeness = changed.map { Self.likeness(before[index], after[$0]) }
-            guard let place = changed.firstIndex(of: index), likeness[place] == likeness.max() else { return nil }
-            origins[index] = index
-        }
-    }
-
-    subscript(index: Int) -> (stored: JSONTree, seen: JSONTree)? { origins[index].map { (stored[$0], seen[$0]) } }
-
-    /// The orders differ if the type is a `Set`.
-    private static func align(_ stored: [JSONTree], with seen: [JSONTree]) -> [JSONTree] {
-        var stored = stored
-        func agree(_ first: Int, _ second: Int) -> Bool {
-            (stored[first].members == nil) == (seen[second].members == nil) && !stored[first].contradicts(seen[second])
-        }
-        for index in seen.indices where !agree(index, index) {
-            if let other = seen.indices.first(where: { agree($0, index) && !agree($0, $0) }) {
-                stored.swapAt(index, other)
-            }
-        }
-        return stored
-    }
-
-    private static func likeness(_ first: JSONTree, _ second: JSONTree) -> Int {
-        first.members?.count { second.members?[$0.key] == $0.value } ?? 0
+        if isMigration, !stored.isScalar, let seen, stored.exceeds(seen) { throw refusal }
     }
 }

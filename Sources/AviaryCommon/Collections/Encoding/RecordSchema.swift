@@ -23,8 +23,9 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     let key: @Sendable (Record) -> EncodedKey
     /// One for each of `layout.indexes`.
     let indexKeys: [@Sendable (Record) -> [EncodedKey]]
-    /// Whether `KeyCheck` has passed on stored records.
+    /// Whether `KeyCheck` has passed on stored records, for all keys and for the primary key.
     let hasCheckedKeys = Atomic(false)
+    let hasCheckedPrimaryKey = Atomic(false)
     /// The catalog that an insert without a closure expects.
     let expectedCatalog: Mutex<[UInt8]>
 
@@ -78,6 +79,11 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
         return stored
     }
 
+    /// Whether a record may have another name than its key, because it is parked or older than the primary key.
+    func awaitsMove(_ value: ZnodeValue) -> Bool {
+        EncodedKey(name: value.name).isParked || VersionedJSON(stored: value.data ?? []).version < layout.keyVersion
+    }
+
     /// The JSON that replaces a stored record.
     ///
     /// - Parameter former: the decoded `value`, or nil if it cannot be decoded.
@@ -90,10 +96,20 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     }
 
     /// Whether decoding replaces a value, as an enum with a fallback case does. The record's keys may then be wrong.
-    func misreads(_ value: ZnodeValue) -> Bool {
+    func misreads(_ value: ZnodeValue) -> Bool { decoding(of: value) { $0.contradicts($1) } }
+
+    /// The error for an entry that this program would not give the record.
+    func mismatch(of value: ZnodeValue, at entry: String) -> AviaryError {
+        misreads(value) ? .misreadRecord(at: value.path) : .changedIndexKey(at: entry)
+    }
+
+    /// Whether decoding replaces or omits a value.
+    func readsPartly(_ value: ZnodeValue) -> Bool { decoding(of: value) { $0.exceeds($1) } }
+
+    private func decoding(of value: ZnodeValue, differs: (_ stored: JSONTree, _ seen: JSONTree) -> Bool) -> Bool {
         guard let stored = try? JSONTree(currentJSON(of: value)),
             let seen = try? JSONTree(JSONEncoder.records.bytes(of: decode(value)))
         else { return true }
-        return stored.contradicts(seen)
+        return differs(stored, seen)
     }
 }

@@ -16,7 +16,7 @@ package struct VersionedJSON {
 
     package init(stored data: [UInt8]) {
         json = data
-        guard Self.mayHaveVersion(data) else { return }
+        guard Self.mayHaveVersion(data[...]) else { return }
         let digits = data.dropFirst(Self.start.count).prefix { $0 != UInt8(ascii: ",") }
         let rest = data[digits.endIndex...].dropFirst()
         if data.starts(with: Self.start), let number = Int(String(decoding: digits, as: UTF8.self)),
@@ -34,7 +34,7 @@ package struct VersionedJSON {
     }
 
     var data: [UInt8] {
-        let names = Self.mayHaveVersion(json) ? JSONTree(json)?.members?.keys.map(String.init(utf8:)) ?? [] : []
+        let names = Self.mayHaveVersion(json[...]) ? JSONTree(json)?.members?.keys.map(String.init(utf8:)) ?? [] : []
         let usesReservedName = names.contains(Self.versionName) || names.contains(Self.valueName)
         guard version > 1 || usesReservedName else { return json }
         guard json.starts(with: #"{""#.utf8), !usesReservedName else {
@@ -43,7 +43,12 @@ package struct VersionedJSON {
         return Self.start + "\(version),".utf8 + json.dropFirst()
     }
 
-    private static func mayHaveVersion(_ data: some Collection<UInt8>) -> Bool {
-        data.indices.contains { data[$0] == UInt8(ascii: "$") && data[$0...].starts(with: "$aviary.".utf8) }
+    private static func mayHaveVersion(_ data: ArraySlice<UInt8>) -> Bool {
+        var rest = data
+        while let index = rest.firstIndex(of: UInt8(ascii: "$")) {
+            rest = rest[(index + 1)...]
+            if rest.starts(with: "aviary.".utf8) { return true }
+        }
+        return false
     }
 }

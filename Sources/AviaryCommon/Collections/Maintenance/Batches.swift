@@ -1,6 +1,10 @@
+internal import ZooKeeperWire
+
 /// Runs long work on a collection in steps of a bounded size.
 struct Batches {
     private static let countMax = 128
+    /// Enough to reach steps of one record, and to repeat those.
+    private static let failureCountMax = 12
 
     let layout: CollectionLayout
     let store: any TransactionalStore
@@ -8,15 +12,18 @@ struct Batches {
     /// - Parameter step: returns whether work remains. It must be safe to repeat, whether or not it has committed.
     func run(_ step: (_ limit: Int) async throws -> Bool) async throws {
         try layout.check()
-        var limit = Self.countMax
+        var limit = Double(Self.countMax)
+        var failureCount = 0
         while !Task.isCancelled {
             do {
-                guard try await step(limit) else { return }
-                limit = min(limit + 1, Self.countMax)
-            } catch let error as AviaryError where limit > 1 && [.tooLarge, .viewExpired].contains(error.code) {
-                limit /= 2
-            } catch AviaryError.Code.outcomeUnknown {
-                // Either outcome leaves a state from which the next step continues.
+                guard try await step(Int(limit)) else { return }
+                limit = min(limit * 1.01, Double(Self.countMax))
+                failureCount = 0
+            } catch let error as AviaryError where [.tooLarge, .viewExpired, .outcomeUnknown].contains(error.code) {
+                // A server drops the connection if a request exceeds its limit, so an unknown outcome can mean that too.
+                limit = max(limit / 2, 1)
+                failureCount += 1
+                if failureCount == Self.failureCountMax { throw error }
             }
         }
         throw CallLimit.error(layout.catalog.path.short)
@@ -32,14 +39,46 @@ struct Batches {
     ) async throws {
         var total = 0
         try await run { limit in
-            guard let count = try await store.write({ try await step($0, limit) }) else { return false }
+            let count: Int?
+            do {
+                // Without the lock, the store's other transactions do not wait for a whole step.
+                count = try await store.write(TransactionOptions(retryLimit: 0, lockMilliseconds: 0)) {
+                    try await step($0, limit)
+                }
+            } catch AviaryError.Code.conflict, AviaryError.Code.unsupported {
+                count = try await store.write { try await step($0, limit) }
+            }
+            guard let count else { return false }
             total += count
             if count > 0 { progress(total) }
             return true
         }
     }
 
-    /// Index keys reveal the records' contents, and a record that moves gets the declared ACL.
+    /// The ACLs of the records that may move. A record that is not committed yet has none.
+    func acls(of paths: [String]) async throws -> [String: ACL] {
+        let lists = try await paths.readInParallel { path throws(AviaryError) -> [AccessRule]? in
+            do throws(AviaryError) {
+                return try await store.access(of: path)
+            } catch {
+                guard error.code == .noNode else { throw error }
+                return nil
+            }
+        }
+        var acls: [String: ACL] = [:]
+        for case (let path, let rules?) in zip(paths, lists) {
+            // A server hides the digests from a client that may not change the ACL.
+            guard !rules.contains(where: { $0.scheme == "digest" && $0.identity.hasSuffix(":x") }) else {
+                throw AviaryError(
+                    .notAuthorized,
+                    "\(path.short): the record cannot move with its ACL; use a client with the admin permission")
+            }
+            acls[path] = ACL(rules)
+        }
+        return acls
+    }
+
+    /// Index keys reveal the records' contents.
     func checkAccess() async throws {
         try layout.check()
         try await store.sync()
@@ -55,7 +94,7 @@ struct Batches {
 /// The stored progress of a pass over the records (article *CollectionFormat*).
 struct PassCursor {
     /// The last record when the pass began. Writers treat all later records, so the pass need not keep up with them.
-    private let end: String
+    private var end: String
     private var last: String?
 
     init(over records: CollectionDirectory, in reader: any ZnodeReader) async throws {
@@ -72,6 +111,12 @@ struct PassCursor {
     var text: String {
         let bound = end.prefix { $0 != " " } + (end.contains(" ") ? "!" : "")
         return String(bound) + (last.map { " " + $0 } ?? "")
+    }
+
+    /// Continues with the records that were parked during the pass. Returns false if it has done so before.
+    mutating func extendToParked() -> Bool {
+        last = max(last ?? "", String(utf8: EncodedKey.parkingPrefix))
+        return exchange(&end, with: "\u{7F}") != end
     }
 
     mutating func next(_ limit: Int, of records: CollectionDirectory, in reader: any ZnodeReader) async throws

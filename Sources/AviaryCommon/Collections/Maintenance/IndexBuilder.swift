@@ -12,10 +12,12 @@ struct IndexBuilder<Record: Codable & Sendable> {
 
     func build(progress: (String, Int) -> Void) async throws {
         try await batches.checkAccess()
-        for (number, index) in layout.indexes.enumerated() {
-            try await batches.write(
-                progress: { progress(index.name, $0) }, { try await buildStep(number, limit: $1, in: $0) })
-        }
+        for number in layout.indexes.indices { try await build(number, progress: progress) }
+    }
+
+    func build(_ number: Int, progress: (String, Int) -> Void) async throws {
+        let name = layout.indexes[number].name
+        try await batches.write(progress: { progress(name, $0) }, { try await buildStep(number, limit: $1, in: $0) })
     }
 
     func drop(_ name: String) async throws {

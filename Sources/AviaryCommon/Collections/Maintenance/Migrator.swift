@@ -11,27 +11,36 @@ struct Migrator<Record: Codable & Sendable> {
 
     func run(progress: (String, Int) -> Void) async throws {
         try await batches.checkAccess()
+        let builder = IndexBuilder(schema: schema, store: store)
         try await batches.run { limit in
-            try await store.read { try await rehearse(countPerEnd: (limit + 1) / 2, in: $0) }
+            // A duplicate of the new primary key must show while `dropIndex` can still readmit older programs.
+            if let keyIndex = try await store.read(.local, { try await rehearse(countPerEnd: (limit + 1) / 2, in: $0) })
+            {
+                try await builder.build(keyIndex) { progress("building index \($0)", $1) }
+            }
             try await store.write { try await begin(in: $0) }
             return false
         }
-        try await IndexBuilder(schema: schema, store: store).build { progress("building index \($0)", $1) }
+        try await builder.build { progress("building index \($0)", $1) }
         try await batches.write(
             progress: { progress("converting records", $0) }, { try await convert(limit: $1, in: $0) })
     }
 
     /// Tries the declaration on a sample, because `begin` shuts out older programs for good.
-    private func rehearse(countPerEnd: Int, in view: ReadView) async throws {
+    ///
+    /// - Returns: the index of a new primary key, if it can be built before that.
+    private func rehearse(countPerEnd: Int, in view: ReadView) async throws -> Int? {
         let catalog = try await layout.readCatalog(in: view)
         let isPending = catalog.version < layout.version
         let sample = try await KeyCheck(schema: schema).run(countPerEnd: isPending ? countPerEnd : 4, in: view)
-        guard isPending else { return }
+        guard isPending else { return nil }
         let keyIndex = try pendingKeyIndex(in: catalog)
         for value in sample {
             let record = try CollectionWriter(schema: schema).readForMaintenance(value).record
             try checkKey(of: record, at: value.path, in: keyIndex)
         }
+        guard let index = keyIndex.map({ layout.indexes[$0] }) else { return nil }
+        return catalog[index.name]?.index ?? index == index ? keyIndex : nil
     }
 
     private func pendingKeyIndex(in catalog: IndexCatalog) throws -> Int? {
@@ -91,7 +100,10 @@ struct Migrator<Record: Codable & Sendable> {
         }
         let writer = CollectionWriter(schema: schema)
         await writer.prefetch(records.map { EncodedKey(name: $0.name) }, in: transaction)
-        for record in records { try await writer.refresh(record, under: catalog, marks: true, in: transaction) }
+        let acls = try await batches.acls(of: catalog.keyIndex == nil ? [] : records.map(\.path))
+        for record in records {
+            try await writer.refresh(record, under: catalog, acl: acls[record.path], marks: true, in: transaction)
+        }
         guard records.isEmpty else {
             try await transaction.set(path, cursor.text)
             return records.count

@@ -1,3 +1,5 @@
+internal import ZooKeeperWire
+
 /// Compares a collection's indexes with its records, and optionally repairs them.
 ///
 /// It reads each page from a view of its own, so it delays no writer. It repairs in a transaction that examines the suspects
@@ -54,10 +56,11 @@ struct Scrubber<Record: Codable & Sendable> {
                 report.repairedCount += suspects.count - problems.count
             }
             report.add(problems)
+            let continues = values.count == limit || index == nil && next.extendToParked()
             cursor = next
             total += values.count
             if !values.isEmpty { progress(total) }
-            return values.count == limit
+            return continues
         }
         return total
     }
@@ -65,7 +68,6 @@ struct Scrubber<Record: Codable & Sendable> {
     /// Returns the problems that remain.
     private func repair(_ paths: [String], index: Int?, in transaction: WriteTransaction) async throws -> [Problem] {
         let catalog = try await layout.readCatalog(in: transaction)
-        _ = try layout.maintainedIndexes(in: catalog)
         let values = try await transaction.find(paths).compactMap { $0 }
         let found = try await problems(of: values, index: index, in: transaction)
         guard index == nil else {
@@ -74,12 +76,13 @@ struct Scrubber<Record: Codable & Sendable> {
         }
         var remaining = found.filter { $0.kind == .unreadable }
         var refreshed: Set<String> = []
+        let acls = try await batches.acls(of: found.filter { $0.kind == .wrongPrimaryKey }.map(\.path))
         for problem in found where problem.kind != .unreadable {
             guard let value = try await transaction.find(problem.path) else { continue }
             do {
-                try await CollectionWriter(schema: schema).refresh(value, under: catalog, marks: false, in: transaction)
-                let key = schema.key(try schema.decode(value))
-                refreshed.insert(layout.records.path(of: key))
+                let name = try await CollectionWriter(schema: schema).refresh(
+                    value, under: catalog, acl: acls[value.path], marks: false, in: transaction)
+                if let name, !name.isParked { refreshed.insert(layout.records.path(of: name)) }
             } catch let error as AviaryError where [.damaged, .nodeExists].contains(error.code) {
                 remaining.append(Problem(kind: .wrongPrimaryKey, path: value.path, message: error.message))
             }
@@ -91,13 +94,12 @@ struct Scrubber<Record: Codable & Sendable> {
     /// At most one for each value.
     private func problems(of values: [ZnodeValue], index: Int?, in reader: any ZnodeReader) async throws -> [Problem] {
         let catalog = try await layout.readCatalog(in: reader)
+        if repairs { _ = try layout.maintainedIndexes(in: catalog) }
         // A build may have passed the place of a restored record, so a repair fills unfinished indexes too.
-        let indexes = layout.indexes.indices.filter { number in
-            guard let (index, state) = catalog[layout.indexes[number].name], index == layout.indexes[number] else {
-                return false
-            }
-            return state == .ready || repairs && state == .building
-        }
+        let indexes = try catalog.entries.filter { index, state in
+            let isReplaced = layout.indexes.contains { $0.name == index.name && $0.version > index.version }
+            return !isReplaced && (state == .ready || repairs && state == .building)
+        }.map { try layout.number(of: $0.index) }
         guard let index else { return try await problems(ofRecords: values, indexes, catalog, in: reader) }
         guard indexes.contains(index) else { return [] }
         return try await IndexEntry.resolve(values, in: index, schema, reader).filter(isWrong).map {
@@ -150,8 +152,7 @@ struct Scrubber<Record: Codable & Sendable> {
             guard stored?.data != name.bytes else { continue }
             let other = try await IndexEntry.resolve([stored].compactMap { $0 }, in: index, schema, reader).first
             if schema.misreads(value) {
-                let reason = "decoding replaces one of the record's values, so its keys are unknown"
-                note(place, .unreadable, "\(value.path.short): \(reason); upgrade the program, or delete the record")
+                note(place, .unreadable, AviaryError.misreadRecord(at: value.path).message)
             } else if let other, let owner = other.recordName, !isWrong(other) {
                 note(place, .duplicateKey, AviaryError.duplicateKey(at: path, owner, name).message)
             } else {

@@ -26,8 +26,8 @@ extension AviaryError {
             .damaged,
             """
             \(path.short): the record's primary key is \(key.name.short), which is not its name; if the collection's key \
-            has changed, declare migration(to:keyFrom:); if the record was restored, call repair; otherwise correct it, \
-            or call deleteRecord
+            has changed, declare migration(to:keyFrom:); if the record was restored, call repair; if it was edited, \
+            correct it or call deleteRecord
             """)
     }
 
@@ -35,15 +35,24 @@ extension AviaryError {
         AviaryError(
             .nodeExists,
             """
-            \(entry.short): the records \(first.name.short) and \(second.name.short) have the same key in a unique \
-            index; change or delete one of them
+            \(entry.short): the records \(first.name.short) and \(second.name.short) cannot have the same key in a \
+            unique index; change one of them, or call deleteRecord
+            """)
+    }
+
+    static func misreadRecord(at path: String) -> AviaryError {
+        AviaryError(
+            .damaged,
+            """
+            \(path.short): the record's index keys are unknown, because this program's decoder replaces one of its values; \
+            upgrade the program, or if it is the newest, rebuild the index
             """)
     }
 
     static func unreadableRecord(at path: String, _ error: any Error) -> AviaryError {
         AviaryError(
             .damaged,
-            "\(path.short): this program cannot read the record: \(error); correct the program, or replace or delete the record"
+            "\(path.short): this program cannot read the record: \(error); correct the program or the record, or call deleteRecord"
         )
     }
 }

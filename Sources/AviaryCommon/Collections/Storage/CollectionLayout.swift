@@ -151,11 +151,15 @@ final class CollectionLayout: Sendable {
                 ? .tooOld(for: path, stored: index.version, declared: declared)
                 : .notMigrated(path, stored: index.version, declared: declared)
         }
+        let remedy =
+            indexes.contains { $0.name == index.name }
+            ? "to change its uniqueness, raise its version and call migrate"
+            : "upgrade the program, add the index with indexed(by:), or remove it with dropIndex"
         throw AviaryError(
             .badArguments,
             """
             \(path.short): this program does not declare the \(index.isUnique ? "unique" : "non-unique") index \
-            \(index.name.short); upgrade the program, add the index with indexed(by:), or remove it with dropIndex
+            \(index.name.short); \(remedy)
             """)
     }
 

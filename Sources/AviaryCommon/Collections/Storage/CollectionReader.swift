@@ -108,7 +108,11 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         let source = try await open(query.index, in: reader)
         var count = 0
         if source.index != nil, try await reader.find(layout.paths.repairMark) != nil || hasManyKeys {
-            try await visit(query, source, limit: .max, for: .counting, in: reader) { count += $0.count }
+            // The keys of an undecodable record are unknown, so it appears at each of its entries.
+            var undecodable: Set<EncodedKey> = []
+            try await visit(query, source, limit: .max, for: .counting, in: reader) { matches in
+                count += matches.count { $0.record != nil || undecodable.insert($0.name).inserted }
+            }
             return count
         }
         let parent = source.index.map { layout.entries[$0] } ?? layout.records
@@ -127,7 +131,7 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
     private nonisolated(nonsending) func open(_ index: IndexDefinition?, in reader: any ZnodeReader) async throws
         -> Source
     {
-        try await KeyCheck(schema: schema).runOnce(in: reader)
+        try await KeyCheck(schema: schema, includesIndexes: index != nil).runOnce(in: reader)
         let catalog: IndexCatalog
         do {
             catalog = try await layout.readCatalog(in: reader)
@@ -192,6 +196,8 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         do {
             let record = try schema.decode(value)
             let key = schema.key(record)
+            // A record that was restored under its former key appears once a repair has moved it.
+            if key != name, schema.awaitsMove(value) { return nil }
             guard key == name else { throw AviaryError.changedPrimaryKey(at: value.path, key: key) }
             return Match(position: name, name: name, record: record)
         } catch {
@@ -203,16 +209,17 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
     private nonisolated(nonsending) func match(
         _ entry: IndexEntry<Record>, _ source: Source, for purpose: Purpose = .reading, in reader: any ZnodeReader
     ) async throws -> Match? {
-        guard let name = entry.recordName, let path = entry.record?.path else { return nil }
+        guard let name = entry.recordName, let value = entry.record else { return nil }
+        let path = value.path
         switch entry.verdict {
         case .dangling: break
         case .current(let record, _):
             let key = source.namesAreKeys && purpose == .reading ? schema.key(record) : name
             if key == name { return Match(position: entry.name, name: name, record: record) }
-            try skip(path, AviaryError.changedPrimaryKey(at: path, key: key))
+            if !schema.awaitsMove(value) { try skip(path, AviaryError.changedPrimaryKey(at: path, key: key)) }
         case .different:
             if try await entry.cause(layout, reader) != .leftover {
-                try skip(path, AviaryError.changedIndexKey(at: entry.path))
+                try skip(path, schema.mismatch(of: value, at: entry.path))
             }
         case .unreadable(let error):
             // An entry that may be a leftover is no reason to delete the record.

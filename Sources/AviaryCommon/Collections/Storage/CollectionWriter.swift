@@ -49,12 +49,13 @@ struct CollectionWriter<Record: Codable & Sendable> {
         try await KeyCheck(schema: schema).runOnce(in: transaction)
         await prefetch([key], in: transaction)
         return try await transaction.edit(layout.records.path(of: key)) { draft in
-            guard try draft.exists(layout.catalog.bytes, wantsData: true),
-                let number = try layout.keyIndex(in: layout.openCatalog(&draft))
-            else { return try delete(key, &draft) }
-            return try Change(schema, indexes: []).owner(of: key, in: number, &draft).map {
-                try delete($0.name, &draft)
-            } ?? false
+            guard try draft.exists(layout.catalog.bytes, wantsData: true) else { return try delete(key, &draft) }
+            let catalog = try layout.openCatalog(&draft)
+            guard layout.keyVersion > 1 else { return try delete(key, &draft) }
+            guard let found = try locate(key, catalog, Change(schema, indexes: []), &draft) else { return false }
+            // The former key of a restored record can be the present key of another.
+            if found.record.map(schema.key) ?? key != key, schema.awaitsMove(found.value) { return false }
+            return try delete(found.name, &draft)
         }
     }
 
@@ -68,6 +69,23 @@ struct CollectionWriter<Record: Codable & Sendable> {
             count += 1
         }
         return count
+    }
+
+    /// Also works before a migration, which the record may be blocking. Its entries are then left to a repair.
+    nonisolated(nonsending) func deleteRecord(named name: EncodedKey, in transaction: WriteTransaction) async throws
+        -> Bool
+    {
+        do {
+            return try await delete(named: [name], in: transaction) > 0
+        } catch AviaryError.Code.notReady {
+            return try await transaction.edit(layout.records.path(of: name)) { draft in
+                var change = Change(schema, indexes: [])
+                change.needsRepair = true
+                try change.add(.delete, at: name, in: layout.records, &draft)
+                try change.apply(to: &draft)
+                return true
+            }
+        }
     }
 
     private func delete(_ name: EncodedKey, _ draft: inout TransactionDraft) throws -> Bool {
@@ -123,24 +141,35 @@ struct CollectionWriter<Record: Codable & Sendable> {
 
     /// Gives a stored record the declared version, its primary key as its name, and its index entries.
     ///
-    /// - Parameter marks: whether to mark the collection for repair if an entry was missing.
+    /// A record that moves gets `acl`, or the declared one for nil. With `marks`, a missing entry marks the collection.
+    ///
+    /// - Returns: the record's new name, which is a parked one if another record has yet to leave the right one. Nil if it
+    ///   was deleted, because an identical record has that name.
     /// - Throws: `damaged` or `nodeExists` if that is impossible. The transaction may continue.
+    @discardableResult
     nonisolated(nonsending) func refresh(
-        _ value: ZnodeValue, under catalog: IndexCatalog, marks: Bool, in transaction: WriteTransaction
-    ) async throws {
+        _ value: ZnodeValue, under catalog: IndexCatalog, acl: ACL?, marks: Bool, in transaction: WriteTransaction
+    ) async throws -> EncodedKey? {
         let version = VersionedJSON(stored: value.data ?? []).version
         let (json, record) = try readForMaintenance(value)
         let name = EncodedKey(name: value.name)
         let key = schema.key(record)
         let data = schema.data(of: json)
-        guard key == name || catalog.keyIndex != nil || version < layout.keyVersion else {
+        guard key == name || catalog.keyIndex != nil || schema.awaitsMove(value) else {
             throw AviaryError.changedPrimaryKey(at: value.path, key: key)
         }
-        try await transaction.edit(value.path, writing: data) { draft in
+        return try await transaction.edit(value.path, writing: data) { draft in
             var change = Change(schema, indexes: try layout.maintainedIndexes(in: catalog))
             let newName = key == name ? name : try freeName(for: key, &draft)
+            let occupant = key == name ? nil : try change.former(named: key, &draft)
+            if let occupant, (try? JSONTree(schema.currentJSON(of: occupant.value))) == JSONTree(json) {
+                try change.add(.delete, at: name, in: layout.records, &draft)
+                try change.completeEntries(of: record, named: name, renamed: key, &draft)
+                try change.apply(marks: false, to: &draft)
+                return nil
+            }
             // Parked records move last, when all other records have left their former names.
-            guard newName == key || catalog.keyIndex != nil && !name.bytes.starts(with: EncodedKey.parkingPrefix) else {
+            if let occupant, name.isParked || occupant.record.map(schema.key) ?? key == key {
                 throw AviaryError(
                     .nodeExists,
                     "\(value.path.short): the record \(key.name.short) has the same primary key; delete one with deleteRecord"
@@ -148,12 +177,15 @@ struct CollectionWriter<Record: Codable & Sendable> {
             }
             if newName != name {
                 try change.add(.delete, at: name, in: layout.records, &draft)
-                try change.add(layout.creation(data), at: newName, in: layout.records, &draft)
+                try change.add(
+                    .create(data, .persistent, ttlMilliseconds: nil, acl ?? layout.acl), at: newName,
+                    in: layout.records, &draft)
             } else if version < layout.version {
                 try change.add(.set(data), at: name, in: layout.records, &draft)
             }
             try change.completeEntries(of: record, named: name, renamed: newName, &draft)
             try change.apply(marks: marks, to: &draft)
+            return newName
         }
     }
 

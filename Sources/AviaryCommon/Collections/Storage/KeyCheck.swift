@@ -8,6 +8,7 @@ struct KeyCheck<Record: Codable & Sendable> {
     private static var disagreeingCountMin: Int { 3 }
 
     let schema: RecordSchema<Record>
+    var includesIndexes = true
 
     private var layout: CollectionLayout { schema.layout }
 
@@ -15,6 +16,7 @@ struct KeyCheck<Record: Codable & Sendable> {
     @inline(__always)
     nonisolated(nonsending) func runOnce(in reader: any ZnodeReader) async throws {
         if schema.hasCheckedKeys.load(ordering: .relaxed) { return }
+        if !includesIndexes, schema.hasCheckedPrimaryKey.load(ordering: .relaxed) { return }
         try await runFirst(in: reader)
     }
 
@@ -33,7 +35,8 @@ struct KeyCheck<Record: Codable & Sendable> {
             // The transaction's own reads meet the same failure, and make it run again if that helps.
             return
         }
-        schema.hasCheckedKeys.store(true, ordering: .relaxed)
+        schema.hasCheckedPrimaryKey.store(true, ordering: .relaxed)
+        if includesIndexes { schema.hasCheckedKeys.store(true, ordering: .relaxed) }
     }
 
     /// Samples both ends of the records and of each index, and returns the sampled records.
@@ -45,12 +48,12 @@ struct KeyCheck<Record: Codable & Sendable> {
         let catalog = try await layout.readCatalog(in: reader)
         let isMarked = try await reader.find(layout.paths.repairMark) != nil
         let records = values.compactMap { value in (try? schema.decode(value)).map { (value: value, record: $0) } }
-        let misplaced = records.filter { schema.key($0.record).name != $0.value.name }
-        let isUnexplained = !isMarked || catalog.version < layout.version
+        let misplaced = records.filter { schema.key($0.record).name != $0.value.name && !schema.awaitsMove($0.value) }
+        let isUnexplained = !isMarked || catalog.version < layout.version || misplaced.count >= Self.disagreeingCountMin
         if layout.namesAreKeys(in: catalog), isUnexplained, 2 * misplaced.count > records.count {
             throw AviaryError.changedPrimaryKey(at: misplaced[0].value.path, key: schema.key(misplaced[0].record))
         }
-        for (index, state) in catalog.entries where state == .ready {
+        for (index, state) in catalog.entries where state == .ready && includesIndexes {
             guard let number = layout.indexes.firstIndex(of: index) else { continue }
             let parent = layout.entries[number]
             var disagreeing: Set<String> = []
@@ -70,8 +73,9 @@ struct KeyCheck<Record: Codable & Sendable> {
                     (value, parent.path(of: $0))
                 }
             }
-            for ((value, _), entry) in zip(expected, try await reader.find(expected.map(\.1))) {
-                if entry == nil, isEvidence(value, catalog) { disagreeing.insert(value.path) }
+            // Records that another tool has added lack their entries too, but the others have them.
+            if try await reader.find(expected.map(\.1)).allSatisfy({ $0 == nil }) {
+                disagreeing.formUnion(expected.filter { isEvidence($0.0, catalog) }.map(\.0.path))
             }
             guard isMarked || disagreeing.count < Self.disagreeingCountMin else {
                 throw AviaryError.changedIndexKey(at: parent.path)
@@ -82,7 +86,7 @@ struct KeyCheck<Record: Codable & Sendable> {
 
     /// Once a migration has begun, it corrects the entries of the records that it has yet to convert.
     private func isEvidence(_ value: ZnodeValue, _ catalog: IndexCatalog) -> Bool {
-        VersionedJSON(stored: value.data ?? []).version >= catalog.version && !schema.misreads(value)
+        VersionedJSON(stored: value.data ?? []).version >= catalog.version && !schema.readsPartly(value)
     }
 
     private nonisolated(nonsending) func ends(of parent: CollectionDirectory, _ count: Int, in reader: any ZnodeReader)

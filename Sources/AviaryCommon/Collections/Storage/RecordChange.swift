@@ -1,3 +1,4 @@
+internal import CoreTypes
 internal import ZnodeTransactions
 internal import ZooKeeperWire
 
@@ -27,7 +28,7 @@ struct RecordChange<Record: Codable & Sendable> {
     /// They come last, because another tool may have given an entry a child, so that it cannot be deleted.
     private var obsoleteEntries: [[UInt8]] = []
     /// Whether an index may still have a wrong entry, or lack one.
-    private(set) var needsRepair = false
+    var needsRepair = false
 
     private var layout: CollectionLayout { schema.layout }
 
@@ -90,7 +91,7 @@ struct RecordChange<Record: Codable & Sendable> {
                 if keys != nil, isCurrent, let expected {
                     for entry in found where !expected.contains(entry) {
                         guard try isVouched(entry, in: number, for: former, &draft) else { continue }
-                        throw AviaryError.changedIndexKey(at: layout.entries[number].path(of: entry))
+                        throw schema.mismatch(of: former.value, at: layout.entries[number].path(of: entry))
                     }
                 }
                 held += found.removing(held)
@@ -114,8 +115,12 @@ struct RecordChange<Record: Codable & Sendable> {
             for entry in held.removing(obsolete) where newName != name {
                 try add(.set(newName.bytes), at: entry, in: layout.entries[number], &draft)
             }
-            for entry in wanted.removing(held) where try owner(of: entry, in: number, &draft) == nil {
-                try claim(entry, in: number, for: newName, &draft)
+            for entry in wanted.removing(held) {
+                if try owner(of: entry, in: number, &draft) == nil {
+                    try claim(entry, in: number, for: newName, &draft)
+                } else {
+                    needsRepair = true
+                }
             }
         }
     }
@@ -125,6 +130,7 @@ struct RecordChange<Record: Codable & Sendable> {
         throws
     {
         let parent = layout.entries[number]
+        if parent.bytes.count + entry.bytes.count >= Limits.pathByteCountMax { try parent.path(of: entry).checkPath() }
         guard try draft.exists(parent.bytes(of: entry), wantsData: true) else {
             return try add(layout.creation(name.bytes), at: entry, in: parent, &draft)
         }
@@ -153,6 +159,7 @@ struct RecordChange<Record: Codable & Sendable> {
 
     private func holder(of entry: EncodedKey, in number: Int, _ draft: inout TransactionDraft) throws -> EncodedKey? {
         let path = layout.entries[number].bytes(of: entry)
+        guard path.count <= Limits.pathByteCountMax else { return nil }
         return try draft.exists(path, wantsData: true) ? EncodedKey(entryData: draft.data(at: path)) : nil
     }
 
