@@ -91,16 +91,19 @@ package struct ComparisonReport {
         return lines
     }
 
-    /// Substrings that select the counters to report: those for disk activity and background work.
-    private static let interesting = ["checkpoint", "recycle", "segment", "sync", "group", "snapshot", "log_bytes"]
+    /// The counters of disk activity and background work. `mntr` does not say which of its metrics only grow.
+    private static let reportedCounters = [
+        "zk_checkpoint_count", "zk_checkpoint_failures", "zk_checkpoints_held", "zk_cnt_fsynctime", "zk_sum_fsynctime",
+        "zk_log_group_count", "zk_log_segments_created", "zk_log_segments_recycled", "zk_cnt_snapshottime",
+        "zk_sum_snapshottime", "zk_snapshot_error_count", "zk_snapshot_needs", "zk_snapshots_installed",
+        "zk_snapshot_bytes_received", "zk_snapshot_bytes_sent",
+    ]
 
     private func counterLines(_ outcome: ServerComparison.Outcome) -> [String] {
         outcome.rounds.indices.compactMap { index in
             guard case .aviaryd = recipes[index].program else { return nil }
             let rounds = outcome.rounds[index]
-            let moved = Set(rounds.flatMap { $0.counters.keys }).filter { name in
-                Self.interesting.contains { name.contains($0) }
-            }
+            let moved = Set(rounds.flatMap { $0.counters.keys }).intersection(Self.reportedCounters)
             guard !moved.isEmpty else { return nil }
             let parts = moved.sorted().map { name in
                 let values = rounds.map { Format.decimal($0.counters[name] ?? 0, 0) }

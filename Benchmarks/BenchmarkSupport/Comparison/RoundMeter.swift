@@ -26,7 +26,7 @@ final class RoundMeter {
 
     func stop() {
         after = Sample(server: server.usage(), diskBytes: disk.writtenBytes())
-        for (name, value) in server.counters() {
+        for (name, value) in server.counters() where !MeasuredServer.isStatistic(name) {
             if let earlier = counters[name], earlier != value { moved[name] = value - earlier }
         }
     }

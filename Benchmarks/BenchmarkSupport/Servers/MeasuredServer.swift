@@ -323,7 +323,7 @@ package final class MeasuredServer {
     static func sum(_ replicas: [[String: Double]]) -> [String: Double] {
         var total: [String: Double] = [:]
         for counters in replicas {
-            for (name, value) in counters where !statisticPrefixes.contains(where: { name.hasPrefix($0) }) {
+            for (name, value) in counters where !isStatistic(name) {
                 total[name, default: 0] += value
             }
         }
@@ -332,9 +332,10 @@ package final class MeasuredServer {
 
     static let etcdSyncCounter = "etcd_disk_wal_fsync_duration_seconds_count"
 
-    private static let statisticPrefixes = [
-        "zk_avg_", "zk_min_", "zk_max_", "zk_p50_", "zk_p95_", "zk_p99_", "zk_p999_",
-    ]
+    /// True for averages, extremes and percentiles, which can be neither added nor subtracted.
+    static func isStatistic(_ name: String) -> Bool {
+        ["avg", "min", "max", "p50", "p95", "p99", "p999"].contains { name.hasPrefix("zk_\($0)_") }
+    }
 
     /// Returns the addresses to distribute connections over, based on the current leader. If `placement` is nil,
     /// returns all addresses in their original order.
