@@ -226,13 +226,13 @@ let tools: [Target] = [
         name: "CBenchmark", path: "Benchmarks/CBenchmark",
         linkerSettings: [.linkedLibrary("ssl"), .linkedLibrary("crypto")]),
     .target(
-        name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "ToolOutput", histogram],
+        name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "TLS", "ToolOutput", histogram],
         path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),
     .executableTarget(
         name: "aviary-bench",
         dependencies: [
             "BenchmarkSupport", "CSQLite", "Aviary", "AviaryClient", "CoreTypes", "DirectoryTools", "ToolOutput",
-            argumentParser,
+            "ZooKeeperServer", argumentParser,
         ],
         path: "Benchmarks/aviary-bench", swiftSettings: standard),
 ]

@@ -6,11 +6,15 @@ package struct BenchmarkError: Error, CustomStringConvertible, Sendable {
     /// True if the server keeps its connections open but has stopped replying.
     package private(set) var isStall = false
 
+    /// A server closes the connection without a response in each of these cases.
+    static let sessionRemedy =
+        "check that the server has a quorum, that its maxClientCnxns is high enough, and that --tls matches the port"
+
     package init(_ description: String) { self.description = description }
 
     /// Wraps `cause` and prefixes its message with `subject`. Preserves `isStall`.
-    package init(_ subject: String, _ cause: any Error) {
-        description = "\(subject): \(cause)"
+    package init(_ subject: String, _ cause: any Error, remedy: String? = nil) {
+        description = "\(subject): \(cause)" + (remedy.map { "; \($0)" } ?? "")
         isStall = (cause as? BenchmarkError)?.isStall == true
     }
 

@@ -6,8 +6,7 @@
 #include <openssl/ssl.h>
 #include <signal.h>
 
-SSL_CTX *benchmark_tls_context_create(
-    int version, const char *cipher, const char *caPath, const char *identityPath) {
+SSL_CTX *benchmark_tls_context_create(const char *caPath, const char *identityPath) {
     // OpenSSL writes without MSG_NOSIGNAL. A crashed server must cause an error message, not a SIGPIPE.
     signal(SIGPIPE, SIG_IGN);
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
@@ -16,22 +15,34 @@ SSL_CTX *benchmark_tls_context_create(
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     // Read all available data with one system call, instead of two calls per record.
     SSL_CTX_set_read_ahead(context, 1);
-    int hasCipher = version == TLS1_3_VERSION ? SSL_CTX_set_ciphersuites(context, cipher)
-                                              : SSL_CTX_set_cipher_list(context, OPENSSL_cipher_name(cipher));
-    if (hasCipher && SSL_CTX_set_min_proto_version(context, version) &&
-        SSL_CTX_set_max_proto_version(context, version) && SSL_CTX_load_verify_file(context, caPath) &&
-        SSL_CTX_use_certificate_chain_file(context, identityPath) &&
-        SSL_CTX_use_PrivateKey_file(context, identityPath, SSL_FILETYPE_PEM))
-        return context;
+    // A server may end its response to a four-letter word without close_notify.
+    SSL_CTX_set_options(context, SSL_OP_IGNORE_UNEXPECTED_EOF);
+    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
+    bool hasIdentity = !identityPath || (SSL_CTX_use_certificate_chain_file(context, identityPath) &&
+                                         SSL_CTX_use_PrivateKey_file(context, identityPath, SSL_FILETYPE_PEM));
+    if (hasIdentity && SSL_CTX_load_verify_file(context, caPath)) return context;
     SSL_CTX_free(context);
     return NULL;
 }
 
+bool benchmark_tls_context_restrict(SSL_CTX *context, int version, const char *cipher) {
+    int hasCipher = version == TLS1_3_VERSION ? SSL_CTX_set_ciphersuites(context, cipher)
+                                              : SSL_CTX_set_cipher_list(context, OPENSSL_cipher_name(cipher));
+    return hasCipher && SSL_CTX_set_min_proto_version(context, version) &&
+           SSL_CTX_set_max_proto_version(context, version);
+}
+
 void benchmark_tls_context_free(SSL_CTX *context) { SSL_CTX_free(context); }
 
-SSL *benchmark_tls_connect(SSL_CTX *context, int descriptor) {
+/// SNI carries only names, never addresses.
+static bool expect_host(SSL *tls, const char *host) {
+    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls), host)) return true;
+    return SSL_set1_host(tls, host) && SSL_set_tlsext_host_name(tls, host);
+}
+
+SSL *benchmark_tls_connect(SSL_CTX *context, int descriptor, const char *host) {
     SSL *tls = SSL_new(context);
-    if (tls && SSL_set_fd(tls, descriptor) && SSL_connect(tls) == 1) return tls;
+    if (tls && expect_host(tls, host) && SSL_set_fd(tls, descriptor) && SSL_connect(tls) == 1) return tls;
     SSL_free(tls);
     return NULL;
 }

@@ -1,18 +1,20 @@
 import ArgumentParser
-import BenchmarkSupport
+import CoreTypes
 
 /// The entry point of the tool. Each subcommand has its own file.
 @main
 struct AviaryBench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "aviary-bench",
-        abstract: "Benchmark Aviary against ZooKeeper, etcd and this machine's baselines.",
+        abstract: "Benchmark your own cluster, or compare Aviary with ZooKeeper, etcd and baselines.",
         discussion: """
+            Start with 'aviary-bench check', which takes about a minute.
+
             Servers are compared within one run, in alternating rounds. The disk and loopback baselines are measured \
             in the same run and printed with the results. Do not compare results from different machines or days.
 
             Results go to standard output, and progress goes to standard error. Temporary data is stored in \
-            .aviary-bench/ in the working directory, or in --directory. It needs about 20 GB on a real disk.
+            .aviary-bench/ in the working directory, or in --directory. A comparison needs about 20 GB on a real disk.
 
             Exit codes:
               0   success
@@ -21,14 +23,31 @@ struct AviaryBench: AsyncParsableCommand {
               3   recovery found that an acknowledged write was lost
               64  invalid command line
             """,
-        subcommands: [
-            ServerCommand.self, ClusterCommand.self, ReadsCommand.self, EmbeddedCommand.self, RecoveryCommand.self,
-            CollectionsCommand.self,
-            SweepCommand.self, ScaleCommand.self, CrowdCommand.self, TimelineCommand.self, SlowDiskCommand.self,
-            CoresCommand.self, CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self,
-            BystanderCommand.self, CoordinationCommand.self, DiskCommand.self,
-            LMDBCommand.self, WorkloadCommand.self, ReplayCommand.self, SoakCommand.self, SpeedCommand.self,
-            ResultsCommand.self, VolumeCommand.self,
+        version: "aviary-bench \(Release.version)",
+        subcommands: [CheckCommand.self],
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Workload",
+                subcommands: [
+                    ServerCommand.self, ClusterCommand.self, SweepCommand.self, CoordinationCommand.self,
+                    ReplayCommand.self, ReadsCommand.self, ScaleCommand.self,
+                ]),
+            CommandGroup(
+                name: "Failure and stress",
+                subcommands: [
+                    TimelineCommand.self, RecoveryCommand.self, BystanderCommand.self, SlowDiskCommand.self,
+                    VolumeCommand.self, SoakCommand.self,
+                ]),
+            CommandGroup(name: "Embedded store", subcommands: [EmbeddedCommand.self, CollectionsCommand.self]),
+            CommandGroup(
+                name: "Preset",
+                subcommands: [ResultsCommand.self, SpeedCommand.self, GoalsCommand.self, CrowdCommand.self]),
+            CommandGroup(
+                name: "Baseline and cost",
+                subcommands: [
+                    DiskCommand.self, LMDBCommand.self, FloorServerCommand.self, CoresCommand.self, CountsCommand.self,
+                ]),
+            CommandGroup(name: "File", subcommands: [WorkloadCommand.self, CompareCommand.self]),
         ],
         defaultSubcommand: ServerCommand.self)
 }

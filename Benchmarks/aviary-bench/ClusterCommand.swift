@@ -57,6 +57,7 @@ struct ClusterCommand: ParsableCommand {
         name: .customLong("require-fresh"),
         help: "Exit with 2 if reads are stale more often than with the best ZooKeeper.")
     var mustBeFresh = false
+    @OptionGroup(title: "Running servers") var running: WorkspaceOptions
     @OptionGroup var comparison: ComparisonRun
 
     func validate() throws {
@@ -71,7 +72,8 @@ struct ClusterCommand: ParsableCommand {
 
     func run() throws {
         try comparison.run(
-            "cluster", comparison.recipes(servers, replicaCount: replicas), workloads, placement: connect,
+            "cluster", running.applied(to: comparison.recipes(servers, replicaCount: replicas)), workloads,
+            placement: connect,
             freshReadCount: freshReadCount, mustBeFresh: mustBeFresh)
     }
 }

@@ -30,9 +30,14 @@ struct CommonOptions: ParsableArguments {
 
     /// Creates the data directory and returns its absolute path. Fails early if the report or history is not writable.
     func prepareDirectory() throws -> String {
+        try prepareOutputs()
+        return try ScratchDirectory.prepare(directory)
+    }
+
+    /// Throws unless the report and the history are writable.
+    func prepareOutputs() throws {
         if let report { _ = try ReportPage(directory: report) }
         if let history { try RunRecord.prepare(history) }
-        return try ScratchDirectory.prepare(directory)
     }
 
     /// Writes a finished run to the JSON output, the report and the history, as the options request.

@@ -17,7 +17,8 @@ enum ComparisonHelp {
           NAME=PATH         another aviaryd, such as an earlier build
           NAME=HOST:PORT[,HOST:PORT...]
                             a running server or cluster; connections
-                            are spread over the addresses
+                            are spread over the addresses; see --tls, --login
+                            and --path
         """
 
     static let workloads = """

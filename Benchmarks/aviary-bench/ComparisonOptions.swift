@@ -37,8 +37,8 @@ struct ComparisonOptions: ParsableArguments {
         return workloads
     }
 
-    /// The options of a run on a representative tree. The tree stays on a server that is already running, so such a
-    /// server gets a large one only on request.
+    /// The options of a run on a representative tree. A server that is already running gets a large one only on
+    /// request.
     func options(for recipes: [ServerRecipe]) -> ServerComparison.Options {
         var options = options()
         guard keys == nil, !recipes.contains(where: \.isExternal) else { return options }

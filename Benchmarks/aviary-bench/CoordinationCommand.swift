@@ -21,8 +21,13 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
               failover    kills the leader of three servers under --clients, and
                           in a new cluster a follower; exits with 2 if an aviaryd
                           expires a session or holds an unnecessary election
+              crowd       a connection storm, a watch fan-out and a restart of
+                          one server with --clients; see 'help crowd'
 
             The server floor sends the same bytes without a tree, and is always standalone.
+
+            A running server, given as NAME=HOST:PORT, is saturated. Its maxClientCnxns must exceed --clients and \
+            --waiters. The row of createTTL needs extendedTypesEnabled, so it runs there only if --rows lists it.
 
             Example:
               aviary-bench coordination lists --replicas 1 --rows 'list 1000' \\
@@ -33,8 +38,8 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
     var tables: [CoordinationBenchmark.Table] = [.lists, .clients, .recipes, .operations]
     @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper-tuned,floor"
-    @Option(help: "Comma-separated cluster sizes, each 1 or 3.")
-    var replicas = NumberList(1, 3)
+    @Option(help: "Comma-separated cluster sizes, each 1 or 3. (default: 1,3; only one size with a running server)")
+    var replicas: NumberList?
     @Option(help: "Comma-separated rows of lists and operations, or lock or queue. (default: all)")
     var rows: String?
     @Option(help: "Number of rounds, except in failover. The tables show medians. (default: 3 for lists, otherwise 1)")
@@ -43,7 +48,7 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
     var seconds = 0.3
     @Option(help: "Maximum duration of ZooKeeper's first warm-up. 0 also skips its warm-up for each row.")
     var warmUpSeconds = 20.0
-    @Option(help: "Number of other znodes in the tree. (default: 1000000 with lists, otherwise 1000)")
+    @Option(help: "Number of other znodes in the tree. (default: 1000; 1000000 with lists, unless a server is running)")
     var keys: Int?
     @Option(help: "Rate of the random sets in lists.")
     var setsPerSecond = 5000
@@ -61,11 +66,12 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
     var consumers = 16
     @Option(help: "Session timeout in failover.")
     var sessionSeconds = 10
+    @OptionGroup(title: "Running servers") var running: WorkspaceOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        guard replicas.values.allSatisfy([1, 3].contains) else {
+        guard replicas?.values.allSatisfy([1, 3].contains) != false else {
             throw ValidationError("--replicas must be 1, 3 or 1,3")
         }
         try check(rounds ?? 1, in: 1...10_000, "--rounds")
@@ -86,17 +92,23 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
     private func recipes() throws -> [ServerRecipe] {
         let recipes = try choice.recipes(servers, replicaCount: 1, valueByteCount: 100)
         try recipes.require(
-            { $0.tls == nil && ($0.isManagedZnodeServer || $0.program == .floor) },
-            "by this command; use floor, or an aviaryd or ZooKeeper without TLS that this tool starts")
+            { $0.tls == nil && !$0.isEtcd }, "by this command; use floor, aviaryd, zookeeper or NAME=HOST:PORT")
+        try recipes.require(
+            { !$0.isExternal || !tables.contains(where: \.killsServers) },
+            "by failover and crowd, which kill their servers; choose other tables")
+        try recipes.require(
+            { !$0.isExternal || replicas?.values.count != 2 }, "at two sizes; set --replicas to 1 or 3, or omit it")
         return recipes
     }
 
     func run() throws {
-        var experiment = try Experiment(recipes(), .init(), directory: common.prepareDirectory())
-        experiment.options.keyCount = keys ?? (tables.contains(.lists) ? 1_000_000 : 1000)
+        var experiment = try Experiment(running.applied(to: recipes()), .init(), directory: common.prepareDirectory())
+        let addresses = experiment.recipes.compactMap(\.runningAddresses).first
+        let sizes = replicas?.values ?? addresses.map { [$0.count == 1 ? 1 : 3] } ?? [1, 3]
+        experiment.options.keyCount = keys ?? (tables.contains(.lists) && addresses == nil ? 1_000_000 : 1000)
         experiment.options.roundNanoseconds = UInt64(seconds * 1e9)
         experiment.options.warmUpSecondsMax = warmUpSeconds
         var benchmark = try CoordinationBenchmark(self)
-        try common.show("coordination", benchmark.run(experiment, replicaCounts: replicas.values), requiresGoals: true)
+        try common.show("coordination", benchmark.run(experiment, replicaCounts: sizes), requiresGoals: true)
     }
 }

@@ -7,7 +7,8 @@ struct CrowdCommand: ParsableCommand {
         commandName: "crowd",
         abstract: "Measure connection storms, watch fan-out and reconnection after a restart.",
         discussion: """
-            Each measurement ends when the last client has been served:
+            Runs 'coordination crowd' for several numbers of clients. Each measurement ends when the last client has \
+            been served:
               storm       all clients open new sessions, 2000 at a time
               fan-out     all clients watch one znode; timed from the set to
                           the last event

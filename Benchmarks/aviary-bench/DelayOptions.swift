@@ -11,6 +11,8 @@ struct DelayOptions: ParsableArguments {
     var volume = false
     @OptionGroup var limits: VolumeOptions
 
+    var isAnyGiven: Bool { linkDelayMicroseconds > 0 || syncDelayMicroseconds > 0 || volume || limits.isAnyGiven }
+
     func validate() throws {
         try check(linkDelayMicroseconds, in: 0...200_000, "--link-delay-microseconds")
         try check(syncDelayMicroseconds, in: 0...500_000, "--sync-delay-microseconds")

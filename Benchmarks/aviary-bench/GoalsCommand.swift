@@ -22,6 +22,8 @@ struct GoalsCommand: AsyncParsableCommand {
             The goals assume the default options and two CPUs. A full run takes more than an hour, half of it for \
             slow-disk.
 
+            \(Preset.help([.serverGoals, .clusterGoals]))
+
             Example:
               aviary-bench goals server cluster --seconds 2 --report report
             """)
@@ -72,7 +74,7 @@ struct GoalsCommand: AsyncParsableCommand {
     /// started it exits.
     private func measure(_ part: Part, _ experiment: Experiment) async throws -> Findings {
         switch part {
-        case .server: try experiment.goalsOfOneServer()
+        case .server: try Preset.serverGoals.measure(experiment)
         case .cluster: try experiment.goalsOfCluster()
         case .snapshot: try experiment.goalOfSnapshots(znodeCount: znodes / 10)
         case .size: try experiment.goalOfSize(znodeCount: znodes)

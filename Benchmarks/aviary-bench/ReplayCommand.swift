@@ -42,6 +42,7 @@ struct ReplayCommand: ParsableCommand {
     @Option(help: "Number of replicas of each server.")
     var replicas = 1
     @OptionGroup var delays: DelayOptions
+    @OptionGroup(title: "Running servers") var connection: ConnectionOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -64,17 +65,18 @@ struct ReplayCommand: ParsableCommand {
     }
 
     func run() throws {
+        let recipes = try connection.applied(to: recipes())
         let directory = try common.prepareDirectory()
         // The run empties each server's directory.
         for path in [source, logDirectory, snapshot].compactMap({ $0 }) {
             let absolute = try BenchmarkSupport.ScratchDirectory.absolute(path) + "/"
-            for recipe in try recipes() where absolute.hasPrefix("\(directory)/\(recipe.name)/") {
+            for recipe in recipes where absolute.hasPrefix("\(directory)/\(recipe.name)/") {
                 throw BenchmarkError(
                     "\(path) would be overwritten by the data of \(recipe.name); choose another --directory")
             }
         }
         let replay = Replay(try trace(in: directory), speed: speed, outstandingCount: outstanding)
-        try common.show("replay", replay.run(on: recipes(), directory: directory))
+        try common.show("replay", replay.run(on: recipes, directory: directory))
     }
 
     private func trace(in directory: String) throws -> ReplayTrace {

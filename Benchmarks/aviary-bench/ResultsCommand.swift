@@ -13,9 +13,18 @@ struct ResultsCommand: ParsableCommand {
             --warm-up-seconds 6 --repeats 0. Each server's first warm-up may take eight times as long. \
             The rounds of set/16x8 on the large tree last five times as long, so that they include a snapshot.
 
+            \(Preset.help(sections.map(\.preset)))
+
             Example:
               aviary-bench results --page results.md --label 0.3 --report report
             """)
+
+    private static let sections: [(heading: String, preset: Preset)] = [
+        ("Three servers", .operations), ("YCSB", .ycsb), ("Application workloads", .applications),
+        ("Slow links and disks", .latency), ("One server", .standalone), ("Hot keys", .hotKeys),
+    ]
+    /// How much longer the rounds of `set/16x8` on a large tree are than the others, so that they include a snapshot.
+    private static let setRoundFactor: UInt64 = 5
 
     @Option(help: "The page to write. An earlier results page is replaced when the run succeeds.")
     var page = "results.md"
@@ -43,9 +52,13 @@ struct ResultsCommand: ParsableCommand {
         let startedAt = monotonicNanoseconds()
         var baselines = BaselineResults()
         try baselines.measure(directory: directory, nanoseconds: settings.roundNanoseconds / 4)
-        let sections = try ResultsSection.allCases.enumerated().map { index, section in
-            ProgressReporter.step("section \(index + 1)/\(ResultsSection.allCases.count): \(section.heading)")
-            return (section.heading, try section.measure(Experiment(recipes, settings, directory: directory)))
+        let sections = try Self.sections.enumerated().map { index, section in
+            ProgressReporter.step("section \(index + 1)/\(Self.sections.count): \(section.heading)")
+            var experiment = Experiment(recipes, settings, directory: directory)
+            if section.preset.keyCount == nil {
+                experiment.options.lengthened = (Workload(.set, 16, 8), Self.setRoundFactor)
+            }
+            return (section.heading, try section.preset.measure(experiment))
         }
         var findings = sections.reduce(into: Findings()) { $0.add($1.1) }
         let machine = MachineDescription(directory: directory).lines + baselines.lines
@@ -55,7 +68,7 @@ struct ResultsCommand: ParsableCommand {
             method: """
                 These results come from one run of `aviary-bench results`, which took \(Format.decimal(minutes, 1)) minutes. \
                 Each is the median of \(settings.roundCount) rounds of \(seconds) s that alternate between the servers. \
-                The rounds of set/16x8 on the large tree last \(ResultsSection.setRoundFactor) times as long. All servers \
+                The rounds of set/16x8 on the large tree last \(Self.setRoundFactor) times as long. All servers \
                 and the load generator share one machine, and every write is synced. Values have \
                 \(settings.valueByteCount) bytes, except in the application workloads.
                 """, sections: sections)

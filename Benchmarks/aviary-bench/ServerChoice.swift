@@ -89,9 +89,10 @@ struct ServerChoice: ParsableArguments {
             }
             if place.contains("/") { return .aviaryd(path: place, arguments: aviarydArguments) }
             guard !name.hasSuffix("-tls") else {
-                throw BenchmarkError("TLS is supported only for servers that this tool starts")
+                throw BenchmarkError(
+                    "the suffix -tls is only for servers that this tool starts; remove it, and pass --tls")
             }
-            return .running(try place.split(separator: ",").map { try ServerAddress(parsing: String($0)) })
+            return .running(try ConnectionOptions.addresses(place))
         }
         switch text {
         case "zookeeper", "zookeeper-tls": return .zooKeeper(isTuned: false)

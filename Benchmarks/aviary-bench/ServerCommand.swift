@@ -44,6 +44,7 @@ struct ServerCommand: ParsableCommand {
     var servers = "aviaryd,zookeeper,floor"
     @Option(help: "Comma-separated workloads to run.")
     var workloads = Workload.canonical.map(\.description).joined(separator: ",")
+    @OptionGroup(title: "Running servers") var running: WorkspaceOptions
     @OptionGroup var comparison: ComparisonRun
 
     func validate() throws {
@@ -52,5 +53,7 @@ struct ServerCommand: ParsableCommand {
         }
     }
 
-    func run() throws { try comparison.run("server", comparison.recipes(servers, replicaCount: 1), workloads) }
+    func run() throws {
+        try comparison.run("server", running.applied(to: comparison.recipes(servers, replicaCount: 1)), workloads)
+    }
 }

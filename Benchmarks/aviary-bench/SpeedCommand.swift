@@ -2,8 +2,6 @@ import ArgumentParser
 import BenchmarkSupport
 import ToolOutput
 
-extension SpeedTargets.Part: ExpressibleByArgument {}
-
 /// Measures the speed targets of a cluster.
 struct SpeedCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -20,12 +18,26 @@ struct SpeedCommand: ParsableCommand {
             Each target uses the best variant of a peer in --servers, and is omitted if there is none. The targets \
             assume two CPUs and ZooKeeper 3.9.
 
+            \(Preset.help(Part.allCases.map(\.preset)))
+
             Example:
               aviary-bench speed --zookeeper-class-path 'zookeeper-3.9/lib/*'
             """)
 
+    enum Part: String, CaseIterable, ExpressibleByArgument {
+        case operations, ycsb, latency
+
+        var preset: Preset {
+            switch self {
+            case .operations: .operations
+            case .ycsb: .ycsb
+            case .latency: .latency
+            }
+        }
+    }
+
     @Argument(help: "Parts to measure. (default: all)")
-    var parts: [SpeedTargets.Part] = []
+    var parts: [Part] = []
     @Option(help: "Comma-separated servers to compare, starting with an aviaryd; see 'help server'.")
     var servers = "aviaryd,zookeeper,zookeeper-tuned,etcd-tuned"
     @Flag(help: "Exit with 2 if any target is missed.")
@@ -41,11 +53,10 @@ struct SpeedCommand: ParsableCommand {
         for recipe in recipes where !recipe.isEtcd || parts.isEmpty || parts.contains(.ycsb) {
             try recipe.checkInstalled()
         }
-        let targets = SpeedTargets(
-            Experiment(recipes, options.options(for: recipes), directory: try common.prepareDirectory()))
+        let experiment = Experiment(recipes, options.options(for: recipes), directory: try common.prepareDirectory())
         var findings = Findings()
-        for part in SpeedTargets.Part.allCases where parts.isEmpty || parts.contains(part) {
-            let found = try targets.measure(part)
+        for part in Part.allCases where parts.isEmpty || parts.contains(part) {
+            let found = try part.preset.measure(experiment)
             for goal in found.goals { ProgressReporter.step(goal.line) }
             findings.add(found)
         }

@@ -30,6 +30,7 @@ struct SweepCommand: ParsableCommand {
     var replicas = 1
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var delays: DelayOptions
+    @OptionGroup(title: "Running servers") var running: WorkspaceOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -53,7 +54,8 @@ struct SweepCommand: ParsableCommand {
 
     func run() throws {
         let (recipes, workload) = try parsed()
-        let experiment = Experiment(recipes, options.options(for: recipes), directory: try common.prepareDirectory())
+        let experiment = Experiment(
+            try running.applied(to: recipes), options.options(for: recipes), directory: try common.prepareDirectory())
         try common.show(
             "sweep \(workload)" + (replicas > 1 ? ", \(replicas) servers" : ""),
             experiment.sweep(workload, p99Nanoseconds: p99Milliseconds * 1e6, stepCount: steps, halvingCount: halvings))

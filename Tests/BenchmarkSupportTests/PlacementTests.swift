@@ -28,11 +28,12 @@ struct PlacementTests {
         for placement in Placement.allCases { #expect(ports(placement, states) == nil) }
     }
 
-    @Test("the server state is parsed from its mntr line")
-    func state() {
-        let text = "zk_version\t3.9\nzk_server_state\tfollower\nzk_znode_count\t5\n"
-        #expect(Placement.state(inMonitor: text) == "follower")
-        #expect(Placement.state(inMonitor: "zk_version\t3.9\n") == nil)
-        #expect(Placement.state(inMonitor: "This ZooKeeper instance is not currently serving requests\n") == nil)
+    @Test("the role and the program are parsed from srvr or mntr")
+    func status() {
+        let zooKeeper = ServerStatus("Zookeeper version: 3.9.3, built on today\nMode: follower\n")
+        #expect(zooKeeper.role == "follower" && zooKeeper.isZooKeeper)
+        let aviary = ServerStatus("zk_version\t3.9.0-aviary\nzk_server_state\tleader\n")
+        #expect(aviary.role == "leader" && !aviary.isZooKeeper)
+        #expect(ServerStatus("This ZooKeeper instance is not currently serving requests\n").role == nil)
     }
 }

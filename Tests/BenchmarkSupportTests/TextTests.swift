@@ -62,7 +62,7 @@ struct TextTests {
         #expect(difference.readCallCount == 5 && difference.writeCallCount == 1)
     }
 
-    @Test("workloads and addresses round-trip, and invalid text is rejected")
+    @Test("workloads round-trip, and invalid text is rejected")
     func parsing() throws {
         for workload in Workload.canonical + Workload.canonicalOfCluster {
             #expect(try Workload(parsing: workload.description) == workload)
@@ -73,11 +73,6 @@ struct TextTests {
             "set", "set/16", "sat/16x8", "set/0x1", "set/1x", "set/1x2x3", "set/1x2/3", "set/1x2/x", "set/1x2/100/100",
         ] {
             #expect(throws: BenchmarkError.self, "\(text)") { try Workload(parsing: text) }
-        }
-        #expect(try ServerAddress(parsing: "localhost:2181").description == "127.0.0.1:2181")
-        #expect(try ServerAddress(parsing: "2181").description == "127.0.0.1:2181")
-        for text in ["", "a:b", "1.2.3:0", "1.2.3.4:70000", "host:1", "1:2:3"] {
-            #expect(throws: BenchmarkError.self, "\(text)") { try ServerAddress(parsing: text) }
         }
     }
 

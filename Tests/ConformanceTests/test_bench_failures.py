@@ -1,6 +1,5 @@
 """What `aviary-bench` cannot measure gives an error in words and an exit code, and no figure."""
 
-import contextlib
 import os
 import re
 import socket
@@ -8,21 +7,12 @@ import subprocess
 
 import pytest
 
+from support.bench import started
 from support.server import Aviary, four_letter_word, wait_until
 
 pytestmark = pytest.mark.benchmark
 
 BRIEF = "--rounds 1 --warm-up-seconds 0 --history runs.jsonl"
-
-
-@contextlib.contextmanager
-def started(folder, line):
-    words = [Aviary.executable.parent / "aviary-bench", *line.split()]
-    with subprocess.Popen(words, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
 
 
 def failure(folder, line, status=1, meanwhile=lambda process: None):
@@ -57,6 +47,13 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
     ("coordination lists --rows lock", "unknown row 'lock' in --rows; use list 10,"),
     ("coordination --replicas 2", "--replicas must be"),
     ("coordination --servers etcd", "is not supported"),
+    ("coordination failover --servers mine=1", "kill their servers"),
+    ("check --server localhost:port", "invalid server address"),
+    ("check --server 1 --replicas 3", "do not apply to running servers"),
+    ("check --server 1 --path tests", "an absolute path"),
+    ("check --server 1 --login missing", "cannot read the --login file"),
+    ("check --server 1 --tls missing", "--tls: "),
+    ("check --tls tls", "only to running servers"),
     ("timeline --replicas 2", "--replicas must be"),
     ("slow-disk --writers 0", "--writers must be"),
     ("counts --requests 0", "--requests must be"),
@@ -146,5 +143,5 @@ def test_a_server_that_dies_under_load(tmp_path, workload):
             wait_until(is_loaded, 60, "the load", pause=0.1)
             server.kill()
 
-        line = f"server --servers mine={server.hosts} --workloads {workload} --seconds 100 {BRIEF}"
+        line = f"server --servers mine={server.hosts} --workloads {workload} --seconds 100 --timeout 3 {BRIEF}"
         assert f"{workload} on mine: connection" in failure(tmp_path, line, meanwhile=kill)

@@ -12,11 +12,10 @@ from support.server import Aviary
 pytestmark = pytest.mark.benchmark
 
 
-def test_a_workload_file_shapes_the_tree_and_restores_it(tmp_path):
+def test_a_workload_file_runs_on_a_running_server(tmp_path):
     template = run_bench(tmp_path, "workload service-discovery")["service-discovery"]
     (tmp_path / "my.workload").write_text(template + "\nznodes = 50\ndepth = 4\nmulti = 5\n")
     with Aviary(tmp_path / "server") as server, kazoo(server.start()) as client:
-        # The second run finds the tree of the first.
         for shape in ["4x64", "2x4@100"]:
             name = f"./my.workload/{shape}"
             document = run_bench(tmp_path, f"server --servers mine={server.hosts} --workloads {name} {BRIEF}")
@@ -26,17 +25,7 @@ def test_a_workload_file_shapes_the_tree_and_restores_it(tmp_path):
                 assert figures(document, "rate")[name, "mine"] <= 110
             else:
                 assert figures(document, "notifications")[name, "mine"] > 0
-        (root,) = set(client.get_children("/")) - {"zookeeper"}
-        folders = [f"/{root}/x/{name}" for name in sorted(client.get_children(f"/{root}/x"))]
-        sizes = [[client.exists(f"{one}/{name}").dataLength for name in client.get_children(one)] for one in folders]
-        assert [len(one) for one in sizes] == [20, 20, 10]
-        assert all(64 <= min(one) < max(one) <= 256 for one in sizes)
-
-        client.set(f"{folders[0]}/k00000000", b"x" * 100)
-        reads = re.sub(r"(?m)^(set|multi) = .*", "", (tmp_path / "my.workload").read_text())
-        (tmp_path / "my.workload").write_text(reads)
-        line = f"server --servers mine={server.hosts} --workloads my.workload/1x200 {BRIEF}"
-        assert "k00000000: the reply has the wrong content" in run_bench(tmp_path, line, status=1)
+        assert client.get_children("/") == ["zookeeper"]
 
 
 def test_the_report_opens_with_warnings_and_ratios(tmp_path):

@@ -5,10 +5,12 @@ import Glibc
 enum QuietClient {
     typealias Waits = (latencies: LatencyHistogram, failure: (any Error)?)
 
-    static let path = "/quiet"
+    static let path = "/bench-quiet"
 
     /// If the connection is lost, the time to reconnect and repeat the request counts as part of the wait.
-    static func start(_ operation: Operation, at address: ServerAddress) throws -> WorkerThread<Waits> {
+    static func start(_ operation: Operation, at address: ServerAddress, root: String = "") throws -> WorkerThread<
+        Waits
+    > {
         var client: SimpleClient? = try SimpleClient(address, replyMilliseconds: 300_000)
         try client?.sync()
         return try WorkerThread { stop in
@@ -20,7 +22,7 @@ enum QuietClient {
                 repeat {
                     do {
                         if client == nil { client = try SimpleClient(address) }
-                        try client?.perform(operation, path: path, value: [1])
+                        try client?.perform(operation, path: root + path, value: [1])
                     } catch {
                         (client, waits.failure) = (nil, waits.failure ?? error)
                         usleep(10_000)

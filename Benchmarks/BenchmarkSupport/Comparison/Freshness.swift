@@ -17,7 +17,7 @@ package struct Freshness: Sendable {
     /// Writes and reads through every ordered pair of replicas.
     mutating func measure(_ server: MeasuredServer, readsPerPair: Int) throws {
         guard server.addresses.count > 1 else { return }
-        let path = "/bench-freshness"
+        let path = "\(server.recipe.root)/bench-freshness"
         if server.recipe.isEtcd {
             let get = EtcdMessages.request(path.utf8) + (server.recipe.isTunedEtcd ? EtcdMessages.serializable : [])
             return try measure(server.addresses.map { try EtcdConnection($0) }, readsPerPair) { writer, value in
@@ -45,6 +45,7 @@ package struct Freshness: Sendable {
         let pairs = clients.flatMap { writer in clients.filter { $0 !== writer }.map { (writer, $0) } }
         for (writer, reader) in pairs {
             for _ in 0..<readsPerPair {
+                try Interruption.check()
                 readCount += 1
                 let value = Array("\(readCount)-\(monotonicNanoseconds())".utf8)
                 try write(writer, value)

@@ -20,9 +20,4 @@ package enum Placement: String, Sendable, CaseIterable {
         case .followers: return followers.isEmpty ? nil : followers
         }
     }
-
-    /// Extracts the replica's state from `mntr` output: `leader`, `follower`, or another value while it has no role.
-    package static func state(inMonitor text: String) -> String? {
-        TextFile.value("zk_server_state\t", in: text).map(String.init)
-    }
 }

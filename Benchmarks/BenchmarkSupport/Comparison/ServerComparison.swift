@@ -72,6 +72,7 @@ package final class ServerComparison {
     package private(set) var servers: [MeasuredServer] = []
     package private(set) var floors = BaselineResults()
     let directory: String
+    private var workspaces: [Workspace] = []
     private var warmedUp: Set<String> = []
     /// The server that received load last. It may still be doing background work.
     private weak var lastLoaded: MeasuredServer?
@@ -88,10 +89,11 @@ package final class ServerComparison {
                 if !trees.contains(tree) { trees.append(tree) }
             }
             recipe.sizeHeap(forTreeByteCount: trees.reduce(0) { $0 + $1.heapByteCount })
-            ProgressReporter.step("starting \(recipe.name)")
+            if !recipe.isExternal { ProgressReporter.step("starting \(recipe.name)") }
             let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
             servers.append(server)
             stallCounts.append(0)
+            if !recipe.root.isEmpty { workspaces.append(try Workspace(recipe.root, at: server.addresses)) }
             for tree in trees { try server.labelingErrors { try TreePreparation.create(tree, on: server) } }
         }
     }
@@ -107,8 +109,9 @@ package final class ServerComparison {
 
     deinit { stop() }
 
-    /// Stops the servers that this tool started and removes their data.
+    /// Stops the servers that this tool started, and removes the run's data from all servers.
     package func stop() {
+        workspaces = []
         for server in servers { server.stop() }
         servers = []
     }
@@ -267,7 +270,8 @@ package final class ServerComparison {
         plan.checksContent = server.recipe.checksContent
         plan.seed = options.seed
         plan.syncsBeforeReads = server.recipe.syncsBeforeReads
-        if server.recipe.mayStall { plan.stallSeconds = Self.stallSeconds }
+        plan.stallSeconds = server.recipe.mayStall ? Self.stallSeconds : place[0].timeoutSeconds
+        plan.pingsWhenStalled = server.recipe.isExternal
         return plan
     }
 

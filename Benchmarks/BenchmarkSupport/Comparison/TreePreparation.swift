@@ -5,8 +5,8 @@ package enum TreePreparation {
     /// The concurrency used for setup and verification.
     static let shape = (connections: 8, outstanding: 64)
 
-    /// Creates a tree in the fastest way that the server supports. An external server may already have the tree, so it
-    /// gets no multis.
+    /// Creates a tree in the fastest way that the server supports. A running server gets no multis, because they
+    /// would delay its other clients.
     static func create(_ tree: TreeShape, on server: MeasuredServer) throws {
         guard server.recipe.checksContent else { return }
         ProgressReporter.step("creating \(tree.keys.keyCount) znodes on \(server.name) at \(server.addresses[0])")
@@ -27,12 +27,15 @@ package enum TreePreparation {
         let (batchCount, window) = server.recipe.isExternal ? (1, 512) : (1000, 4)
         var (content, batch, progress) = (MixContent(tree, owner: ""), WriteBatch(), ProgressReporter())
         func send(leaving limit: Int) throws {
+            try Interruption.check()
             let request = batch.take()
             session.enqueue(request.operation, request.operation) { $0.append(raw: request.body) }
             try session.wait(leaving: limit) { operation, reply in
                 let code = WriteBatch.error(in: reply, to: operation)
-                guard code == 0 || code == ErrorNumber.nodeExists && operation == .create else {
-                    throw BenchmarkError("creating /\(tree.keys.root) failed with error \(code); check the server log")
+                guard code == 0 else {
+                    throw BenchmarkError(
+                        "creating \(tree.keys.parent)/\(tree.keys.root) failed with error \(code); check the server log"
+                    )
                 }
             }
         }
@@ -53,7 +56,7 @@ package enum TreePreparation {
         try server.synchronize()
     }
 
-    /// Creates the keys of `keySpace` with their values, and overwrites them if any already exist.
+    /// Creates the keys of `keySpace` with their values.
     package static func fill(_ keySpace: KeySpace, on server: MeasuredServer, valueByteCount: Int) throws {
         try makeDirectories(keySpace, count: keySpace.directoryCount, on: server)
         var plan = LoadPlan(addresses: server.addresses, keySpace: keySpace, choice: .pass(.create))
@@ -61,12 +64,8 @@ package enum TreePreparation {
         plan.outstandingCount = shape.outstanding
         plan.valueByteCount = valueByteCount
         plan.checksContent = server.recipe.checksContent
-        plan.toleratesExisting = true
-        let made = try server.run(plan)
-        if made.existingCount > 0 {
-            plan.choice = .pass(.set)
-            _ = try server.run(plan)
-        }
+        plan.pingsWhenStalled = server.recipe.isExternal
+        _ = try server.run(plan)
     }
 
     /// Creates the first `count` directories of `keySpace` and their ancestors.
@@ -74,7 +73,9 @@ package enum TreePreparation {
         guard let address = server.addresses.first else { return }
         let client = try SimpleClient(address)
         for path in keySpace.ancestors { try client.ensure(path) }
-        for directory in 0..<count { try client.ensure(keySpace.directoryPath(directory)) }
+        for directory in 0..<count where !Interruption.isPending {
+            try client.ensure(keySpace.directoryPath(directory))
+        }
         try client.close()
     }
 

@@ -13,9 +13,9 @@ struct TreeShape: Sendable, Equatable {
     /// - Parameter workload: nil for the run's default tree.
     init(_ workload: Workload?, on recipe: ServerRecipe, _ options: ServerComparison.Options) throws {
         if let childCount = workload?.childCount {
-            (keys, valueByteCounts) = (
-                try KeySpace(root: "bench-list-\(childCount)", keyCount: childCount, depth: 2), 0...0
-            )
+            keys = try KeySpace(root: "bench-list-\(childCount)", keyCount: childCount, depth: 2)
+            keys.parent = recipe.root
+            valueByteCounts = 0...0
             return
         }
         let (file, size) = (workload?.file, workload?.valueByteCount ?? options.valueByteCount)
@@ -38,6 +38,7 @@ struct TreeShape: Sendable, Equatable {
         let root =
             isUsual ? "bench\(suffix)" : "bench-\(count)-\(depth)-\(childCount)-\(sizes.lowerBound)-\(sizes.upperBound)"
         keys = try KeySpace(root: root, keyCount: count, depth: depth)
+        keys.parent = recipe.root
         keys.childCount = childCount
         valueByteCounts = sizes
     }

@@ -161,6 +161,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
             // Use a new root for each run, so that sequence numbers start at 0 and an aborted run causes no conflicts.
             let root = "bench-" + String(monotonicNanoseconds() / 1_000_000, radix: 36)
             space = try KeySpace(root: root, keyCount: KeySpace.keyCountMax, depth: max(3, keySpace.depth))
+            space.parent = keySpace.parent
             space.isSequential = kind == .sequential
         }
         var plan = LoadPlan(addresses: addresses, keySpace: space, choice: choice)

@@ -3,7 +3,10 @@ import ToolOutput
 /// Measures the requests that locks, queues and service discovery depend on.
 package struct CoordinationBenchmark {
     package enum Table: String, CaseIterable, Sendable {
-        case lists, clients, recipes, operations, failover
+        case lists, clients, recipes, operations, failover, crowd
+
+        /// Such a table starts servers of its own.
+        package var killsServers: Bool { self == .failover || self == .crowd }
     }
 
     /// The sizes and rows to measure.
@@ -47,7 +50,7 @@ package struct CoordinationBenchmark {
     }
 
     package mutating func run(_ experiment: Experiment, replicaCounts: [Int]) throws -> Findings {
-        let tables = Table.allCases.filter { options.tables.contains($0) && $0 != .failover }
+        let tables = Table.allCases.filter { options.tables.contains($0) && !$0.killsServers }
         for count in replicaCounts where !tables.isEmpty {
             var sized = (count == 1 ? experiment : experiment.replicated(count))
                 .configured(Crowd.settings + [("extendedTypesEnabled", "true")])
@@ -62,8 +65,9 @@ package struct CoordinationBenchmark {
                 if try comparison.warmUp(server, Workload(.half, 16, 8)).isSteady { continue }
                 findings.warn("\(server.name) was not steady after its warm-up; raise --warm-up-seconds")
             }
+            let size = count == 1 ? "one server" : "three servers"
             for table in tables {
-                subject = "\(count == 1 ? "one server" : "three servers"), \(table.rawValue)"
+                subject = "\(sized.recipes.contains(where: \.isExternal) ? "running servers" : size), \(table.rawValue)"
                 roundCount = options.rounds ?? (table == .lists ? 3 : 1)
                 try measure(table, comparison)
             }
@@ -72,6 +76,12 @@ package struct CoordinationBenchmark {
         if options.tables.contains(.failover) {
             findings.add(
                 try FailoverCheck(clientCount: options.clients, sessionSeconds: options.sessionSeconds).run(experiment))
+        }
+        if options.tables.contains(.crowd) {
+            var standalone = experiment.keeping(\.isManagedZnodeServer)
+            standalone.options = ServerComparison.Options()
+            standalone.options.roundCount = options.rounds ?? 1
+            findings.add(try standalone.crowd(counts: [options.clients]))
         }
         findings.hasServerColumns = true
         return findings
@@ -113,6 +123,7 @@ package struct CoordinationBenchmark {
     /// A server's first round directly follows its setup, so that it meets the tombstones of the setup's deletes.
     private mutating func measure(_ trial: Trial, _ comparison: ServerComparison, setsPerSecond: Int) throws {
         let servers = comparison.servers.filter { trial.hasBaseline || $0.recipe.checksContent }
+            .filter { !trial.needsSetting || !$0.recipe.isExternal || rows != nil }
         let nanoseconds = comparison.options.roundNanoseconds
         var sessions: [(crowd: Crowd, run: (UInt64) throws -> Double)] = []
         for (round, index) in turns(of: servers.count, roundCount: roundCount) {
@@ -121,7 +132,7 @@ package struct CoordinationBenchmark {
                 let place = try server.place(comparison.options.placement)
                 if round == 0 {
                     let crowd = try Crowd(1, at: [place[0]])
-                    sessions.append((crowd, try trial.start(crowd, at: place[0], hasTree: server.recipe.checksContent)))
+                    sessions.append((crowd, try trial.start(crowd, at: place[0], of: server.recipe)))
                     _ = try sessions[index].run(warmsUp(server, comparison) ? 3 * nanoseconds : nanoseconds / 10)
                 }
                 var (sets, time) = (try comparison.plan(server, Workload(.set, 1, 256), at: place), 0.0)
@@ -148,12 +159,12 @@ package struct CoordinationBenchmark {
             try crowd.close()
         }
         try measure("lock", "\(options.waiters) waiters", clientCount: options.waiters) {
-            try LockRecipe().run($0, nanoseconds: 10 * nanoseconds)
+            try LockRecipe(root: server.recipe.root).run($0, nanoseconds: 10 * nanoseconds)
         }
         try measure(
             "queue", "\(options.items) items and \(options.consumers) consumers", clientCount: options.consumers
         ) {
-            try QueueRecipe(itemCount: isWarmUp ? options.items / 5 : options.items).run($0)
+            try QueueRecipe(root: server.recipe.root, itemCount: isWarmUp ? options.items / 5 : options.items).run($0)
         }
         return results
     }
@@ -164,7 +175,8 @@ package struct CoordinationBenchmark {
         var results: [(String, Double)] = []
         func measure<Value>(_ name: String, _ step: () throws -> Value) throws -> Value {
             _ = server.waitUntilIdle(seconds: 0.5)
-            let (quiet, startedAt) = (try QuietClient.start(.get, at: place[0]), monotonicNanoseconds())
+            let quiet = try QuietClient.start(.get, at: place[0], root: server.recipe.root)
+            let startedAt = monotonicNanoseconds()
             let value = try step()
             results.append((name, Double(monotonicNanoseconds() - startedAt)))
             let waits = try quiet.value()
@@ -173,18 +185,18 @@ package struct CoordinationBenchmark {
             return value
         }
         let client = try SimpleClient(place[0])
-        try client.ensure(QuietClient.path)
+        try client.ensure(server.recipe.root + QuietClient.path)
         try client.close()
         let crowd = try measure("\(count) connect") { try Crowd(count, at: place) }
-        let registry = try Registry(crowd)
+        let registry = try Registry(crowd, root: server.recipe.root)
         try measure("all register", registry.register)
         try measure("all set their watches", registry.watchPeers)
         try registry.watchList()
         try measure("one joins and \(registry.listerCount) list", registry.join)
         try measure("all reconnect", crowd.reattach)
         // The baseline server ignores setWatches.
-        if !server.recipe.checksContent { try crowd.watch([Registry.configuration], areThere: true) }
-        try measure("one change notifies all") { try crowd.change(Registry.configuration) }
+        if !server.recipe.checksContent { try crowd.watch([registry.configuration], areThere: true) }
+        try measure("one change notifies all") { try crowd.change(registry.configuration) }
         try crowd.close()
         return results
     }

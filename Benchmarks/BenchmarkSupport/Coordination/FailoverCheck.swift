@@ -36,7 +36,7 @@ struct FailoverCheck {
         let expiredCount = try registry.missingCount(at: server.addresses[survivors[0]])
         // This verifies that the cluster accepts writes, and that the clients have restored their watches.
         crowd.failsOver = false
-        if expiredCount == 0 { try crowd.change(Registry.configuration) }
+        if expiredCount == 0 { try crowd.change(registry.configuration) }
         let electionCount = zip(try survivors.map(server.leaderTerm), terms).map { $0 - $1 }.max() ?? 0
         let counts = [
             ("elections", electionCount, killsLeader ? 1.0 : 0), ("expired sessions", Double(expiredCount), 0),

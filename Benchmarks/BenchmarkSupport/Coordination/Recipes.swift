@@ -2,25 +2,34 @@ import CoreTypes
 
 /// The requests of Curator's `InterProcessMutex`. Each client releases the lock at once, and queues for it again.
 final class LockRecipe {
-    private let path = "/lock"
-    private let list = Request.list("/lock")
+    private let path: String
+    private let list: Request
     private var random = SplitMix64(seed: 1)
     private var end: UInt64 = 0
     private var lastHolder = -1
-    private var handoverCount = 0
+    private var askedAt: [UInt64] = []
+    /// The time from each client's create until it held the lock.
+    private(set) var waits = LatencyHistogram()
+
+    init(root: String) {
+        path = "\(root)/bench-lock"
+        list = .list(path)
+    }
 
     /// Returns the handovers per second.
     func run(_ crowd: Crowd, nanoseconds: UInt64) throws -> Double {
         try crowd.perform([Request(.create, path)])
         let startedAt = monotonicNanoseconds()
         end = startedAt + nanoseconds
+        askedAt = crowd.members.map { _ in startedAt }
         try crowd.each(enqueue)
-        let rate = perSecond(handoverCount, since: startedAt)
+        let rate = perSecond(Int(waits.count), since: startedAt)
         try crowd.perform([Request(.delete, path)])
         return rate
     }
 
     private func enqueue(_ member: CrowdMember) {
+        askedAt[member.number] = monotonicNanoseconds()
         // Curator starts each name with a UUID, so the children do not sort by their sequence numbers.
         let prefix = "\(path)/_c_\(String(random.next() | 1 << 63, radix: 16))-0000-0000-000000000-lock-"
         member.send(Request(.create, prefix, mode: .ephemeralSequential, first: prefix.utf8.count + 10)) { reply in
@@ -40,9 +49,10 @@ final class LockRecipe {
                 throw BenchmarkError("wrong reply: a list of the lock's waiters omitted \(own)")
             }
             guard let previous else {
-                (lastHolder, handoverCount) = (rank, handoverCount + 1)
+                lastHolder = rank
+                waits.record(monotonicNanoseconds() - askedAt[member.number])
                 return member.send(Request(.delete, own)) { [self] _ in
-                    if monotonicNanoseconds() < end { enqueue(member) }
+                    if monotonicNanoseconds() < end, !Interruption.isPending { enqueue(member) }
                 }
             }
             let watched = "\(path)/\(previous.text)"
@@ -57,13 +67,17 @@ final class LockRecipe {
 /// The requests of Curator's `SimpleDistributedQueue`. To take an item, a consumer lists the queue, and then gets and
 /// deletes the items in order until a delete succeeds.
 final class QueueRecipe {
-    private let path = "/queue"
-    private let list = Request.list("/queue")
+    private let path: String
+    private let list: Request
     private let value = LoadPlan.value(byteCount: 100)
     private let itemCount: Int
     private var takenCount = 0
 
-    init(itemCount: Int) { self.itemCount = itemCount }
+    init(root: String, itemCount: Int) {
+        self.itemCount = itemCount
+        path = "\(root)/bench-queue"
+        list = .list(path)
+    }
 
     /// Fills the queue, and returns the items per second at which the crowd empties it.
     func run(_ crowd: Crowd) throws -> Double {
@@ -72,6 +86,7 @@ final class QueueRecipe {
         try crowd.each { $0.send(Request(frame: SessionFrames.sync)) }
         let startedAt = monotonicNanoseconds()
         try crowd.each(take)
+        try crowd.closeIfInterrupted()
         let rate = perSecond(itemCount, since: startedAt)
         guard takenCount == itemCount else {
             throw BenchmarkError("wrong reply: the consumers took \(takenCount) of \(itemCount) items")
@@ -85,7 +100,7 @@ final class QueueRecipe {
             // The remaining items have consecutive numbers, so finding the first replaces the recipe's sort.
             var lowest: ChildName?
             let count = try ChildName.scan(reply) { if $0.rank < lowest?.rank ?? .max { lowest = $0 } }
-            guard let lowest else { return }
+            guard let lowest, !Interruption.isPending else { return }
             guard count <= itemCount, lowest.text == Request.name(itemCount - count) else {
                 throw BenchmarkError("wrong reply: the last \(count) of \(itemCount) items start with \(lowest.text)")
             }

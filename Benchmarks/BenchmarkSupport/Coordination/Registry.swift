@@ -1,8 +1,7 @@
 /// Service discovery: each client registers an ephemeral znode, and watches 20 others and a shared configuration. A tenth
 /// of the clients also watch the list of members.
 struct Registry {
-    static let configuration = SizedZnodes.path("config", size: 0)
-
+    let configuration: String
     private let crowd: Crowd
     private let parent: String
     private let paths: [String]
@@ -12,16 +11,17 @@ struct Registry {
 
     var listerCount: Int { max(1, paths.count / 10) }
 
-    init(_ crowd: Crowd) throws {
-        let parent = SizedZnodes.path("members", size: crowd.members.count + 1)
+    init(_ crowd: Crowd, root: String = "") throws {
+        configuration = root + SizedZnodes.path("config", size: 0)
+        let parent = root + SizedZnodes.path("members", size: crowd.members.count + 1)
         (self.crowd, self.parent) = (crowd, parent)
         paths = crowd.members.map { "\(parent)/\(Request.name($0.number))" }
         gets = paths.map { [value] in Request(.get, $0, watches: true, first: value.count) }
         try crowd.perform(
-            [parent, Self.configuration].flatMap { [Request(.delete, $0, error: nil), Request(.create, $0)] })
+            [parent, configuration].flatMap { [Request(.delete, $0, error: nil), Request(.create, $0)] })
         try crowd.each { member in
             member.watchLists = Request.watchLists(
-                data: peers(of: member).map { paths[$0] } + [Self.configuration],
+                data: peers(of: member).map { paths[$0] } + [configuration],
                 children: member.number < listerCount ? [parent] : [])
         }
     }
@@ -37,7 +37,7 @@ struct Registry {
     }
 
     func watchPeers() throws {
-        let shared = Request(.exists, Self.configuration, watches: true)
+        let shared = Request(.exists, configuration, watches: true)
         try crowd.each { member in
             for peer in peers(of: member) { member.send(gets[peer]) }
             member.send(shared)

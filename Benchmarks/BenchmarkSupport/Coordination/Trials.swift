@@ -49,7 +49,7 @@ enum Trials {
     }
 
     private static func creating(_ name: String, _ create: @escaping (String) -> Request) -> Trial {
-        Trial("\(name) and delete") { path in ([], { [create("\(path)/\($0)"), Request(.delete, "\(path)/\($0)")] }) }
+        Trial("\(name) and delete") { path in ([], { [create(child(path, $0)), Request(.delete, child(path, $0))] }) }
     }
 
     private static func writes(_ size: Int) -> [Trial] {
@@ -66,12 +66,14 @@ enum Trials {
             ("createTTL", .createTTL, .persistentWithTTL),
         ]
         return kinds.map { name, code, mode in
-            creating(name) { path in
+            var trial = creating(name) { path in
                 Request(code, first: path.utf8.count) {
                     $0.appendBody(.create, path: ArraySlice(path.utf8), value: [], mode: mode)
                     if code == .createTTL { $0.append(3_600_000 as Int64) }
                 }
             }
+            trial.needsSetting = code == .createTTL
+            return trial
         }
     }
 
@@ -93,7 +95,8 @@ enum Trials {
                 // Only the last entry admits the client.
                 for host in (1...count).reversed() {
                     frame.append(31 as Int32)
-                    for text in ["ip", "127.0.0.\(host)"] { frame.append(buffer: Array(text.utf8)) }
+                    let identity = host == 1 ? ["world", "anyone"] : ["ip", "127.0.0.\(host)"]
+                    for text in identity { frame.append(buffer: Array(text.utf8)) }
                 }
                 frame.append(-1 as Int32)
             }
@@ -159,10 +162,8 @@ enum Trials {
     }
 
     private static func sessions(_ count: Int) -> [Trial] {
-        let auth = Request(.auth, xid: -4) { frame in
-            frame.append(0 as Int32)
-            for text in ["digest", "bench:password"] { frame.append(buffer: Array(text.utf8)) }
-        }
+        // A running server would refuse this password for the name of a real user.
+        let auth = Request.login("aviary-bench-trial:password")
         let large = Trial("session with \(count) ephemerals") { path in
             let creates = (0..<16).map { (slot: Int) in
                 Request.multi(.create, slot * count..<(slot + 1) * count, in: path, mode: .ephemeral)

@@ -2,8 +2,6 @@ import ToolOutput
 
 /// Measures the project's performance goals. The first recipe must be aviaryd.
 extension Experiment {
-    typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
-
     private var zooKeepers: [ServerRecipe] { Array(recipes.dropFirst()) }
 
     /// Measures raw synced writes, both with idle CPUs and while lowest-priority threads keep every CPU busy.
@@ -33,32 +31,8 @@ extension Experiment {
         return findings
     }
 
-    /// Measures the standalone goals. The single-writer workload runs last, when the transaction log has reached its
-    /// full size, because the baseline server's log is preallocated.
-    package func goalsOfOneServer() throws -> Findings {
-        let floor = [ServerRecipe(name: "floor", program: .floor)]
-        return try on(recipes + floor).evaluate(
-            "one server",
-            [
-                (Workload(.set, 16, 8), "rate", floor, .atLeast(0.85)),
-                (Workload(.get, 16, 8), "rate", floor, .atLeast(0.8)),
-                (Workload(.mixed, 16, 8), "rate", floor, .atLeast(0.8)),
-                (Workload(.set, 64, 32), "rate", floor, .atLeast(0.65)),
-                (Workload(.set, 64, 32), "written each", zooKeepers, .atMost(0.5)),
-                (Workload(.set, 1, 1), "p50", floor, .atMost(1.1)),
-                (Workload(.set, 1, 1), "p99", floor, .atMost(1.5)),
-            ])
-    }
-
     package func goalsOfCluster() throws -> Findings {
-        var findings = try replicated(3).evaluate(
-            "three servers",
-            [
-                (Workload(.set, 1, 1), "p50", zooKeepers, .atMost(0.5)),
-                (Workload(.set, 16, 8), "rate", zooKeepers, .atLeast(6)),
-                (Workload(.set, 16, 8), "p99", zooKeepers, .atMost(0.25)),
-                (Workload(.mixed, 16, 8), "rate", zooKeepers, .atLeast(5)),
-            ])
+        var findings = try Preset.clusterGoals.measure(self)
         let percents = recipes.map {
             Spread(findings.rounds(Findings.freshnessSubject, $0.name, "old values").map { $0 * 100 })
         }
@@ -91,8 +65,11 @@ extension Experiment {
             (recipe.name, recipe.keyCount) = (name, count)
             return recipe
         }
-        return try on(sized).evaluate(
-            "\(znodeCount) and 10000 znodes", [(Workload(.mixed, 16, 8), "rate", [sized[1]], .atLeast(0.8))])
+        let title = "\(znodeCount) and 10000 znodes"
+        let workload = Workload(.mixed, 16, 8)
+        var findings = try on(sized).compare([workload], title: title)
+        on(sized).evaluate(&findings, "\(title), \(workload)", "rate", [sized[1]], .atLeast(0.8))
+        return findings
     }
 
     package func goalOfReattaching(connectionCount: Int) throws -> Findings {
@@ -101,18 +78,8 @@ extension Experiment {
         return findings
     }
 
-    /// Runs the workloads of the rows, and adds a goal for each row that has a reference.
-    func evaluate(_ title: String, _ rows: [Row], measuresFreshness: Bool = true) throws -> Findings {
-        let workloads = rows.reduce(into: [Workload]()) { if !$0.contains($1.workload) { $0.append($1.workload) } }
-        var findings = try compare(workloads, title: title, measuresFreshness: measuresFreshness)
-        for row in rows where !row.references.isEmpty {
-            evaluate(&findings, "\(title), \(row.workload)", row.figure, row.references, row.limit)
-        }
-        return findings
-    }
-
     /// Adds a goal for the ratio to the best-performing reference.
-    private func evaluate(
+    func evaluate(
         _ findings: inout Findings, _ subject: String, _ figure: String, _ references: [ServerRecipe],
         _ limit: Goal.Limit
     ) {

@@ -12,6 +12,8 @@ package struct Findings: Codable, Sendable {
     private(set) var trees: [String: String]?
     /// Whether each case is a table of its own, with a column for each server.
     var hasServerColumns: Bool?
+    /// A headline that interprets the results, followed by its reasons.
+    var conclusions: [String]?
 
     package init() {}
 
@@ -132,7 +134,8 @@ package struct Findings: Codable, Sendable {
     package var lines: [String] {
         let verdicts = goals.isEmpty ? [] : ["", Goal.table(goals).text]
         let top: [String] = (warnings ?? []).flatMap { ["warning: \($0)", ""] } + tables.flatMap { [$0.text, ""] }
-        return top + notes.map { "note: \($0)" } + verdicts
+        let summary: [String] = (conclusions ?? []).enumerated().map { $0 == 0 ? "\n\($1)" : "  \($1)" }
+        return top + notes.map { "note: \($0)" } + verdicts + summary
     }
 }
 

@@ -181,7 +181,8 @@ package struct BaselineServer: ~Copyable {
             let body = connection.pointee.appendReply(41)
             memset(body, 0, 41)
             body.storeBytes(of: Int32(37).bigEndian, as: Int32.self)
-            (body + 8).storeBytes(of: Int32(40_000).bigEndian, as: Int32.self)
+            let requestedTimeout = byteCount >= 20 ? ReplyLayout.int32(frame, 16) : 0
+            (body + 8).storeBytes(of: requestedTimeout.bigEndian, as: Int32.self)
             (body + 12).storeBytes(of: Int64(1).bigEndian, as: Int64.self)
             (body + 20).storeBytes(of: Int32(16).bigEndian, as: Int32.self)
             return

@@ -78,6 +78,7 @@ final class Crowd {
         let member = members[0]
         while let requests = next() {
             for request in requests {
+                try closeIfInterrupted()
                 member.send(request)
                 guard member.inFlightCount >= 16 else { continue }
                 member.flush()
@@ -113,6 +114,12 @@ final class Crowd {
         try each { member in member.send(request) { _ in member.disconnect(becoming: .ended) } }
     }
 
+    /// After an interruption, closes the sessions and throws.
+    func closeIfInterrupted() throws {
+        if Interruption.isPending { try close() }
+        try Interruption.check()
+    }
+
     /// Runs the event loop until a condition holds.
     func run(until isDone: () -> Bool) throws {
         let startedAt = monotonicNanoseconds()
@@ -146,7 +153,9 @@ final class Crowd {
 
     /// Each client pings three times per session timeout, and the clients' pings are spread evenly.
     private func tick(at now: UInt64) throws {
-        let (period, count) = (UInt64(timeoutMilliseconds) * 1_000_000 / 3, UInt64(members.count))
+        let granted = members.first?.grant?.timeoutMilliseconds ?? timeoutMilliseconds
+        let period = UInt64(granted) * 1_000_000 / 3
+        let count = UInt64(members.count)
         let turns = tickedAt / (period / count)..<now / (period / count)
         for turn in turns.prefix(members.count) { members[Int(turn % count)].ping() }
         (tickedAt, tickCount) = (now, tickCount + 1)

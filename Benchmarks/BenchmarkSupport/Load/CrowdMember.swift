@@ -17,7 +17,8 @@ final class CrowdMember {
     /// The time of the last reply or event, excluding pings.
     private(set) var answeredAt: UInt64 = 0
     private var socket: Socket?
-    private var grant: SessionGrant?
+    private var logins: [String] = []
+    private(set) var grant: SessionGrant?
     private var splitter = FrameSplitter()
     private var output: ArraySlice<UInt8> = []
     private var isBlocked = false
@@ -33,13 +34,14 @@ final class CrowdMember {
 
     /// Starts to open or resume the session.
     func connect(to address: ServerAddress, timeoutMilliseconds: Int32) throws {
-        let socket = try address.tls == nil ? Socket(adopting: address.makeSocket()) : Socket(connectingTo: address)
+        let endpoint = try address.endpoint()
+        logins = address.logins
+        let socket = try address.tls == nil ? Socket(adopting: endpoint.makeSocket()) : Socket(connectingTo: address)
         Socket.setNonblocking(socket.descriptor)
         // Closing resets the connection. Thousands of ports in TIME_WAIT would slow down later connects.
         var reset = linger(l_onoff: 1, l_linger: 0)
         setsockopt(socket.descriptor, SOL_SOCKET, SO_LINGER, &reset, socklen_t(MemoryLayout<linger>.size))
-        var target = try address.socketAddress()
-        if address.tls == nil, Glibc.connect(socket.descriptor, &target, socklen_t(MemoryLayout<sockaddr>.size)) != 0 {
+        if address.tls == nil, !endpoint.apply(Glibc.connect, to: socket.descriptor) {
             guard errno == EINPROGRESS else { throw BenchmarkError.system("connect to", "\(address)") }
         }
         benchmark_poll_add(poll, socket.descriptor, UInt32(number))
@@ -92,6 +94,9 @@ final class CrowdMember {
             let got = transport.receive(buffer.baseAddress, buffer.count)
             if got < 0, errno == EAGAIN || errno == EINTR { break }
             guard got > 0 else {
+                guard grant != nil else {
+                    return BenchmarkError("client \(number + 1) got no session; \(BenchmarkError.sessionRemedy)")
+                }
                 return .lost("a connection", inFlightCount: pending.count, code: got == 0 ? 0 : errno)
             }
             try splitter.split(UnsafeRawBufferPointer(rebasing: buffer[..<got]), keeping: keptByteCount) {
@@ -143,6 +148,7 @@ final class CrowdMember {
             throw BenchmarkError("wrong reply: a client resuming session \(grant.session) got a different session")
         }
         (grant, state) = (given, .established)
+        for login in logins { send(.login(login)) }
         if let watchLists { send(.setWatches(watchLists, after: lastZxid)) }
     }
 }

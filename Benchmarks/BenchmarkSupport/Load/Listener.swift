@@ -7,14 +7,15 @@ final class Listener {
 
     /// Port 0 selects a free port.
     init(port: UInt16 = 0) throws {
-        let wanted = ServerAddress(port: port)
+        let wanted = Endpoint(loopbackPort: port)
         descriptor = try wanted.makeSocket()
         var one: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, 4)
-        var (address, length) = (try wanted.socketAddress(), socklen_t(MemoryLayout<sockaddr>.size))
-        guard bind(descriptor, &address, length) == 0, listen(descriptor, 4096) == 0,
+        var address = sockaddr()
+        var length = socklen_t(MemoryLayout<sockaddr>.size)
+        guard wanted.apply(bind, to: descriptor), listen(descriptor, 4096) == 0,
             getsockname(descriptor, &address, &length) == 0
-        else { throw BenchmarkError.system("listen on", "\(wanted)") }
+        else { throw BenchmarkError.system("listen on", "127.0.0.1:\(port)") }
         self.port = UInt16(bigEndian: unsafeBitCast(address, to: sockaddr_in.self).sin_port)
     }
 

@@ -50,8 +50,6 @@ package struct LoadPlan: Sendable {
     package var syncsBeforeReads = false
     /// If true, etcd's reads are serializable instead of linearizable.
     var readsLocally = false
-    /// If true, creating an existing znode counts as success.
-    package var toleratesExisting = false
     /// If true, a disconnection ends the run instead of failing it. Used when the server is about to be killed.
     package var toleratesDisconnection = false
 

@@ -21,8 +21,8 @@ package struct LoadResult: Sendable {
     package var sampledCount: UInt64 = 0
     /// For `growing`, the number of znodes that each connection created.
     package var createdCounts: [Int] = []
-    /// The number of creates that found an existing znode.
-    package var existingCount: UInt64 = 0
+    /// The CPU time of the generator's busiest thread.
+    var threadNanosecondsMax: UInt64 = 0
     /// The number of watch notifications received.
     var notificationCount: UInt64 = 0
     /// True when a connection ended before the run did.
@@ -85,7 +85,7 @@ package struct LoadResult: Sendable {
         sampledCount += other.sampledCount
         createdCounts += other.createdCounts
         notificationCount += other.notificationCount
-        existingCount += other.existingCount
+        threadNanosecondsMax = max(threadNanosecondsMax, other.threadNanosecondsMax)
         wasDisconnected = wasDisconnected || other.wasDisconnected
     }
 }

@@ -22,6 +22,7 @@ package final class LoadRun {
     ) throws {
         guard plan.connectionCount >= 1, plan.outstandingCount >= 1, plan.threadCount >= 1, !plan.addresses.isEmpty
         else { throw BenchmarkError("a load needs at least one server, connection, outstanding request and thread") }
+        try Interruption.check()
         self.plan = plan
         _ = benchmark_raise_file_limit()
         let count = min(plan.threadCount, plan.connectionCount)
@@ -37,8 +38,7 @@ package final class LoadRun {
                 jobs.append((first, { traffic }))
             } else {
                 for number in numbers {
-                    sessions.append(try Socket(connectingTo: plan.addresses[number % plan.addresses.count]))
-                    try sessions[number].openSession()
+                    sessions.append(try .session(at: plan.addresses[number % plan.addresses.count]))
                 }
                 let own = sessions[numbers].map(\.transport)
                 jobs.append((first, { TemplateTraffic(plan, transports: own, firstNumber: first, versions: versions) }))
@@ -80,6 +80,7 @@ package final class LoadRun {
             for mix in mixes { try mix.close() }
         }
         if !total.wasDisconnected { try closeSessions() }
+        try Interruption.check()
         return total
     }
 

@@ -69,6 +69,9 @@ struct LoadWorker: ~Copyable {
         }
         let end = deadline == .max || result.wasDisconnected ? lastReplyAt : deadline
         result.elapsedNanoseconds = end - startedAt
+        var used = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used)
+        result.threadNanosecondsMax = UInt64(used.tv_sec) * Self.second + UInt64(used.tv_nsec)
         traffic.addTotals(to: &result)
         return result
     }
@@ -166,9 +169,10 @@ struct LoadWorker: ~Copyable {
         benchmark_poll_set_writable(poll, connection.descriptor, UInt32(index), !isFlushed)
     }
 
-    /// Detects a stall, and sends pings. It runs about once a second.
+    /// Detects a stall or an interruption, and sends pings. It runs about once a second.
     private mutating func checkProgress(at now: UInt64) throws {
         nextCheckAt = now + Self.second
+        if Interruption.isPending { deadline = min(deadline, now) }
         if inFlightCount == 0 { lastIdleAt = now }
         let silence = (now - max(lastReplyAt, lastIdleAt)) / Self.second
         // Until its deadline, an open loop without a workload file measures a pause of any length, such as a failover.

@@ -4,6 +4,7 @@ import Glibc
 /// context of its request.
 final class PipelinedSession<Context> {
     private let socket: Socket
+    private let stallSeconds: UInt64
     private var frame = FrameBuilder()
     private var output: [UInt8] = []
     private var input = [UInt8](repeating: 0, count: 1 << 14)
@@ -20,9 +21,9 @@ final class PipelinedSession<Context> {
     var descriptor: Int32 { socket.descriptor }
     var inFlightCount: Int { contexts.count - answeredCount }
 
-    init(_ address: ServerAddress) throws {
-        socket = try Socket(connectingTo: address)
-        try socket.openSession()
+    init(_ address: ServerAddress, stallSeconds: UInt64 = 120) throws {
+        self.stallSeconds = stallSeconds
+        socket = try .session(at: address)
         Socket.setNonblocking(socket.descriptor)
     }
 
@@ -124,7 +125,7 @@ final class PipelinedSession<Context> {
             if replyCount > before { (pingAt, silentSeconds) = (now + 1_000_000_000, 0) }
             guard now >= pingAt else { continue }
             (pingAt, silentSeconds) = (now + 1_000_000_000, inFlightCount == 0 ? 0 : silentSeconds + 1)
-            guard silentSeconds < 120 else {
+            guard silentSeconds < stallSeconds else {
                 throw BenchmarkError.stall(seconds: silentSeconds, inFlightCount: inFlightCount)
             }
             ping()

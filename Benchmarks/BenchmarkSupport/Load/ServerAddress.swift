@@ -1,43 +1,30 @@
-import Glibc
-
-/// A host (IPv4 in dotted form, or `localhost`) and a port.
+/// A server's client port, and everything that a client needs to open a session there.
 package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
-    package var host: String
-    package var port: UInt16
+    package let host: String
+    package let port: UInt16
     /// The TLS client for this port, or nil for plaintext.
-    var tls: TLSClient?
+    package var tls: TLSClient?
+    /// Each `user:password` that a session authenticates with.
+    package var logins: [String] = []
+    /// The timeout for connecting, and the default one for a reply.
+    package var timeoutSeconds: UInt64 = 30
+    /// Set before a measurement, so that it includes no name lookups.
+    var resolved: Endpoint?
 
-    package init(host: String = "127.0.0.1", port: UInt16) {
+    package init(host: String, port: UInt16) {
         self.host = host
         self.port = port
     }
 
-    /// Reads `host:port`, or a bare port of 127.0.0.1.
-    package init(parsing text: String) throws {
-        let parts = text.split(separator: ":", omittingEmptySubsequences: false)
-        let host = parts.count == 2 ? String(parts[0]) : "127.0.0.1"
-        guard parts.count <= 2, let last = parts.last, let port = UInt16(last), port != 0 else {
-            throw BenchmarkError("'\(text)' is not an address: use HOST:PORT, for example 127.0.0.1:2181")
-        }
-        self.init(host: host == "localhost" ? "127.0.0.1" : host, port: port)
-        _ = try socketAddress()
+    /// A port on the loopback interface.
+    package init(port: UInt16) {
+        self.init(host: "127.0.0.1", port: port)
+        resolved = Endpoint(loopbackPort: port)
     }
 
-    package var description: String { "\(host):\(port)" }
+    package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    func makeSocket() throws -> Int32 {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { throw BenchmarkError.system("socket", description) }
-        return descriptor
-    }
+    var timeoutMilliseconds: Int { Int(timeoutSeconds) * 1000 }
 
-    func socketAddress() throws -> sockaddr {
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = port.bigEndian
-        guard inet_pton(AF_INET, host, &address.sin_addr) == 1 else {
-            throw BenchmarkError("'\(host)' is not an IPv4 address; host names other than localhost are not supported")
-        }
-        return unsafeBitCast(address, to: sockaddr.self)
-    }
+    func endpoint() throws -> Endpoint { try resolved ?? Endpoint.all(host: host, port: port)[0] }
 }

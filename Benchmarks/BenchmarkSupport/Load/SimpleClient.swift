@@ -11,11 +11,10 @@ package final class SimpleClient {
     ///
     /// - Parameter replyMilliseconds: the timeout for each reply. A starting ZooKeeper may accept a connection and
     ///   never reply on it, so a caller that waits for startup should use a short timeout and retry.
-    package init(_ address: ServerAddress, replyMilliseconds: Int = 30_000, sessionMilliseconds: Int32 = 30_000) throws
-    {
-        socket = try Socket(connectingTo: address, timeoutMilliseconds: replyMilliseconds)
-        try socket.openSession(timeoutMilliseconds: sessionMilliseconds)
-        self.replyMilliseconds = replyMilliseconds
+    package init(_ address: ServerAddress, replyMilliseconds: Int? = nil, sessionMilliseconds: Int32 = 30_000) throws {
+        socket = try .session(
+            at: address, replyMilliseconds: replyMilliseconds, sessionMilliseconds: sessionMilliseconds)
+        self.replyMilliseconds = replyMilliseconds ?? address.timeoutMilliseconds
     }
 
     /// The negotiated TLS version and cipher, or nil for plaintext.
@@ -34,7 +33,7 @@ package final class SimpleClient {
     @discardableResult
     func perform(_ operation: Operation, path: String, value: [UInt8] = []) throws -> [UInt8] {
         let (code, body) = try request(operation, path: path, value: value)
-        guard code == 0 else { throw BenchmarkError("\(operation) \(path) failed with error \(code)") }
+        guard code == 0 else { throw BenchmarkError("\(operation) \(path) failed with \(ErrorNumber.explained(code))") }
         return body
     }
 
@@ -62,7 +61,7 @@ package final class SimpleClient {
     /// Keeps only the header and the first integer, so that a large reply needs little CPU time and memory.
     private func awaitSuccess(of xid: Int32) throws -> Int {
         let (code, body) = try reply(to: xid, keeping: 20)
-        guard code == 0 else { throw BenchmarkError("a request failed with error \(code)") }
+        guard code == 0 else { throw BenchmarkError("a request failed with \(ErrorNumber.explained(code))") }
         let first = body.count < 4 ? 0 : Int(ReplyLayout.int32(body, 0))
         // In a failed multi, every result has the type -1.
         guard first != -1 else { throw BenchmarkError("a multi failed; check the server log") }
@@ -80,7 +79,7 @@ package final class SimpleClient {
     package func ensure(_ path: String) throws {
         let (code, _) = try request(.create, path: path)
         guard code == 0 || code == ErrorNumber.nodeExists else {
-            throw BenchmarkError("create \(path) failed with error \(code)")
+            throw BenchmarkError("create \(path) failed with \(ErrorNumber.explained(code))")
         }
     }
 
@@ -93,10 +92,4 @@ package final class SimpleClient {
         try socket.sendAll(Array(word.utf8))
         return String(decoding: try socket.receiveToEnd(), as: UTF8.self)
     }
-}
-
-/// The ZooKeeper error codes that this tool handles.
-enum ErrorNumber {
-    static let noNode: Int32 = -101
-    static let nodeExists: Int32 = -110
 }

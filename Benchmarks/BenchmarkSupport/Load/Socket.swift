@@ -16,15 +16,37 @@ final class Socket {
     /// Connects, using TLS if the address has a TLS client. Throws immediately if the connection is refused.
     ///
     /// - Parameter timeoutMilliseconds: the timeout of each later send and receive.
-    convenience init(connectingTo address: ServerAddress, timeoutMilliseconds: Int = 30_000) throws {
-        self.init(adopting: try address.makeSocket())
-        setTimeout(milliseconds: 30_000)
-        var target = try address.socketAddress()
-        guard connect(descriptor, &target, socklen_t(MemoryLayout<sockaddr>.size)) == 0 else {
-            throw BenchmarkError.system("connect to", "\(address)")
+    convenience init(connectingTo address: ServerAddress, timeoutMilliseconds: Int? = nil) throws {
+        let endpoint = try address.endpoint()
+        self.init(adopting: try endpoint.makeSocket())
+        setTimeout(milliseconds: address.timeoutMilliseconds)
+        guard endpoint.apply(connect, to: descriptor) else {
+            let code = errno == EINPROGRESS ? ETIMEDOUT : errno
+            throw BenchmarkError.system("connect to", "\(address)", code: code)
         }
-        if let tls = address.tls { transport = try tls.connect(descriptor) }
-        if timeoutMilliseconds != 30_000 { setTimeout(milliseconds: timeoutMilliseconds) }
+        if let tls = address.tls { transport = try tls.connect(descriptor, host: address.host) }
+        if let timeoutMilliseconds { setTimeout(milliseconds: timeoutMilliseconds) }
+    }
+
+    /// Connects, opens a session and authenticates.
+    static func session(at address: ServerAddress, replyMilliseconds: Int? = nil, sessionMilliseconds: Int32 = 40_000)
+        throws -> Socket
+    {
+        let socket: Socket
+        do {
+            socket = try Socket(connectingTo: address, timeoutMilliseconds: replyMilliseconds)
+            try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: sessionMilliseconds))
+            _ = try SessionGrant(socket.receiveFrame())
+        } catch {
+            throw BenchmarkError("cannot open a session at \(address)", error, remedy: BenchmarkError.sessionRemedy)
+        }
+        for login in address.logins {
+            try socket.sendAll(Request.login(login).frame)
+            guard try socket.receiveReply(to: SessionFrames.authXid).code == 0 else {
+                throw BenchmarkError("\(address) refused the login; check the user and password in the --login file")
+            }
+        }
+        return socket
     }
 
     deinit { transport.close() }
@@ -109,21 +131,16 @@ final class Socket {
         return kept
     }
 
-    /// Returns the error code and body of the next reply, which must have this xid. Skips the replies to pings.
+    /// Returns the error code and body of the next reply, which must have this xid. Skips other replies to pings.
     func receiveReply(to xid: Int32, keeping limit: Int = .max) throws -> (code: Int32, body: [UInt8]) {
         let frame = try receiveFrame(keeping: limit)
         guard frame.count >= 16 else {
             throw BenchmarkError("a reply of \(frame.count) bytes is too short for a header")
         }
         let answered = ReplyLayout.int32(frame, 0)
-        if answered == SessionFrames.pingXid { return try receiveReply(to: xid, keeping: limit) }
+        if answered != xid, answered == SessionFrames.pingXid { return try receiveReply(to: xid, keeping: limit) }
         guard answered == xid else { throw BenchmarkError("wrong reply: expected xid \(xid), got \(answered)") }
         return (ReplyLayout.int32(frame, 12), Array(frame[16...]))
-    }
-
-    func openSession(timeoutMilliseconds: Int32 = 40_000) throws {
-        try sendAll(SessionFrames.connect(timeoutMilliseconds: timeoutMilliseconds))
-        _ = try SessionGrant(receiveFrame())
     }
 
     /// Closes the session, and waits for the reply. No request may be in flight.

@@ -72,10 +72,7 @@ extension TemplateTraffic {
         let zxid = ReplyLayout.int64(frame, ReplyLayout.zxidOffset)
         let error = ReplyLayout.int32(frame, ReplyLayout.errorOffset)
         if error != 0 {
-            guard error == ErrorNumber.nodeExists && plan.toleratesExisting else {
-                throw wrong(frame, request, connection, "has error \(error)")
-            }
-            result.existingCount += 1
+            throw wrong(frame, request, connection, "has \(ErrorNumber.explained(error))")
         } else if byteCount != templates[request.template].replyByteCount {
             throw wrong(
                 frame, request, connection,

@@ -3,7 +3,7 @@ import Glibc
 
 /// A description of the machine, printed above the results because they are meaningless without it.
 package struct MachineDescription: Sendable {
-    package let lines: [String]
+    package private(set) var lines: [String]
     /// The device's name, `vda1` for example; empty when there is none.
     private let device: String
 
@@ -26,6 +26,11 @@ package struct MachineDescription: Sendable {
                 "\(count) x \(processor)\(virtual), \(gibibytes) GiB, Linux \(kernel), clock \(clock)",
                 "disk: \(mount ?? "unknown file system"), write cache as the kernel sees it: \(cache)",
             ] + Self.buildWarnings
+    }
+
+    /// Marks this machine as only the load generator's, whose disk does not matter.
+    package mutating func describeAsClient(of servers: String) {
+        lines = ["servers: \(servers)", "load generator: \(lines[0])"] + Self.buildWarnings
     }
 
     /// Returns true for tmpfs and ramfs, where sync times are meaningless.

@@ -1,9 +1,12 @@
 import Glibc
 
 /// Reads and writes small text files, mainly in /proc.
-enum TextFile {
+package enum TextFile {
     /// The whole text, or nil when the file cannot be read.
-    static func read(_ path: String) -> String? {
+    static func read(_ path: String) -> String? { bytes(path).map { String(decoding: $0, as: UTF8.self) } }
+
+    /// The undecoded text. Returns nil and sets `errno` when the file cannot be read.
+    package static func bytes(_ path: String) -> [UInt8]? {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }
@@ -12,7 +15,7 @@ enum TextFile {
         while true {
             let got = chunk.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
             if got < 0 { return nil }
-            if got == 0 { return String(decoding: bytes, as: UTF8.self) }
+            if got == 0 { return bytes }
             bytes.append(contentsOf: chunk[0..<got])
         }
     }

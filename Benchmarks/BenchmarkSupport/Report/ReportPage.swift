@@ -46,14 +46,20 @@ package struct ReportPage {
             \(aside(machine))
             <h2>Summary</h2>
             \(runs.map { summary($0, servers) }.joined(separator: "\n"))
-            <p class='aside'>Bars show throughput. Each ratio is the first server’s throughput divided by that row’s.
-            Bars, ratios and tables show the median of all rounds.</p>
-            <ul class='aside'>\(terms.map { "<li>\($0.escaped)</li>" }.joined())</ul>
-            <nav>\(links.joined())</nav>
+            \(runs.contains { $0.findings.conclusions == nil } ? legend : "")
+            <nav>\(links.count > 1 ? links.joined() : "")</nav>
             \(sections.joined(separator: "\n"))
             </body></html>
 
             """
+    }
+
+    private static var legend: String {
+        """
+        <p class='aside'>Bars show throughput. Each ratio is the first server’s throughput divided by that row’s.
+        Bars, ratios and tables show the median of all rounds.</p>
+        <ul class='aside'>\(terms.map { "<li>\($0.escaped)</li>" }.joined())</ul>
+        """
     }
 
     private static func warnings(_ runs: [RunRecord]) -> String {
@@ -66,6 +72,10 @@ package struct ReportPage {
     }
 
     private static func summary(_ run: RunRecord, _ servers: [String]) -> String {
+        if let conclusions = run.findings.conclusions, let headline = conclusions.first {
+            let reasons = conclusions.dropFirst().map { "<li>\($0.replacing(/\bus\b/, with: "µs").escaped)</li>" }
+            return "<p><strong>\(headline.escaped)</strong> (\(run.title.escaped))</p><ul>\(reasons.joined())</ul>"
+        }
         let (throughput, goals) = (ThroughputSummary(run.findings), run.findings.goals)
         var sentences = throughput.sentences
         if !goals.isEmpty { sentences.append("Goals met: \(goals.count(where: \.holds)) of \(goals.count).") }

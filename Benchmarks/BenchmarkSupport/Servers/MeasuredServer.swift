@@ -22,12 +22,12 @@ package final class MeasuredServer {
         self.recipe = recipe
         self.directory = directory
         if case .running(let addresses) = recipe.program {
-            self.addresses = addresses
+            self.addresses = try addresses.map { try $0.located() }
         } else {
             try recipe.checkInstalled()
             try ScratchDirectory.makeEmpty(directory)
             let clientPorts = try Listener.freePorts(recipe.replicaCount * 5)
-            let tls = try recipe.tls.map { try TLSClient($0, directory: directory) }
+            let certificates = try recipe.tls.map { _ in try Certificates(directory: directory) }
             let peerPorts = Array(clientPorts.dropFirst(recipe.replicaCount))
             addresses = clientPorts.prefix(recipe.replicaCount).map { ServerAddress(port: $0) }
             let linkPorts = try openLinks(peerPorts)
@@ -44,11 +44,11 @@ package final class MeasuredServer {
                 var text = recipe.configuration(
                     directory: own, replica: replica, clientPorts: clientPorts, peerPorts: peerPorts,
                     linkPorts: linkPorts)
-                if let tls {
+                if let version = recipe.tls, let certificates {
                     var secure = ServerAddress(port: clientPorts[clientPorts.count - replica])
-                    secure.tls = tls
+                    secure.tls = try TLSClient(version, certificates)
                     secureAddresses[clientPorts[replica - 1]] = secure
-                    text += tls.serverConfiguration(port: secure.port)
+                    text += certificates.serverConfiguration(version, port: secure.port)
                 }
                 try TextFile.write(text, to: "\(own)/\(recipe.configurationName)")
                 let command = try recipe.command(directory: own, port: clientPorts[replica - 1])
@@ -57,7 +57,7 @@ package final class MeasuredServer {
                 children.append(try ChildProcess(prefix + command + ring, logPath: "\(own)/output.log"))
             }
         }
-        try waitUntilReady(seconds: recipe.isExternal ? 3 : 120)
+        try waitUntilReady()
         try checkSettings()
     }
 
@@ -100,7 +100,7 @@ package final class MeasuredServer {
             let field = try? EtcdConnection(addresses[0]).call(EtcdMessages.status, []).part(2)
             text = field.map { String(decoding: $0.bytes, as: UTF8.self) }
         } else {
-            text = recipe.isZooKeeper ? try? SimpleClient.ask(addresses[0], word: "srvr") : nil
+            text = recipe.isZooKeeper ? ServerStatus(at: addresses[0]).version : nil
         }
         return text?.drop { !$0.isNumber }.prefix { $0.isNumber || $0 == "." }
     }
@@ -126,6 +126,7 @@ package final class MeasuredServer {
         let end = monotonicNanoseconds() + UInt64(seconds) * 1_000_000_000
         while true {
             do { return try attempt() } catch let error as BenchmarkError {
+                try Interruption.check()
                 try checkRunning(during: activity)
                 guard monotonicNanoseconds() < end else {
                     throw BenchmarkError(
@@ -271,6 +272,8 @@ package final class MeasuredServer {
 
     /// Waits until every address accepts a session. If a process exits first, throws an error with its last output.
     package func waitUntilReady(seconds: Int = 120) throws {
+        // A running server gets one attempt, because repeating a wrong password would not help.
+        guard !recipe.isExternal else { return try addresses.forEach(trySession) }
         for address in addresses {
             var patience = 50
             try retry(during: "startup", seconds: seconds) {
@@ -289,11 +292,17 @@ package final class MeasuredServer {
         // The TLS port may open shortly after the plaintext port.
         for address in secureAddresses.values {
             try retry(during: "a TLS handshake at \(address)", seconds: 10) {
-                let client = try SimpleClient(address, replyMilliseconds: 5000)
-                negotiatedTLS = client.agreement
-                try client.close()
+                var impatient = address
+                impatient.timeoutSeconds = 5
+                try trySession(at: impatient)
             }
         }
+    }
+
+    private func trySession(at address: ServerAddress) throws {
+        let client = try SimpleClient(address)
+        negotiatedTLS = client.agreement
+        try client.close()
     }
 
     /// The process IDs. Empty if this tool did not start the server.
@@ -348,6 +357,8 @@ package final class MeasuredServer {
         return try retry(during: "a leader election", seconds: 20, pauseMicroseconds: 50_000) {
             let states = addresses.map { (try? state(at: $0)) ?? "unknown" }
             if let chosen = placement.choose(among: addresses, states: states) { return chosen }
+            // A running cluster may hide its roles, have observers, or be listed only in part.
+            if recipe.isExternal, placement == .spread { return addresses }
             throw BenchmarkError("no stable leader; replica states: \(states.joined(separator: ", "))")
         }
     }
@@ -367,7 +378,7 @@ package final class MeasuredServer {
 
     private func state(at address: ServerAddress) throws -> String? {
         if recipe.isEtcd { return try EtcdConnection(address, replyMilliseconds: 5000).state }
-        return Placement.state(inMonitor: try SimpleClient.ask(address, word: "mntr"))
+        return ServerStatus(at: address).role
     }
 
     static func parseCounters(_ text: String) -> [String: Double] {

@@ -19,6 +19,8 @@ package struct ServerRecipe: Sendable {
     package var name: String
     package var program: Program
     package var replicaCount = 1
+    /// The znode that contains all znodes of the run; see `Workspace`. Empty for a server that this tool starts.
+    package var root = ""
     /// The size of the constant value that the baseline server returns.
     package var valueByteCount = 100
     /// Additional settings for every replica's `zoo.cfg`.
@@ -76,9 +78,11 @@ package struct ServerRecipe: Sendable {
     }
 
     /// True for a server that is already running.
-    package var isExternal: Bool {
-        if case .running = program { return true }
-        return false
+    package var isExternal: Bool { runningAddresses != nil }
+
+    package var runningAddresses: [ServerAddress]? {
+        if case .running(let addresses) = program { return addresses }
+        return nil
     }
 
     var configurationName: String { isEtcd ? "etcd.yaml" : "zoo.cfg" }

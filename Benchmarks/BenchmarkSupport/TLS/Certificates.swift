@@ -30,4 +30,18 @@ struct Certificates {
                 "-subj", "/CN=\(name)", "-keyout", "\(directory)/\(name).key", "-out", path,
             ] + more, logPath: "\(directory)/openssl.log")
     }
+
+    /// Returns the `zoo.cfg` lines that let a server accept the client.
+    func serverConfiguration(_ version: TLSVersion, port: UInt16) -> String {
+        """
+        secureClientPort=\(port)
+        secureClientPortAddress=127.0.0.1
+        ssl.keyStore.location=\(serverPath)
+        ssl.trustStore.location=\(caPath)
+        ssl.clientAuth=need
+        ssl.enabledProtocols=\(version.name)
+        ssl.ciphersuites=\(version.cipher)
+
+        """
+    }
 }

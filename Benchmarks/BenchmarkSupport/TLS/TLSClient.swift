@@ -1,47 +1,51 @@
 internal import CBenchmark
+import TLS
 
-/// The load generator's TLS client. It offers one version and one cipher, so that no server can choose a cheaper one.
+/// The load generator's TLS client.
 ///
 /// The context never changes after creation, and OpenSSL allows threads to share such a context.
-final class TLSClient: @unchecked Sendable, Equatable {
+package final class TLSClient: @unchecked Sendable, Equatable {
     private let context: OpaquePointer
-    private let version: TLSVersion
-    private let certificates: Certificates
+    private let settings: TLSSettings
 
-    /// - Parameter directory: the directory in which to create the certificates.
-    init(_ version: TLSVersion, directory: String) throws {
-        self.version = version
-        certificates = try Certificates(directory: directory)
-        let made = benchmark_tls_context_create(
-            version.wireNumber, version.cipher, certificates.caPath, certificates.clientPath)
-        guard let made else {
-            throw BenchmarkError("cannot create an OpenSSL context: \(String(cString: benchmark_tls_failure()))")
+    package init(keyStore: String?, trustStore: String, revoked: String?) throws {
+        settings = TLSSettings(keyStore: keyStore, trustStore: trustStore, password: nil, revoked: revoked)
+        // This names the file and its fault, which OpenSSL does not.
+        _ = try TLSKeys.load(settings)
+        guard let made = benchmark_tls_context_create(trustStore, keyStore) else {
+            throw BenchmarkError("cannot use \(trustStore): \(Self.failure); convert the TLS files to PEM")
         }
         context = made
     }
 
-    deinit { benchmark_tls_context_free(context) }
-
-    static func == (left: TLSClient, right: TLSClient) -> Bool { left === right }
-
-    /// Returns the `zoo.cfg` lines that let a server accept this client.
-    func serverConfiguration(port: UInt16) -> String {
-        """
-        secureClientPort=\(port)
-        secureClientPortAddress=127.0.0.1
-        ssl.keyStore.location=\(certificates.serverPath)
-        ssl.trustStore.location=\(certificates.caPath)
-        ssl.clientAuth=need
-        ssl.enabledProtocols=\(version.name)
-        ssl.ciphersuites=\(version.cipher)
-
-        """
+    /// Offers one version and one cipher, so that no server in a comparison can choose a cheaper one.
+    convenience init(_ version: TLSVersion, _ certificates: Certificates) throws {
+        try self.init(keyStore: certificates.clientPath, trustStore: certificates.caPath, revoked: nil)
+        guard benchmark_tls_context_restrict(context, version.wireNumber, version.cipher) else {
+            throw BenchmarkError("cannot offer \(version.name): \(Self.failure); choose another --tls-version")
+        }
     }
 
-    /// Performs the TLS handshake on a blocking socket.
-    func connect(_ descriptor: Int32) throws -> Transport {
-        guard let tls = benchmark_tls_connect(context, descriptor) else {
-            throw BenchmarkError("\(version.name) handshake failed: \(String(cString: benchmark_tls_failure()))")
+    deinit { benchmark_tls_context_free(context) }
+
+    package static func == (left: TLSClient, right: TLSClient) -> Bool { left === right }
+
+    private static var failure: String { String(cString: benchmark_tls_failure()) }
+
+    /// Uses up a new connection to validate the server's certificate as aviaryctl does, which includes revocations.
+    func validate(host: String, on socket: Socket) throws {
+        var buffer = [UInt8](repeating: 0, count: 16384)
+        _ = try BlockingTLSClient(settings, host: host, write: socket.sendAll) {
+            let count = try socket.receive(into: &buffer, buffer.indices)
+            return Array(buffer[..<count])
+        }
+    }
+
+    /// Performs the TLS handshake on a blocking socket, and checks the certificate's chain and host.
+    func connect(_ descriptor: Int32, host: String) throws -> Transport {
+        let name = host.hasSuffix(".") ? String(host.dropLast()) : host
+        guard let tls = benchmark_tls_connect(context, descriptor, name) else {
+            throw BenchmarkError("TLS handshake failed: \(Self.failure)")
         }
         return Transport(descriptor: descriptor, tls: tls)
     }

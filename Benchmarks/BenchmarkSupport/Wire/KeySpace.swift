@@ -9,6 +9,8 @@ package struct KeySpace: Sendable, Equatable {
     package static let depthMax = 32
     static let directoryCountMax = 100_000
 
+    /// The existing znode that contains the keys, or empty for the root. It does not count towards `depth`.
+    var parent = ""
     /// The first component, without its slash.
     package var root: String
     /// How many keys there are, numbered from 0.
@@ -43,7 +45,7 @@ package struct KeySpace: Sendable, Equatable {
     /// The ancestors of the directories, top first. They must be created before any other znode.
     package var ancestors: [String] {
         guard depth >= 2 else { return [] }
-        var paths = ["/\(root)"]
+        var paths = ["\(parent)/\(root)"]
         for level in 0..<max(0, depth - 3) { paths.append("\(paths[level])/x") }
         return paths
     }
@@ -58,8 +60,8 @@ package struct KeySpace: Sendable, Equatable {
     package func path(_ key: Int, directory: Int? = nil) -> String {
         let digits = String(key)
         let name = (isSequential ? "k00" : "k") + String(repeating: "0", count: max(0, 8 - digits.count)) + digits
-        if depth == 1 { return "/\(root)-\(name)" }
-        if depth == 2 { return "/\(root)/\(name)" }
+        if depth == 1 { return "\(parent)/\(root)-\(name)" }
+        if depth == 2 { return "\(parent)/\(root)/\(name)" }
         return "\(directoryPath(directory ?? key / childCount))/\(name)"
     }
 }

@@ -60,6 +60,14 @@ struct Request {
         }
     }
 
+    /// Authenticates with `user:password`.
+    static func login(_ credentials: String) -> Request {
+        Request(.auth, xid: SessionFrames.authXid) { frame in
+            frame.append(0 as Int32)
+            for text in ["digest", credentials] { frame.append(buffer: Array(text.utf8)) }
+        }
+    }
+
     /// Encodes the paths for `setWatches`.
     static func watchLists(data: [String], children: [String] = []) -> ArraySlice<UInt8> {
         var lists = FrameBuilder()

@@ -4,6 +4,7 @@ enum SessionFrames {
     static let syncOperation: Int32 = 9
     static let notificationXid: Int32 = -1
     static let pingXid: Int32 = -2
+    static let authXid: Int32 = -4
 
     static var ping: [UInt8] { FrameBuilder(operation: 11, xid: pingXid).finished() }
 

@@ -69,14 +69,16 @@ void benchmark_pass_empty_code(int blockCount);
 struct ssl_ctx_st;
 struct ssl_st;
 
-/// Creates a client context that offers one version (0x0304 is TLS 1.3) and one cipher, given by its standard name.
-/// Returns NULL on failure.
-struct ssl_ctx_st *benchmark_tls_context_create(
-    int version, const char *cipher, const char *caPath, const char *identityPath);
+/// Creates a client context from PEM files. `identityPath` may be NULL. Returns NULL on failure.
+struct ssl_ctx_st *benchmark_tls_context_create(const char *caPath, const char *identityPath);
+
+/// Makes a context offer only one version (0x0304 is TLS 1.3) and one cipher, given by its standard name.
+bool benchmark_tls_context_restrict(struct ssl_ctx_st *context, int version, const char *cipher);
 void benchmark_tls_context_free(struct ssl_ctx_st *context);
 
-/// Performs the handshake on a blocking socket, which the caller still owns. Returns NULL on failure.
-struct ssl_st *benchmark_tls_connect(struct ssl_ctx_st *context, int descriptor);
+/// Performs the handshake on a blocking socket, which the caller still owns. The certificate must be for `host`.
+/// Returns NULL on failure.
+struct ssl_st *benchmark_tls_connect(struct ssl_ctx_st *context, int descriptor, const char *host);
 void benchmark_tls_free(struct ssl_st *tls);
 
 /// Returns the reason why the last call on this thread returned NULL.

@@ -1,5 +1,6 @@
 """Runs `aviary-bench` and reads its results."""
 
+import contextlib
 import json
 import shutil
 import subprocess
@@ -18,6 +19,16 @@ def run_bench(folder, line, *more, status=0):
     assert done.returncode == status, done.stderr + done.stdout
     assert not list(folder.glob(".aviary-bench/*"))
     return done.stderr if status == 1 else json.loads(done.stdout)
+
+
+@contextlib.contextmanager
+def started(folder, line):
+    words = [Aviary.executable.parent / "aviary-bench", *line.split()]
+    with subprocess.Popen(words, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
 
 
 def figures(document, name):

@@ -1,0 +1,89 @@
+import ToolOutput
+
+/// A session that deletes the znodes of a `Workspace`.
+final class TreeRemoval {
+    /// Another client has created a znode in the workspace.
+    struct ForeignZnode: Error, CustomStringConvertible {
+        let path: String
+
+        var description: String { "this run did not create \(path.debugDescription)" }
+    }
+
+    private let session: PipelinedSession<String>
+    private var foreign: ForeignZnode?
+    private var progress = ProgressReporter()
+    private var requestCount: UInt64 = 0
+
+    init(at address: ServerAddress) throws {
+        session = try PipelinedSession(address, stallSeconds: address.timeoutSeconds)
+    }
+
+    deinit { if session.inFlightCount == 0 { try? session.close() } }
+
+    /// Whether a workload generates such a name: a tree's root, a `SizedZnodes` path, a lock's waiter, a filler level of
+    /// a `KeySpace`, or a letter with a number of at least five digits.
+    static func isGenerated(_ name: String) -> Bool {
+        if name == "bench" || name == "x" || ["bench-", "=", "_c_"].contains(where: name.hasPrefix) { return true }
+        let digits = name.dropFirst().prefix { $0 != "-" }
+        return ["d", "k", "n"].contains(name.first) && digits.count >= 5 && digits.allSatisfy(\.isNumber)
+    }
+
+    /// Deletes `root` and its descendants. It keeps any znode whose name is not generated, and then throws.
+    func deleteTree(_ root: String) throws {
+        guard try !deleteTrees([root]).isEmpty else { return }
+        if let foreign { throw foreign }
+        // Creates from an abandoned connection can arrive late.
+        throw BenchmarkError("znodes are still being created in it")
+    }
+
+    /// Returns the paths that remain.
+    private func deleteTrees(_ paths: [String]) throws -> [String] {
+        let parents = try delete(paths)
+        for parent in parents {
+            let names = try children(of: parent)
+            if let name = names.first(where: { !Self.isGenerated($0) }) {
+                foreign = ForeignZnode(path: "\(parent)/\(name)")
+            }
+            _ = try deleteTrees(names.filter(Self.isGenerated).map { "\(parent)/\($0)" })
+        }
+        return try delete(parents)
+    }
+
+    /// Deletes znodes in order, and returns those that have children.
+    func delete(_ paths: [String]) throws -> [String] {
+        var parents: [String] = []
+        func accept(_ path: String, _ reply: Reply) throws {
+            switch reply.error {
+            case 0, ErrorNumber.noNode: break
+            case ErrorNumber.notEmpty: parents.append(path)
+            default: throw BenchmarkError("delete \(path) failed with error \(reply.error)")
+            }
+        }
+        for path in paths {
+            enqueue(.delete, path)
+            try session.wait(leaving: 511, accept)
+        }
+        try session.wait(leaving: 0, accept)
+        return parents
+    }
+
+    private func children(of path: String) throws -> [String] {
+        var names: [String] = []
+        enqueue(.list, path)
+        try session.wait(leaving: 0) { _, reply in
+            guard reply.error == 0 else { throw BenchmarkError("list \(path) failed with error \(reply.error)") }
+            var offset = 4
+            while let length = reply.number(UInt32.self, at: offset) {
+                names.append(String(decoding: reply.body[(offset + 4)...].prefix(Int(length)), as: UTF8.self))
+                offset += 4 + Int(length)
+            }
+        }
+        return names
+    }
+
+    private func enqueue(_ operation: Operation, _ path: String) {
+        session.enqueue(operation, path) { $0.appendBody(operation, path: ArraySlice(path.utf8), value: nil) }
+        requestCount += 1
+        progress.note("deleting", requestCount, of: nil, "requests")
+    }
+}
