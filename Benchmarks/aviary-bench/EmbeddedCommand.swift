@@ -38,6 +38,8 @@ struct EmbeddedCommand: AsyncParsableCommand {
                   --require 'get-lmdb>=0.4' --require 'get-delta-rate>=1000000'
             """)
 
+    private typealias Comparison = (findings: Findings, members: [(String, JSONValue)])
+
     static let names = ["write1", "write64-own", "write64", "get-lmdb", "get-delta", "get-lmdb-rate", "get-delta-rate"]
 
     @Option(help: "Number of znodes in the tree.")
@@ -87,8 +89,8 @@ struct EmbeddedCommand: AsyncParsableCommand {
         try report(await measurement.run(roundCount: rounds, deltaKeyCount: deltaKeyCount), comparison, machine)
     }
 
-    private func compareWithSQLite(in directory: String) async throws -> [(String, JSONValue)] {
-        guard rows > 0 else { return [("sqlite", .object([])), ("feed", .list([]))] }
+    private func compareWithSQLite(in directory: String) async throws -> Comparison {
+        guard rows > 0 else { return (Findings(), [("sqlite", .object([])), ("feed", .list([]))]) }
         var work = SQLiteComparison(
             directory: "\(directory)/sqlite-comparison", keys: (0..<rows).map { "/rows/\(10_000_000 + $0)" },
             writerCount: writers, nanoseconds: UInt64(seconds * 1e9))
@@ -97,10 +99,12 @@ struct EmbeddedCommand: AsyncParsableCommand {
         work.nanoseconds /= 4
         let feed = try await FeedCost(work, sliceCount: feedSlices ?? 4 * rounds)
         common.print([feed.text, ""])
-        return [("sqlite", results.json), ("feed", feed.json)]
+        var findings = results.findings
+        findings.add(feed.findings)
+        return (findings, [("sqlite", results.json), ("feed", feed.json)])
     }
 
-    private func report(_ figures: EmbeddedRounds, _ comparison: [(String, JSONValue)], _ machine: MachineDescription)
+    private func report(_ figures: EmbeddedRounds, _ comparison: Comparison, _ machine: MachineDescription)
         throws
     {
         common.print(figures.lines + [""])
@@ -112,13 +116,15 @@ struct EmbeddedCommand: AsyncParsableCommand {
             isKept = isKept && holds
             verdicts.append(.object([("requirement", .text(bound.description)), ("holds", .flag(holds))]))
         }
+        var findings = figures.findings
+        findings.add(comparison.findings)
         try common.publish(
-            "embedded", figures.findings, machine,
+            "embedded", findings, machine,
             [
                 ("rounds", figures.json),
                 ("ratios", .object(Self.names.map { ($0, .rounded(figures.spread($0).median)) })),
                 ("requirements", .list(verdicts)),
-            ] + comparison)
+            ] + comparison.members)
         if !isKept { throw ExitCode(2) }
     }
 }

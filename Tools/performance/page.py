@@ -2,10 +2,12 @@
 
     page.py [HISTORY]
 
-HISTORY is a file of `aviary-bench --history`. Its last `results` and `coordination` runs first replace those entries.
-The others are copied by hand from the output of their commands. Times are in nanoseconds, and sizes in bytes.
+HISTORY is a file of `aviary-bench --history`. If its last run is a part of `Tools/results`, the parts of that commit
+replace all entries. Otherwise its last `results` and `coordination` runs replace only those two.
+Times are in nanoseconds, and sizes in bytes.
 """
 
+import itertools
 import json
 import re
 import statistics
@@ -58,10 +60,20 @@ COORDINATION = {
     ("recipes", "lock with 100 waiters"): "Lock handovers, 100 waiters",
     ("recipes", "queue with 10000 items and 16 consumers"): "Queue items, 16 consumers",
 }
-EMBEDDED = {"one writer": "Single writer", "64 writers": "64 writers", "gets": "Reads", "load": "Bulk load"}
+EMBEDDED = {
+    "one writer": "Single writer",
+    "concurrent writers": "64 writers",
+    "gets": "Reads",
+    "load, 100 rows per transaction": "Bulk load",
+}
+VOLUME = {"set/16x8": "Writes", "mixed/16x8": "90% reads"}
+#: The server that a part's other servers are compared with.
+REFERENCES = {"reads": "local", "tls": "aviaryd"}
+#: Options whose values are paths on the measuring machine, or are recorded separately.
+LOCAL_OPTIONS = {"--history", "--label", "--etcd", "--zookeeper-class-path", "--page", "--report", "--directory"}
 
 
-def summary(record: Run) -> Run:
+def summary(name: str, record: Run) -> Run:
     """Reduces one line of a history to its medians and the conditions that the page states."""
     findings = record["findings"]
     medians: dict[str, dict[str, float]] = {}
@@ -69,24 +81,37 @@ def summary(record: Run) -> Run:
         if figure["rounds"]:
             row = medians.setdefault(f"{figure['subject']} | {figure['server']}", {})
             row[figure["name"]] = round(statistics.median(figure["rounds"]), 4)
-    if record["title"] == "coordination":
-        return {"command": "coordination", "label": record.get("label") or "", "medians": medians}
+    for key, row in medians.items():
+        reference = medians.get(f"{key.rpartition(' | ')[0]} | {REFERENCES.get(name)}", {}).get("rate")
+        if reference:
+            row["share"] = round(row["rate"] / reference, 4)
     words = [part for word in record["arguments"] for part in word.split("=", 1)]
     options = dict(zip(words, words[1:], strict=False))
     warnings = "\n".join(findings.get("warnings") or [])
-    sync = re.search(r"synced 4 KiB write.*?p50 (\S+ \w+)", "\n".join(findings["notes"]))
-    return {
-        "command": "results",
-        "label": record.get("label") or "",
+    notes = "\n".join(findings["notes"])
+    portable = [word for before, word in itertools.pairwise(["", *words]) if not LOCAL_OPTIONS & {before, word}]
+    run = {
+        "command": " ".join(portable),
+        "label": (record.get("label") or "").removesuffix(f" {name}"),
+        "noisy": "noisy machine" in warnings,
+        "unsteady": re.findall(r"^(\S+) was not steady", warnings, re.MULTILINE),
+    }
+    if name.startswith("volume"):
+        work = re.search(r"^set/16x8: aviaryd completed ([^;\n]+)", notes, re.MULTILINE)
+        run["work"] = work[1].replace(" during the rounds", "") if work else ""
+        run["tree"] = findings["trees"]["set/16x8"].partition(", ")[0]
+        run["seconds"] = options["--seconds"]
+    if name != "results":
+        return run | {"medians": medians}
+    sync = re.search(r"synced 4 KiB write.*?p50 (\S+ \w+)", notes)
+    return run | {
         "machine": record["machine"][0].partition(", clock")[0],
         "sync": sync[1] if sync else ABSENT,
         "tree": findings["trees"]["one server, set/16x8"].partition(", ")[0],
         "rounds": options.get("--rounds", "3"),
         "seconds": options.get("--seconds", "2"),
         "value_bytes": options.get("--value-bytes", "100"),
-        "versions": dict(re.findall(r"^(\S+): version (\S+)", "\n".join(findings["notes"]), re.MULTILINE)),
-        "noisy": "noisy machine" in warnings,
-        "unsteady": re.findall(r"^(\S+) was not steady", warnings, re.MULTILINE),
+        "versions": dict(re.findall(r"^(\S+): version (\S+)", notes, re.MULTILINE)),
         "medians": medians,
     }
 
@@ -178,27 +203,25 @@ def listed(titles: Sequence[str]) -> str:
     return ", ".join(f"“{title}”" for title in titles) or "no workload"
 
 
+def cell(run: Run, case: str, server: str) -> str:
+    rate = median(run, case, server, "rate")
+    return ABSENT if rate is None else f"{number(rate, '/s')} ({duration(median(run, case, server, 'p99'))})"
+
+
 def comparison(run: Run) -> dict[str, str]:
     """The template's values that come from `aviary-bench results`."""
     aviary, zookeeper, etcd = measured(run)[0], variant(run, "zookeeper"), variant(run, "etcd")
 
     def rows(cases: dict[str, str], servers: Sequence[str]) -> list[list[str]]:
-        def cell(case: str, server: str) -> str:
-            rate, p99 = (median(run, case, server, name) for name in ("rate", "p99"))
-            return ABSENT if rate is None else f"{number(rate, '/s')} ({duration(p99)})"
-
-        return [[title, *(cell(case, server) for server in servers)] for case, title in cases.items()]
+        return [[title, *(cell(run, case, server) for server in servers)] for case, title in cases.items()]
 
     def version(server: str) -> str:
         return f"`{server}` {run['versions'].get(server, '(not measured)')}"
 
-    doubts = ["Other load disturbed some rounds."] if run["noisy"] else []
-    doubts += [f"`{name}` was not always steady after its warm-up, so it may appear slow." for name in run["unsteady"]]
     return {
         **{name: run[name] for name in ("machine", "tree", "rounds", "seconds", "value_bytes")},
         "sync": run["sync"].replace("us", "µs"),
         "peers": f"{version(zookeeper)} and {version(etcd)}",
-        "doubts": " ".join([*doubts, run.get("note", "")]),
         "throughput": table(["Workload", "Aviary", "ZooKeeper"], rows(WORKLOADS, [aviary, zookeeper])),
         "ycsb": table(["Three servers", "Aviary", "ZooKeeper", "etcd"], rows(YCSB, [aviary, zookeeper, etcd])),
         "similar_p99": listed([title for title, ratio in ratios(run, "p99").items() if ratio > 0.8]),
@@ -210,16 +233,39 @@ def comparison(run: Run) -> dict[str, str]:
     }
 
 
-def coordination(run: Run) -> dict[str, str]:
-    """The template's values that come from `aviary-bench coordination`."""
+def coordination(run: Run, size: str) -> str:
+    """A table of `aviary-bench coordination`."""
 
     def cells(part: str, name: str) -> list[str]:
         servers = ("aviaryd", variant(run, "zookeeper"))
-        values = [median(run, f"one server, {part}", server, name) for server in servers]
+        values = [median(run, f"{size}, {part}", server, name) for server in servers]
         return [number(value, "/s") if part == "recipes" else duration(value) for value in values]
 
     rows = [[title, *cells(*case)] for case, title in COORDINATION.items()]
-    return {"coordination": table(["One server", "Aviary", "ZooKeeper"], rows)}
+    return table([size.capitalize(), "Aviary", "ZooKeeper"], rows)
+
+
+def volumes(runs: dict[str, Run]) -> dict[str, str]:
+    """The template's values that come from three servers on the volume model."""
+    rows = []
+    work = []
+    for size in (100, 1024):
+        pair = [runs[f"volume-{size}-{system}"] for system in ("aviary", "zookeeper")]
+        for case, title in VOLUME.items():
+            rows.append([f"{title}, {size:,} bytes", *(cell(run, case, measured(run)[0]) for run in pair)])
+        work.append(f"- {pair[0]['tree']} of {size:,} bytes: {pair[0]['work']}")
+    return {
+        "volumes": table(["Workload", "Aviary", "ZooKeeper"], rows),
+        "volume_seconds": runs["volume-100-aviary"]["seconds"],
+        "volume_work": "\n".join(work),
+    }
+
+
+def doubts(runs: dict[str, Run]) -> str:
+    found = ["Other load disturbed some rounds."] if any(run.get("noisy") for run in runs.values()) else []
+    unsteady = sorted({name for run in runs.values() for name in run.get("unsteady", [])})
+    found += [f"`{name}` was not always steady after its warm-up, so it may appear slow." for name in unsteady]
+    return " ".join([*found, runs["results"].get("note", "")])
 
 
 def others(runs: dict[str, Run]) -> dict[str, str]:
@@ -229,7 +275,7 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
         return median(runs[run], case, "aviaryd", name)
 
     def start(title: str, run: str, case: str) -> list[str]:
-        return [title, mebibytes(own(run, case, "memory")), duration(own(run, case, "start"))]
+        return [title, mebibytes(own(run, case, "peak anonymous memory")), duration(own(run, case, "first read"))]
 
     def waits(row: str, server: str) -> str:
         found = [median(runs["bystander"], f"standalone, {row}", server, f"longest {kind}") for kind in ("get", "set")]
@@ -242,16 +288,18 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
     def embedded(case: str, name: str) -> list[float | None]:
         return [median(runs["embedded"], case, store, name) for store in ("aviary", "sqlite")]
 
-    starts = [
-        start("A million persistent znodes", "start", "persistent"),
-        start("A million containers", "start", "containers"),
-        start("A million 16-byte znodes, under load", "huge-tree", "1000000 znodes"),
-        start("100 million of them, under load", "huge-tree", "100000000 znodes"),
+    trees = [
+        ("A million persistent znodes", "start", "persistent"),
+        ("A million containers", "start", "containers"),
+        ("A million 16-byte znodes, under load", "huge-tree", "1000000 znodes"),
+        ("100 million of them, under load", "huge-tree", "100000000 znodes"),
     ]
-    events = [
-        ("Writes resume after the leader is killed (10,000 znodes)", "timeline", "leader killed"),
-        ("A wiped server catches up (2.6 GiB)", "rejoin", "2000000 znodes"),
-    ]
+    starts = [start(title, run, case) for title, run, case in trees if run in runs]
+    store = number(own("rejoin", "2000000 znodes, rejoin", "store file"), " GiB", 2**30)
+    events = {
+        "Writes resume after the leader is killed (10,000 znodes)": own("timeline", "set/16x8", "longest pause"),
+        f"A wiped server catches up ({store})": own("rejoin", "2000000 znodes, rejoin", "time"),
+    }
     options = [
         shares("Linearizable reads", "reads", "read-index"),
         shares("Linearizable reads with leases", "reads", "lease"),
@@ -259,24 +307,34 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
     ]
     isolation = [[title, waits(row, "aviaryd"), waits(row, "zookeeper")] for row, title in LARGE_OPERATIONS.items()]
     stores = [[title, *(number(rate, "/s") for rate in embedded(case, "rate"))] for case, title in EMBEDDED.items()]
-    stores.append(["Disk use after closing", *map(mebibytes, embedded("closed", "disk"))])
+    stores.append(["Disk use after closing", *map(mebibytes, embedded("disk afterwards, all files", "disk"))])
+    feed = runs.get("feed", runs["embedded"])
     return {
         "memory": table(["Tree", "Memory", "Start"], starts),
-        "events": table(["Event", "Time"], [[title, duration(own(run, case, "time"))] for title, run, case in events]),
+        "events": table(["Event", "Time"], [[title, duration(time)] for title, time in events.items()]),
         "isolation": table(["Another client", "Aviary", "ZooKeeper, default settings"], isolation),
         "options": table(["Option", "Reads", "90% reads", "Writes"], options),
         "embedded": table(["200,000 rows", "Aviary", "SQLite 3.40"], stores),
-        "feed_one": number(own("feed", "one writer", "slowdown"), "%", 0.01),
-        "feed_many": number(own("feed", "64 writers", "slowdown"), "%", 0.01),
-        "cold_gets": number(own("cold-store", "one CPU", "gets"), ""),
-        "cold_sets": number(own("cold-store", "one CPU", "sets"), ""),
+        "feed_one": number(median(feed, "change feed, 1 writing", "aviary", "slowdown"), "%", 0.01),
+        "feed_many": number(median(feed, "change feed, 64 writing", "aviary", "slowdown"), "%", 0.01),
+        "cold_gets": number(own("cold-store", "9000000 znodes, cold readers", "rate"), ""),
+        "cold_sets": number(own("cold-store", "9000000 znodes, cold writers", "rate"), ""),
     }
 
 
 def page(runs: dict[str, Run]) -> str:
-    """Fills in the template, which has one line for each paragraph, and wraps the paragraphs."""
-    template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
-    values = comparison(runs["results"]) | coordination(runs["coordination"]) | others(runs)
+    """Fills in the template, which has one line for each paragraph, and wraps the paragraphs.
+
+    Text in <whole> applies if all parts come from one commit, and text in <mixed> otherwise.
+    """
+    is_whole = set(runs) == set(parts()) and len({run["label"] for run in runs.values()}) == 1
+    omitted = "mixed" if is_whole else "whole"
+    text = (HERE / "page.template").read_text(encoding="utf-8")
+    template = string.Template(re.sub(rf"<{omitted}>.*?</{omitted}>|</?(whole|mixed)>", "", text, flags=re.DOTALL))
+    values = comparison(runs["results"]) | others(runs) | (volumes(runs) if is_whole else {})
+    values["coordination"] = coordination(runs["coordination"], "one server")
+    values["cluster_coordination"] = coordination(runs["coordination"], "three servers")
+    values["doubts"] = doubts(runs)
     lines = template.substitute(values).splitlines()
 
     def wrapped(line: str) -> str:
@@ -286,12 +344,23 @@ def page(runs: dict[str, Run]) -> str:
     return "".join(f"{line if line.startswith(('|', '<!--')) else wrapped(line)}\n" for line in lines)
 
 
-def last_runs(history: Path) -> dict[str, Run]:
+def parts() -> list[str]:
+    return re.findall(r"^[a-z]\S*", (HERE / "parts.txt").read_text(encoding="utf-8"), re.MULTILINE)
+
+
+def updated(runs: dict[str, Run], history: Path) -> dict[str, Run]:
     records = [json.loads(line) for line in history.read_text(encoding="utf-8").splitlines() if line.strip()]
+    labels = [dict(record).get("label") or "" for record in records]
+    commit, _, part = "".join(labels[-1:]).rpartition(" ")
+    if commit and part in parts():
+        labeled = dict(zip(labels, records, strict=True))
+        if missing := [name for name in parts() if f"{commit} {name}" not in labeled]:
+            raise ValueError(f"{commit} lacks the parts {', '.join(missing)}")
+        return {name: summary(name, labeled[f"{commit} {name}"]) for name in parts()}
     found = {record["title"]: record for record in records if record["title"] in ("results", "coordination")}
     if not found:
         raise ValueError("it has no run of 'aviary-bench results'")
-    return {title: summary(record) for title, record in found.items()}
+    return runs | {title: summary(title, record) for title, record in found.items()}
 
 
 def main(arguments: list[str]) -> int:
@@ -301,9 +370,9 @@ def main(arguments: list[str]) -> int:
     runs = json.loads(RECORD.read_text(encoding="utf-8"))
     for history in arguments:
         try:
-            runs |= last_runs(Path(history))
+            runs = updated(runs, Path(history))
         except (OSError, ValueError, LookupError, TypeError) as error:
-            print(f"cannot use {history}: {error}; pass a file from 'aviary-bench results --history'", file=sys.stderr)
+            print(f"cannot use {history}: {error}; run Tools/results to measure what is missing", file=sys.stderr)
             return 1
     for path, text in {RECORD: serialized(runs), PAGE: page(runs), CHART: chart(runs["results"])}.items():
         path.write_text(text, encoding="utf-8")

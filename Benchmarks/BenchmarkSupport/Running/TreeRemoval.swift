@@ -30,7 +30,7 @@ final class TreeRemoval {
 
     /// Deletes `root` and its descendants. It keeps any znode whose name is not generated, and then throws.
     func deleteTree(_ root: String) throws {
-        guard try !deleteTrees([root]).isEmpty else { return }
+        if try deleteTrees([root]).isEmpty { return }
         if let foreign { throw foreign }
         // Creates from an abandoned connection can arrive late.
         throw BenchmarkError("znodes are still being created in it")

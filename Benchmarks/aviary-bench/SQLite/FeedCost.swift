@@ -88,6 +88,12 @@ struct FeedCost {
         return table.text
     }
 
+    var findings: Findings {
+        results.reduce(into: Findings()) { findings, row in
+            findings.add("change feed, \(row.writerCount) writing", "aviary", "slowdown", .share, [1 - row.ratio])
+        }
+    }
+
     var json: JSONValue {
         .list(
             results.map { row in

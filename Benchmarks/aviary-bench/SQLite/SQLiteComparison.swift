@@ -44,6 +44,18 @@ struct SQLiteComparison: Sendable {
                 + "\(Format.rate(100e9 / sync))."
         }
 
+        var findings: Findings {
+            var findings = Findings()
+            for measure in Measure.allCases {
+                for (store, results) in [("aviary", aviary), ("sqlite", sqlite)] {
+                    findings.add(
+                        measure.rawValue, store, measure.isSize ? "disk" : "rate", measure.isSize ? .bytes : .perSecond,
+                        results[measure] ?? [])
+                }
+            }
+            return findings
+        }
+
         var json: JSONValue {
             .object(
                 Measure.allCases.map {
