@@ -71,7 +71,8 @@ struct ServerOptions: ParsableArguments {
         _ body: (ZooKeeperClient) async throws -> Void
     ) async throws {
         var options = try clientOptions(readOnly: readOnly)
-        (options.requestByteCountMax, options.isAdmin) = (requestByteCountMax, isAdmin)
+        options.requestByteCountMax = requestByteCountMax
+        options.isAdmin = isAdmin
         do {
             let client = try await MetadataStore.withTimeout(.seconds(timeout)) {
                 try await ZooKeeperClient.connect(servers, options: options)
