@@ -42,8 +42,10 @@ def test_the_headline_repeats_the_page() -> None:
     assert headline
     for title, own, other in headline:
         assert re.search(rf"\| {title} \| {own}/s .* \| {other}/s ", (CHECKOUT / PAGE).read_text()), title
-    rows = re.findall(r"^\| (?:List|Lock) .*", (CHECKOUT / "README.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| List .*", (CHECKOUT / "README.md").read_text(), re.MULTILINE)
     assert rows and set(rows) <= set((CHECKOUT / PAGE).read_text().splitlines())
+    (locks,) = re.findall(r"^\| One server (\| .*)", (CHECKOUT / "README.md").read_text(), re.MULTILINE)
+    assert re.search(rf"^\| Lock .* {re.escape(locks)}", (CHECKOUT / PAGE).read_text(), re.MULTILINE)
     runs = json.loads((CHECKOUT / OUTPUTS[2]).read_text())
     assert runs["results"]["label"] == runs["coordination"]["label"]
 
