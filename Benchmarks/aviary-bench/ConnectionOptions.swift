@@ -42,6 +42,7 @@ struct ConnectionOptions: ParsableArguments {
                 addresses[index].tls = client
                 addresses[index].logins = logins
                 addresses[index].timeoutSeconds = UInt64(timeout.rounded(.up))
+                addresses[index].stallSeconds = addresses[index].timeoutSeconds
             }
             var connected = recipe
             connected.program = .running(addresses)

@@ -136,6 +136,28 @@ def test_another_clients_znode_in_the_workspace_is_kept(tmp_path, running):
     assert list(contents(client, root)) == [root, f"{root}/bench", f"{root}/bench/precious"]
 
 
+def test_a_new_ancestor_with_another_clients_data_is_kept(tmp_path, running):
+    server, client = running
+    with started(tmp_path, f"check --seconds 1000 --server {server.hosts} --path /app/tests") as process:
+        assert any("single requests" in line for line in process.stderr)
+        stat = client.set("/app", b"mine")
+        process.terminate()
+        assert "warning" not in process.communicate(timeout=120)[1]
+    assert contents(client, "/app") == {"/app": (b"mine", stat.mzxid)}
+
+
+def test_the_timeout_applies_to_the_clients_of_a_lock(tmp_path, running):
+    server, _ = running
+    line = f"coordination recipes --waiters 3 --keys 16 --seconds 60 --timeout 3 --servers mine={server.hosts}"
+    with started(tmp_path, line) as process:
+        wait_until(lambda: server.figure("ephemerals_count") > 0, 60, "the lock", pause=0.1)
+        server.pause()
+        try:
+            assert "no reply for 3 seconds" in process.communicate(timeout=60)[1]
+        finally:
+            server.resume()
+
+
 def test_the_cleanup_survives_the_loss_of_the_leader(tmp_path):
     with Cluster(tmp_path, 3) as cluster:
         leader = cluster.start().leader()

@@ -64,6 +64,7 @@ package enum TreePreparation {
         plan.outstandingCount = shape.outstanding
         plan.valueByteCount = valueByteCount
         plan.checksContent = server.recipe.checksContent
+        plan.stallSeconds = server.addresses[0].timeoutSeconds
         plan.pingsWhenStalled = server.recipe.isExternal
         _ = try server.run(plan)
     }

@@ -11,7 +11,6 @@ final class Crowd {
     /// The maximum number of concurrent handshakes, except in a failover. It must fit in the listen backlog.
     private static let waitingCountMax = 2000
     private static let tickMilliseconds: Int32 = 100
-    private static let stallSeconds: UInt64 = 120
 
     /// Whether a client that loses its connection tries another server at the next tick. Otherwise, a loss is an error.
     var failsOver = false
@@ -123,11 +122,12 @@ final class Crowd {
     /// Runs the event loop until a condition holds.
     func run(until isDone: () -> Bool) throws {
         let startedAt = monotonicNanoseconds()
+        let stallSeconds = addresses[0].stallSeconds
         while !isDone() {
             try serve(waiting: Self.tickMilliseconds)
-            guard tickedAt < max(startedAt, answeredAt) + Self.stallSeconds * 1_000_000_000 else {
+            guard tickedAt < max(startedAt, answeredAt) + stallSeconds * 1_000_000_000 else {
                 throw BenchmarkError.stall(
-                    seconds: Self.stallSeconds, inFlightCount: members.reduce(0) { $0 + $1.inFlightCount })
+                    seconds: stallSeconds, inFlightCount: members.reduce(0) { $0 + $1.inFlightCount })
             }
         }
     }

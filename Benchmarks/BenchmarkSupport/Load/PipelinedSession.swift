@@ -21,8 +21,8 @@ final class PipelinedSession<Context> {
     var descriptor: Int32 { socket.descriptor }
     var inFlightCount: Int { contexts.count - answeredCount }
 
-    init(_ address: ServerAddress, stallSeconds: UInt64 = 120) throws {
-        self.stallSeconds = stallSeconds
+    init(_ address: ServerAddress) throws {
+        stallSeconds = address.stallSeconds
         socket = try .session(at: address)
         Socket.setNonblocking(socket.descriptor)
     }

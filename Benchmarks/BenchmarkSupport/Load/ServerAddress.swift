@@ -8,6 +8,8 @@ package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
     package var logins: [String] = []
     /// The timeout for connecting, and the default one for a reply.
     package var timeoutSeconds: UInt64 = 30
+    /// How long a `Crowd` or a `PipelinedSession` waits without any reply.
+    package var stallSeconds: UInt64 = 120
     /// Set before a measurement, so that it includes no name lookups.
     var resolved: Endpoint?
 

@@ -15,7 +15,7 @@ final class TreeRemoval {
     private var requestCount: UInt64 = 0
 
     init(at address: ServerAddress) throws {
-        session = try PipelinedSession(address, stallSeconds: address.timeoutSeconds)
+        session = try PipelinedSession(address)
     }
 
     deinit { if session.inFlightCount == 0 { try? session.close() } }
@@ -36,6 +36,20 @@ final class TreeRemoval {
         throw BenchmarkError("znodes are still being created in it")
     }
 
+    /// Deletes a znode, unless another client has set its data or given it a child.
+    func deleteIfUnused(_ path: String) throws {
+        session.enqueue(.delete, path) { frame in
+            let version: Int32 = 0
+            frame.append(buffer: Array(path.utf8))
+            frame.append(version)
+        }
+        try session.wait(leaving: 0) { _, reply in
+            guard [0, ErrorNumber.noNode, ErrorNumber.notEmpty, ErrorNumber.badVersion].contains(reply.error) else {
+                throw BenchmarkError("delete \(path) failed with error \(reply.error)")
+            }
+        }
+    }
+
     /// Returns the paths that remain.
     private func deleteTrees(_ paths: [String]) throws -> [String] {
         let parents = try delete(paths)
@@ -50,7 +64,7 @@ final class TreeRemoval {
     }
 
     /// Deletes znodes in order, and returns those that have children.
-    func delete(_ paths: [String]) throws -> [String] {
+    private func delete(_ paths: [String]) throws -> [String] {
         var parents: [String] = []
         func accept(_ path: String, _ reply: Reply) throws {
             switch reply.error {

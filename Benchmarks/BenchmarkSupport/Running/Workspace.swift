@@ -66,8 +66,7 @@ package final class Workspace {
             do {
                 let removal = try TreeRemoval(at: address)
                 if mayExist { try removal.deleteTree(root) }
-                // An ancestor that another client has started to use stays.
-                _ = try removal.delete(ownAncestors.reversed())
+                for path in ownAncestors.reversed() { try removal.deleteIfUnused(path) }
                 return
             } catch let error as BenchmarkError {
                 end = min(end, monotonicNanoseconds() + address.timeoutSeconds * 1_000_000_000)

@@ -1,6 +1,7 @@
 /// The ZooKeeper error codes that this tool handles.
 enum ErrorNumber {
     static let noNode: Int32 = -101
+    static let badVersion: Int32 = -103
     static let nodeExists: Int32 = -110
     static let notEmpty: Int32 = -111
     static let authenticationRequired: Int32 = -124
