@@ -109,6 +109,9 @@ struct RecordEncodingTests {
     @Test("an element is never given another's members")
     func guesses() throws {
         #expect(throws: AviaryError.self) { try put("{'steps':[{'name':'a','x':1}]}") { $0.steps?[0].name = "b" } }
+        func move(_ plan: inout Plan) { plan.steps = plan.first.take().map { [$0] } }
+        #expect(throws: AviaryError.self) { try put("{'first':{'name':'a','x':1}}", move) }
+        #expect(try put("{'first':{'name':'a'},'z':1}", move) == "{'steps':[{'name':'a'}],'z':1}")
         let pairs = try put("{'byFlag':[true,{'name':'a','x':1},false,{'name':'b','x':2}]}") {
             $0.byFlag = [true: Plan.Step(name: "b"), false: Plan.Step(name: "a")]
         }

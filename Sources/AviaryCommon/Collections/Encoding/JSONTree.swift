@@ -27,6 +27,12 @@ enum JSONTree: Hashable {
     var members: [[UInt8]: JSONTree]? { if case .object(let members) = self { members } else { nil } }
     var elements: [JSONTree]? { if case .array(let elements) = self { elements } else { nil } }
 
+    /// The objects with members, at any depth.
+    var objects: [JSONTree] {
+        guard let members, !members.isEmpty else { return elements?.flatMap(\.objects) ?? [] }
+        return [self] + members.values.flatMap(\.objects)
+    }
+
     /// The name of the case, if the tree has the form that Swift gives an enum without raw values.
     var enumCase: [UInt8]? { members?.count == 1 && members?.first?.value.members != nil ? members?.first?.key : nil }
 

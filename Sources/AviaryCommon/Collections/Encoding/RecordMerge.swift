@@ -43,7 +43,9 @@ struct RecordMerge {
         guard stored != seen, let storedTree = JSONTree(stored), let newTree = JSONTree(new) else { return new }
         let seenTree = seen.flatMap(JSONTree.init)
         var whole = RecordMerge(path: path, keepsUnchanged: true)
-        guard try whole.merge(storedTree, seenTree, newTree) != newTree else { return new }
+        let merged = try whole.merge(storedTree, seenTree, newTree)
+        if let seenTree, hasStrippedObject(merged, stored: storedTree, seen: seenTree) { throw whole.refusal }
+        guard merged != newTree else { return new }
 
         func meaning(_ text: [UInt8]) -> JSONTree? { reencode(text).flatMap(JSONTree.init)?.unordered }
         let intended = meaning(new)
@@ -65,6 +67,14 @@ struct RecordMerge {
             if let text = try text(keeping: Set(ignored(among: 0..<whole.unknownCount))) { return text }
         }
         throw whole.refusal
+    }
+
+    /// Whether an object has moved to another property, where it lacks its unknown members.
+    private static func hasStrippedObject(_ merged: JSONTree, stored: JSONTree, seen: JSONTree) -> Bool {
+        let before = Set(stored.objects)
+        let after = Set(merged.objects)
+        let arrived = after.subtracting(before).intersection(seen.objects)
+        return before.subtracting(after).contains { gone in arrived.contains { gone.exceeds($0) && !$0.exceeds(gone) } }
     }
 
     private var refusal: AviaryError {
