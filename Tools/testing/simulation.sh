@@ -43,7 +43,9 @@ build_simulator() { build release --product simulate && build release --product 
 
 simulation() {
     build_simulator || return
-    simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000"
+    # In the fixed seed, memberships keep a slow log busy while its values wait for the identity file.
+    simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000" \
+        "$simulate --first-seed 167435131 --seeds 1 --slow --changing"
 }
 
 simulation_campaign() {

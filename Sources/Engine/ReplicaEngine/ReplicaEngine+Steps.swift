@@ -6,7 +6,10 @@ extension ReplicaEngine {
     /// Writes one group of the log, or the file for which the log waits.
     ///
     /// - Returns: whether a group was written. If so, the caller must call `processCompletions`.
-    package func stepLogWriter() -> Bool { log.stepWriter() || maintenance.files.step() }
+    package func stepLogWriter() -> Bool { log.stepWriter() || stepFileWriter() }
+
+    /// Writes the file for which the log waits. With threads, that does not wait for the log's groups.
+    package func stepFileWriter() -> Bool { maintenance.files.step() }
 
     /// Prepares or recycles a segment.
     package func stepLogPreparer() -> Bool { log.stepPreparer() }

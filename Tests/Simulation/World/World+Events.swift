@@ -237,6 +237,8 @@ extension World {
             if replica.isDiskFailing { scheduleCompletions(replica) }
             return
         }
+        // The file has a thread of its own, so a series of slow groups must not postpone it.
+        if options.isSlow { _ = replica.onOtherThread(engine.stepFileWriter) }
         replica.lastWriteAt = now
         scheduleCompletions(replica)
         scheduleLogWrite(replica)
