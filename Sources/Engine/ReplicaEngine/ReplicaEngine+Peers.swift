@@ -183,6 +183,7 @@ extension ReplicaEngine {
             sender.noteAcknowledgement(of: last, by: peer, in: cluster.newestMembership)
         case .heartbeat(let heartbeat):
             consensus.electionTimeout.noteHeartbeat(from: peer.replica, ballot: heartbeat.ballot, now: time.now)
+            reports.noteHeartbeat(from: peer.replica)
         case .heartbeatReply(let ballot, _, _):
             consensus.electionTimeout.noteHeartbeat(from: peer.replica, ballot: ballot, now: time.now)
         default: break

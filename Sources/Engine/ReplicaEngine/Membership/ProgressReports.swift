@@ -110,9 +110,18 @@ final class ProgressReports {
         guard time.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
         sent = (durableThrough, isCurrent)
         dueTick = time.now.adding(milliseconds: Self.periodMilliseconds)
-        for replica in links.connected where links.commandVersion(of: replica) >= CommandVersion.third {
-            links.send(.standing(durableThrough: durableThrough, isCurrent: isCurrent), to: replica)
-        }
+        links.connected.forEach(sendReport)
+    }
+
+    /// A stale replica repeats its report for each heartbeat. The outage that made it stale can also have lost the report, and
+    /// the leader needs that report to notice that its links are failing.
+    func noteHeartbeat(from leader: ReplicaID) {
+        if !sent.isCurrent { sendReport(to: leader) }
+    }
+
+    private func sendReport(to replica: ReplicaID) {
+        guard links.commandVersion(of: replica) >= CommandVersion.third else { return }
+        links.send(.standing(durableThrough: sent.durableThrough, isCurrent: sent.isCurrent), to: replica)
     }
 
     func receive(durableThrough slot: Slot, isCurrent: Bool, from sender: ReplicaIdentity) {
