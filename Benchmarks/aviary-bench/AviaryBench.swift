@@ -1,4 +1,5 @@
 import ArgumentParser
+import BenchmarkSupport
 import CoreTypes
 
 /// The entry point of the tool. Each subcommand has its own file.
@@ -21,6 +22,7 @@ struct AviaryBench: AsyncParsableCommand {
               1   a measurement failed or a reply was wrong; discard all results
               2   a --require bound or a limit was missed
               3   recovery found that an acknowledged write was lost
+              4   the results are valid, but the run's znodes remain on a running server
               64  invalid command line
             """,
         version: "aviary-bench \(Release.version)",
@@ -50,4 +52,9 @@ struct AviaryBench: AsyncParsableCommand {
             CommandGroup(name: "File", subcommands: [WorkloadCommand.self, CompareCommand.self]),
         ],
         defaultSubcommand: ServerCommand.self)
+
+    static func main() async {
+        await main(nil)
+        if Workspace.hasFailedCleanup { exit(withError: ExitCode(4)) }
+    }
 }

@@ -9,13 +9,13 @@ struct ReplayCommand: ParsableCommand {
         commandName: "replay",
         abstract: "Replay an Aviary archive or a ZooKeeper transaction log, and compare the final tree.",
         discussion: """
-            Loads the starting snapshot under --root, and sends the successful writes that follow it, in order and on \
+            Loads the starting snapshot, and sends the successful writes that follow it, in order and on \
             one session. It then compares every znode's data and number of children on every replica, and exits with \
             1 if they differ. The source is not changed.
 
             A log contains no reads. All znodes are created as persistent, with their recorded names and the open \
-            ACL. The end of a session becomes the deletion of its ephemeral znodes. On a server that was already \
-            running, the tree remains afterwards, and every client can read it.
+            ACL. The end of a session becomes the deletion of its ephemeral znodes. On a running server, every client \
+            can read the tree. It is deleted afterwards, also after Ctrl-C, unless you pass --root.
 
             Examples:
               aviary-bench replay /mnt/archive --replicas 3
@@ -35,14 +35,14 @@ struct ReplayCommand: ParsableCommand {
     var speed = 0.0
     @Option(help: "Maximum number of requests in flight.")
     var outstanding = 128
-    @Option(help: "The top-level znode under which to replay. It must not exist.")
-    var root = "/bench-replay"
+    @Option(help: "Replay under this new top-level znode, and keep the tree.")
+    var root: String?
     @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper"
     @Option(help: "Number of replicas of each server.")
     var replicas = 1
     @OptionGroup var delays: DelayOptions
-    @OptionGroup(title: "Running servers") var connection: ConnectionOptions
+    @OptionGroup(title: "Running servers") var running: WorkspaceOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -50,11 +50,13 @@ struct ReplayCommand: ParsableCommand {
         if speed != 0 { try check(speed, in: 0.001...1_000_000, "--speed") }
         try check(outstanding, in: 1...10_000, "--outstanding")
         try check(replicas, in: 1...9, "--replicas")
+        try validating(recipes)
+        guard let root else { return }
+        guard running.path == "/" else { throw ValidationError("--root and --path exclude each other; omit one") }
         let name = root.dropFirst()
         guard root.hasPrefix("/"), !name.isEmpty,
             name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
         else { throw ValidationError("--root must be a slash followed by letters, digits or hyphens") }
-        try validating(recipes)
     }
 
     private func recipes() throws -> [ServerRecipe] {
@@ -65,7 +67,7 @@ struct ReplayCommand: ParsableCommand {
     }
 
     func run() throws {
-        let recipes = try connection.applied(to: recipes())
+        let recipes = try running.connection.applied(to: recipes())
         let directory = try common.prepareDirectory()
         // The run empties each server's directory.
         for path in [source, logDirectory, snapshot].compactMap({ $0 }) {
@@ -75,14 +77,16 @@ struct ReplayCommand: ParsableCommand {
                     "\(path) would be overwritten by the data of \(recipe.name); choose another --directory")
             }
         }
-        let replay = Replay(try trace(in: directory), speed: speed, outstandingCount: outstanding)
+        let workspace = root == nil && recipes.contains(where: \.isExternal) ? running.newWorkspace() : nil
+        let trace = try ReplayTrace(root: root ?? "/bench-replay", in: workspace, directory: directory)
+        try fill(trace, scratch: directory)
+        let replay = Replay(trace, speed: speed, outstandingCount: outstanding)
         try common.show("replay", replay.run(on: recipes, directory: directory))
     }
 
-    private func trace(in directory: String) throws -> ReplayTrace {
+    private func fill(_ trace: ReplayTrace, scratch directory: String) throws {
         ProgressReporter.step("reading \(source)")
         let history = try RecordedHistory(at: source, logDirectory: logDirectory, from: snapshot, scratch: directory)
-        let trace = try ReplayTrace(root: root, directory: directory)
         var (progress, count) = (ProgressReporter(), 0 as UInt64)
         try history.read { item in
             count += 1
@@ -94,7 +98,6 @@ struct ReplayCommand: ParsableCommand {
                 trace.addTransaction(milliseconds: milliseconds, writes.map { (operation($0.kind), $0.path, $0.data) })
             }
         }
-        return trace
     }
 
     private func operation(_ kind: RecordedHistory.Write.Kind) -> BenchmarkSupport.Operation {

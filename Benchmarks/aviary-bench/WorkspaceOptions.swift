@@ -15,11 +15,13 @@ struct WorkspaceOptions: ParsableArguments {
         }
     }
 
+    func newWorkspace() -> String { Workspace.path(in: path.split(separator: "/")) }
+
     /// Gives every running server the connection settings and the path of a new workspace.
     func applied(to recipes: [ServerRecipe]) throws -> [ServerRecipe] {
         var recipes = try connection.applied(to: recipes)
         for index in recipes.indices where recipes[index].isExternal {
-            recipes[index].root = Workspace.path(in: path.split(separator: "/"))
+            recipes[index].root = newWorkspace()
         }
         return recipes
     }

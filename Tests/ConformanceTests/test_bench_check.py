@@ -4,6 +4,7 @@ import signal
 import subprocess
 
 import pytest
+from kazoo.security import make_acl
 
 from support.bench import BRIEF, figures, run_bench, started
 from support.certificates import Keys
@@ -134,6 +135,33 @@ def test_another_clients_znode_in_the_workspace_is_kept(tmp_path, running):
         process.terminate()
         assert f'did not create "{root}/bench/precious"' in process.communicate(timeout=120)[1]
     assert list(contents(client, root)) == [root, f"{root}/bench", f"{root}/bench/precious"]
+
+
+def test_a_failed_cleanup_has_its_own_exit_code(tmp_path, running):
+    server, client = running
+    client.create("/tests", acl=[make_acl("world", "anyone", read=True, create=True)])
+    errors = run_bench(tmp_path, f"{CHECK} --server {server.hosts} --path /tests --report report", status=4)
+    (left,) = client.get_children("/tests")
+    assert f"cannot delete /tests/{left}" in errors
+    assert (tmp_path / "report/index.html").exists()
+
+
+@pytest.mark.parametrize("line", [
+    f"{CHECK} --server ",
+    f"server --workloads clickhouse/1x2 {BRIEF} --servers mine=",
+    f"server --workloads create/1x2 {BRIEF} --servers mine=",
+    f"{COORDINATION} --servers mine=",
+])
+def test_a_quota_refusal_names_the_quota(tmp_path, line):
+    with Aviary(tmp_path / "server") as server:
+        server.settings["enforceQuota"] = "true"
+        with kazoo(server.start()) as client:
+            client.create("/tests")
+            client.create("/zookeeper/quota/tests/zookeeper_limits", b"count=-1,countHardLimit=20", makepath=True)
+            client.create("/zookeeper/quota/tests/zookeeper_stats", b"count=0,bytes=0")
+            errors = run_bench(tmp_path, f"{line}{server.hosts} --path /tests", status=1)
+            assert "a quota is exceeded" in errors and "wrong reply" not in errors
+            assert client.get_children("/tests") == []
 
 
 def test_a_new_ancestor_with_another_clients_data_is_kept(tmp_path, running):

@@ -1,15 +1,16 @@
 """`aviary-bench replay` rebuilds a recorded tree on another server, and detects a difference."""
 
 import concurrent.futures
+import signal
 import time
 
 import pytest
 
-from support.bench import figures, run_bench
+from support.bench import figures, run_bench, started
 from support.clients import kazoo
 from support.control import aviaryctl
 from support.jute import Writer
-from support.server import Aviary, ZooKeeper
+from support.server import Aviary, ZooKeeper, wait_until
 from support.wire import Op, Wire
 
 pytestmark = pytest.mark.benchmark
@@ -93,6 +94,27 @@ def test_a_zookeeper_log_is_replayed_from_a_fuzzy_snapshot(tmp_path, target):
     assert found == expected and count < 71
     line = f"replay {source.data} --servers aviaryd --from {source.data}/version-2/snapshot.0"
     assert "has a gap" in run_bench(tmp_path, line, status=1)
+
+
+def test_a_replay_without_a_root_leaves_nothing(tmp_path, target):
+    with Aviary(tmp_path / "source") as source:
+        with kazoo(source.start()) as client:
+            client.create("/any name/précieux", makepath=True)
+            time.sleep(1)
+            client.create("/last")
+        source.stop()
+    line = f"replay {source.data} --path /tests/replay --servers mine={target.hosts}"
+    with kazoo(target) as client:
+        document = run_bench(tmp_path, f"{line},aviaryd")
+        assert list(figures(document, "verified znodes").values()) == [4, 4]
+        assert client.get_children("/") == ["zookeeper"]
+        with started(tmp_path, f"{line} --speed 0.001") as process:
+            assert any("replaying" in text for text in process.stderr)
+            wait_until(lambda: "précieux" in str(tree(client)), 60, "the first writes")
+            process.send_signal(signal.SIGINT)
+            assert process.wait(60) == -signal.SIGINT
+        assert client.get_children("/") == ["zookeeper"]
+    assert "exclude each other" in run_bench(tmp_path, f"{line} --root /kept", status=64)
 
 
 @pytest.mark.alone

@@ -93,7 +93,9 @@ package final class ServerComparison {
             let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
             servers.append(server)
             stallCounts.append(0)
-            if !recipe.root.isEmpty { workspaces.append(try Workspace(recipe.root, at: server.addresses)) }
+            if !recipe.root.isEmpty {
+                workspaces.append(try Workspace(recipe.root, at: server.addresses, isOwn: TreeRemoval.isGenerated))
+            }
             for tree in trees { try server.labelingErrors { try TreePreparation.create(tree, on: server) } }
         }
     }

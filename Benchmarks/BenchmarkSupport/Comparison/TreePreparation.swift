@@ -33,9 +33,7 @@ package enum TreePreparation {
             try session.wait(leaving: limit) { operation, reply in
                 let code = WriteBatch.error(in: reply, to: operation)
                 guard code == 0 else {
-                    throw BenchmarkError(
-                        "creating \(tree.keys.parent)/\(tree.keys.root) failed with error \(code); check the server log"
-                    )
+                    throw ErrorNumber.refusal(of: "creating \(tree.keys.parent)/\(tree.keys.root)", code)
                 }
             }
         }

@@ -47,7 +47,7 @@ final class EtcdMixConnection: MixConnection {
                 throw BenchmarkError("wrong reply: no request is in flight on stream \(stream)")
             }
             guard try isValid(answer, to: request) else {
-                throw content.wrongReply(to: request, "has the wrong content")
+                throw content.wrongReply(to: request)
             }
             body(request)
         }

@@ -110,13 +110,14 @@ final class PipelinedSession<Context> {
     }
 
     /// Exchanges messages until at most `limit` requests are in flight and `time` has passed. Pings after each second
-    /// without a reply.
+    /// without a reply. An interruption ends only the wait for `time`, because the cleanup also waits for replies.
     func wait(leaving limit: Int, until time: UInt64 = 0, _ body: (Context, Reply) throws -> Void) throws {
         let timer = try timer ?? PreciseTimer()
         self.timer = timer
         var now = monotonicNanoseconds()
         var (pingAt, silentSeconds) = (now + 1_000_000_000, 0 as UInt64)
         while inFlightCount > limit || now < time || output.count > 1 << 20 {
+            if now < time { try Interruption.check() }
             let (events, before) = (try flush() ? POLLIN : POLLIN | POLLOUT, replyCount)
             if timer.wait(until: now < time ? min(time, pingAt) : pingAt, or: descriptor, events: events) {
                 try receive(body)

@@ -33,7 +33,7 @@ package final class SimpleClient {
     @discardableResult
     func perform(_ operation: Operation, path: String, value: [UInt8] = []) throws -> [UInt8] {
         let (code, body) = try request(operation, path: path, value: value)
-        guard code == 0 else { throw BenchmarkError("\(operation) \(path) failed with \(ErrorNumber.explained(code))") }
+        guard code == 0 else { throw ErrorNumber.refusal(of: "\(operation) \(path)", code) }
         return body
     }
 
@@ -61,7 +61,7 @@ package final class SimpleClient {
     /// Keeps only the header and the first integer, so that a large reply needs little CPU time and memory.
     private func awaitSuccess(of xid: Int32) throws -> Int {
         let (code, body) = try reply(to: xid, keeping: 20)
-        guard code == 0 else { throw BenchmarkError("a request failed with \(ErrorNumber.explained(code))") }
+        guard code == 0 else { throw ErrorNumber.refusal(of: "a request", code) }
         let first = body.count < 4 ? 0 : Int(ReplyLayout.int32(body, 0))
         // In a failed multi, every result has the type -1.
         guard first != -1 else { throw BenchmarkError("a multi failed; check the server log") }
@@ -79,7 +79,7 @@ package final class SimpleClient {
     package func ensure(_ path: String) throws {
         let (code, _) = try request(.create, path: path)
         guard code == 0 || code == ErrorNumber.nodeExists else {
-            throw BenchmarkError("create \(path) failed with \(ErrorNumber.explained(code))")
+            throw ErrorNumber.refusal(of: "create \(path)", code)
         }
     }
 

@@ -72,7 +72,7 @@ extension TemplateTraffic {
         let zxid = ReplyLayout.int64(frame, ReplyLayout.zxidOffset)
         let error = ReplyLayout.int32(frame, ReplyLayout.errorOffset)
         if error != 0 {
-            throw wrong(frame, request, connection, "has \(ErrorNumber.explained(error))")
+            throw refusal(of: request, error)
         } else if byteCount != templates[request.template].replyByteCount {
             throw wrong(
                 frame, request, connection,
@@ -146,6 +146,11 @@ extension TemplateTraffic {
     @inline(never)
     private func path(of request: RequestInFlight) -> String {
         plan.keySpace.path(Int(request.key), directory: Int(request.directory))
+    }
+
+    @inline(never)
+    private func refusal(of request: RequestInFlight, _ code: Int32) -> BenchmarkError {
+        ErrorNumber.refusal(of: "\(plan.operations[request.template]) \(path(of: request))", code)
     }
 
     @inline(never)

@@ -47,8 +47,11 @@ struct MixContent {
         }
     }
 
-    mutating func wrongReply(to request: MixRequest, _ reason: String) -> BenchmarkError {
-        BenchmarkError(
-            "wrong reply: \(request.operation) \(String(decoding: path(request), as: UTF8.self)): the reply \(reason)")
+    mutating func describe(_ request: MixRequest) -> String {
+        "\(request.operation) \(String(decoding: path(request), as: UTF8.self))"
+    }
+
+    mutating func wrongReply(to request: MixRequest) -> BenchmarkError {
+        BenchmarkError("wrong reply: \(describe(request)): the reply has the wrong content")
     }
 }

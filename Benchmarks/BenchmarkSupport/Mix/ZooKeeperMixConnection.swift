@@ -37,10 +37,8 @@ final class ZooKeeperMixConnection: MixConnection {
 
     func receive(_ body: (MixRequest) -> Void) throws {
         try session.receive { request, reply in
-            guard reply.error == 0 else { throw content.wrongReply(to: request, "has error \(reply.error)") }
-            guard !checksContent || isValid(reply, to: request) else {
-                throw content.wrongReply(to: request, "has the wrong content")
-            }
+            guard reply.error == 0 else { throw ErrorNumber.refusal(of: content.describe(request), reply.error) }
+            guard !checksContent || isValid(reply, to: request) else { throw content.wrongReply(to: request) }
             body(request)
         }
     }

@@ -29,6 +29,9 @@ package struct Replay {
                 forTreeByteCount: 400 * max(trace.startCount, trace.end.count)
                     + max(trace.start.byteCount, trace.end.byteCount))
             try MeasuredServer.with(recipe, in: directory) { server in
+                // A recording can contain any name.
+                let workspace = try trace.workspace.map { try Workspace($0, at: server.addresses) { _ in true } }
+                defer { withExtendedLifetime(workspace) {} }
                 let round = try measure(server)
                 findings.add(subject, server.name, [round])
                 findings.add(subject, server.name, "duration", .nanoseconds, [Double(round.result.elapsedNanoseconds)])
@@ -83,6 +86,7 @@ package struct Replay {
         try spool.forEachRecord { index, record in
             let dueAt = speed > 0 ? startedAt + UInt64(min(Double(record.number) * 1e6 / speed, 1e18)) : nil
             try session.wait(leaving: outstandingCount - 1, until: dueAt ?? 0, accept)
+            try Interruption.check()
             session.enqueue(record.operation, (index, record.operation, dueAt ?? monotonicNanoseconds())) {
                 $0.append(raw: record.body)
             }
@@ -118,6 +122,7 @@ package struct Replay {
         }
         try trace.end.forEachRecord { index, record in
             try session.wait(leaving: 127, compare)
+            try Interruption.check()
             session.enqueue(.get, record) { $0.appendBody(.get, path: record.body[4..<pathEnd(record)], value: nil) }
             progress.note("comparing the tree at \(address)", UInt64(index), of: UInt64(trace.end.count), "znodes")
         }

@@ -4,6 +4,8 @@
 package final class ReplayTrace {
     /// The path under which the history's tree is created.
     let root: String
+    /// The path of the `Workspace` that contains `root`; nil if the tree is not deleted.
+    let workspace: String?
     let start: RequestSpool
     let transactions: RequestSpool
     /// One record per znode. Its body is the path followed by the data, both as Jute buffers.
@@ -13,8 +15,9 @@ package final class ReplayTrace {
     private(set) var period: ClosedRange<Int64>?
     private var batch = WriteBatch()
 
-    package init(root: String, directory: String) throws {
-        self.root = root
+    package init(root: String, in workspace: String?, directory: String) throws {
+        self.root = (workspace ?? "") + root
+        self.workspace = workspace
         start = try RequestSpool(directory: directory)
         transactions = try RequestSpool(directory: directory)
         end = try RequestSpool(directory: directory)

@@ -10,11 +10,13 @@ final class TreeRemoval {
     }
 
     private let session: PipelinedSession<String>
+    private let isOwn: (String) -> Bool
     private var foreign: ForeignZnode?
     private var progress = ProgressReporter()
     private var requestCount: UInt64 = 0
 
-    init(at address: ServerAddress) throws {
+    init(at address: ServerAddress, isOwn: @escaping (String) -> Bool) throws {
+        self.isOwn = isOwn
         session = try PipelinedSession(address)
     }
 
@@ -28,7 +30,7 @@ final class TreeRemoval {
         return ["d", "k", "n"].contains(name.first) && digits.count >= 5 && digits.allSatisfy(\.isNumber)
     }
 
-    /// Deletes `root` and its descendants. It keeps any znode whose name is not generated, and then throws.
+    /// Deletes `root` and its descendants. It keeps any znode whose name `isOwn` rejects, and then throws.
     func deleteTree(_ root: String) throws {
         if try deleteTrees([root]).isEmpty { return }
         if let foreign { throw foreign }
@@ -55,10 +57,10 @@ final class TreeRemoval {
         let parents = try delete(paths)
         for parent in parents {
             let names = try children(of: parent)
-            if let name = names.first(where: { !Self.isGenerated($0) }) {
+            if let name = names.first(where: { !isOwn($0) }) {
                 foreign = ForeignZnode(path: "\(parent)/\(name)")
             }
-            _ = try deleteTrees(names.filter(Self.isGenerated).map { "\(parent)/\($0)" })
+            _ = try deleteTrees(names.filter(isOwn).map { "\(parent)/\($0)" })
         }
         return try delete(parents)
     }

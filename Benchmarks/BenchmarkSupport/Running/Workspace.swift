@@ -1,11 +1,18 @@
 import Glibc
+import Synchronization
 import ToolOutput
 
 /// The znode that holds a run's data on a running server. Destroying the value deletes it.
 ///
 /// Its name is random, so it belongs to this run even if the reply to its create is lost, and concurrent runs do not meet.
 package final class Workspace {
+    private static let failedCleanup = Atomic(false)
+
+    /// Whether any workspace of this process could not be deleted.
+    package static var hasFailedCleanup: Bool { failedCleanup.load(ordering: .relaxed) }
+
     private let root: String
+    private let isOwn: (String) -> Bool
     private let addresses: [ServerAddress]
     /// The ancestors that this run has created, top first.
     private var ownAncestors: [String] = []
@@ -21,8 +28,11 @@ package final class Workspace {
     }
 
     /// Creates `root` and its missing ancestors.
-    init(_ root: String, at addresses: [ServerAddress]) throws {
+    ///
+    /// - Parameter isOwn: whether the run may have created a znode with that name. Other znodes are kept.
+    init(_ root: String, at addresses: [ServerAddress], isOwn: @escaping (String) -> Bool) throws {
         self.root = root
+        self.isOwn = isOwn
         self.addresses = addresses
         Interruption.postpone()
         let client = try SimpleClient(addresses[0])
@@ -49,6 +59,7 @@ package final class Workspace {
         do {
             try remove()
         } catch {
+            Self.failedCleanup.store(true, ordering: .relaxed)
             printError("warning: cannot delete \(root): \(error); inspect it, and remove it with aviaryctl rm -r")
         }
     }
@@ -64,7 +75,7 @@ package final class Workspace {
         for attempt in 0... {
             let address = addresses[attempt % addresses.count]
             do {
-                let removal = try TreeRemoval(at: address)
+                let removal = try TreeRemoval(at: address, isOwn: isOwn)
                 if mayExist { try removal.deleteTree(root) }
                 for path in ownAncestors.reversed() { try removal.deleteIfUnused(path) }
                 return

@@ -19,4 +19,8 @@ enum ErrorNumber {
             }
         return "error \(code)\(advice)"
     }
+
+    static func refusal(of request: String, _ code: Int32) -> BenchmarkError {
+        BenchmarkError("\(request) failed with \(explained(code))")
+    }
 }

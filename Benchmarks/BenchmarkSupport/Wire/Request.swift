@@ -89,16 +89,17 @@ struct Request {
     func check(_ reply: Reply) throws {
         let found = reply.number(Int32.self, at: 0).map { Int($0) }
         guard error.map({ reply.error == $0 }) ?? (reply.error == 0 || reply.error == ErrorNumber.noNode) else {
-            throw wrong("expected error \(error ?? 0), got \(reply.error)")
+            if reply.error != 0 { throw ErrorNumber.refusal(of: name, reply.error) }
+            throw wrong("expected error \(error ?? 0), got none")
         }
         if let first, reply.error == 0, found != first {
             throw wrong("expected the count or type \(first), got \(found ?? 0)")
         }
     }
 
-    private func wrong(_ text: String) -> BenchmarkError {
-        BenchmarkError("wrong reply to opcode \(ReplyLayout.int32(frame, 8)): \(text)")
-    }
+    private var name: String { "opcode \(ReplyLayout.int32(frame, 8))" }
+
+    private func wrong(_ text: String) -> BenchmarkError { BenchmarkError("wrong reply to \(name): \(text)") }
 }
 
 extension Request {

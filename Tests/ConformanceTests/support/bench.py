@@ -18,7 +18,7 @@ def run_bench(folder, line, *more, status=0):
     done = subprocess.run(words, cwd=folder, capture_output=True, text=True, timeout=300)
     assert done.returncode == status, done.stderr + done.stdout
     assert not list(folder.glob(".aviary-bench/*"))
-    return done.stderr if status == 1 else json.loads(done.stdout)
+    return done.stderr if status in (1, 4, 64) else json.loads(done.stdout)
 
 
 @contextlib.contextmanager
