@@ -57,6 +57,21 @@ struct SpaceTests {
         #expect(recovered.accepted.map(\.slot.rawValue) == Array(51...100))
     }
 
+    @Test("a clean stop is recorded wherever the last group ends, even if no further segment is prepared")
+    func cleanStop() throws {
+        for count in 1...40 as ClosedRange<UInt64> {
+            let fixture = try LogFixture()
+            let (log, _) = try fixture.open()
+            for slot in 1...count {
+                try log.accept(slot)
+                log.submit()
+                log.stepWriter()
+            }
+            #expect(log.stepMark(isCleanStop: true))
+            #expect(try LogFixture(fixture.fileSystem.image).open().1.report.wasCleanStop, "after \(count) groups")
+        }
+    }
+
     @Test("a segment with a corrupt first group still bounds the slots before it")
     func damagedFirstGroup() throws {
         let fixture = try LogFixture(policy: .cluster)

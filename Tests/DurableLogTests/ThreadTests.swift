@@ -120,6 +120,33 @@ struct ThreadTests {
         log.close()
     }
 
+    @Test("closing prepares the segments that the last records and the mark still need")
+    func closeWithoutSegment() throws {
+        let fileSystem = MemoryFileSystem()
+        try fileSystem.createDirectory("/log")
+        func open() throws -> (DurableLog, RecoveredLog) {
+            try DurableLog.open(
+                fileSystem: fileSystem, directory: "/log", options: options(.syncCall),
+                firstSlotNeeded: Slot(rawValue: 1), onProgress: {})
+        }
+        let (log, _) = try open()
+        fileSystem.inject(FaultInjection(.allocate, errno: .tooManyOpenFiles, isPersistent: true))
+        var round: UInt64 = 1
+        // Promises are never refused, so they use up every prepared segment.
+        while log.status.stallCount == 0 {
+            round += 1
+            let sequence = try log.append(promise: ballot(round))
+            log.submit()
+            while log.durableSequence < sequence, log.status.stallCount == 0 {}
+        }
+        fileSystem.inject([])
+        log.close()
+        let (again, recovered) = try open()
+        #expect(recovered.promised == ballot(round))
+        #expect(recovered.report.wasCleanStop)
+        again.close()
+    }
+
     @Test("an idle log writes one mark after the last group, and then nothing more")
     func idleness() throws {
         let directory = try ScratchDirectory("idle")

@@ -397,6 +397,7 @@ package final class DurableLog: @unchecked Sendable {
         shared.preparerWake.signal()
         writerThread?.join()
         preparerThread?.join()
+        if writerThread != nil { finishWriting() }
         // The next run reuses any file that is left.
         if shared.options.trimsOnClose, failure == nil { try? preparer.trim() }
         guard let archiver, let archiverThread else { return }
@@ -408,6 +409,27 @@ package final class DurableLog: @unchecked Sendable {
         }
     }
 
+    /// Writes the remaining groups and the mark of a clean stop, which can need a segment that was not prepared in time.
+    private func finishWriting() {
+        writer.writeLock.lock()
+        defer { writer.writeLock.unlock() }
+        var outcome = LogWriter.Outcome.wrote
+        while outcome == .wrote { outcome = preparingSegments(for: writer.writeGroup) }
+        if outcome == .idle { stepMark(isCleanStop: true) }
+    }
+
+    /// Repeats a stalled write for as long as the preparer makes progress. No preparer thread may be running.
+    private func preparingSegments(for write: () -> LogWriter.Outcome) -> LogWriter.Outcome {
+        var outcome = write()
+        while outcome == .stalled {
+            let preparation = preparer.step()
+            if preparation == .idle { break }
+            outcome = write()
+            if preparation == .shortOfSpace { break }
+        }
+        return outcome
+    }
+
     // MARK: Manual stepping
 
     /// Writes one group, as the writer thread would. For a log that runs without its own threads.
@@ -415,13 +437,7 @@ package final class DurableLog: @unchecked Sendable {
     /// - Returns: whether a group was written.
     @discardableResult
     package func stepWriter() -> Bool {
-        var outcome = writer.writeGroup()
-        while outcome == .stalled {
-            let preparation = preparer.step()
-            if preparation == .idle { break }
-            outcome = writer.writeGroup()
-            if preparation == .shortOfSpace { break }
-        }
+        let outcome = preparingSegments(for: writer.writeGroup)
         if outcome == .wrote { shared.onProgress() }
         return outcome == .wrote
     }
@@ -436,10 +452,10 @@ package final class DurableLog: @unchecked Sendable {
     /// Brings the archive up to date, as the archiver thread does once per interval.
     package func stepArchiver() { archiver?.synchronize() }
 
-    /// Writes a mark, as the writer thread would when idle or, with `isCleanStop`, on close.
+    /// Writes a mark, as the writer thread does when idle or, with `isCleanStop`, as `close` does.
     @discardableResult
     package func stepMark(isCleanStop: Bool = false) -> Bool {
-        guard isCleanStop || writer.needsMark else { return false }
-        return writer.writeMark(isCleanStop: isCleanStop) == .wrote
+        if isCleanStop { return preparingSegments { writer.writeMark(isCleanStop: true) } == .wrote }
+        return writer.needsMark && writer.writeMark(isCleanStop: false) == .wrote
     }
 }

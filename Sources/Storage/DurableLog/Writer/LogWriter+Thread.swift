@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// The writer thread's loop, which decides when to write, wait for more records or sleep.
 extension LogWriter {
-    /// Runs until the log is closed or has failed.
+    /// Runs until the log is closing or has failed. `DurableLog.close` writes whatever remains.
     func run(_ shared: LogShared) {
         writeLock.lock()
         defer { writeLock.unlock() }
@@ -23,7 +23,6 @@ extension LogWriter {
             case .idle, .failed: break
             }
         }
-        _ = writeMark(isCleanStop: true)
     }
 
     /// Sleeps until woken or timed out. Releases `writeLock` meanwhile, so that the engine's thread can write a group
