@@ -12,6 +12,8 @@ final class ProgressReports {
         var durableThrough: Slot
         /// When the replica began to report that it is up to date; nil while it lags.
         var currentSince: Tick?
+        /// The last brief period for which it was up to date before it became stale again.
+        var briefRecovery: ClosedRange<Tick>?
         var received: Tick
         /// The chosen slots that the replica had not synced and applied when the report arrived.
         var lagSlotCount: UInt64
@@ -39,6 +41,8 @@ final class ProgressReports {
     private var dueTick = Tick(rawValue: 0)
 
     private static let periodMilliseconds: UInt64 = 1_000
+    /// Exceeds the longest pause of heartbeats that causes no election.
+    private static let relapseMilliseconds: UInt64 = 2_000
 
     init(
         _ time: DriverClock, _ log: DurableLog, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots,
@@ -81,6 +85,16 @@ final class ProgressReports {
         else { return .away }
         return report.currentSince == nil ? .behind : .current
     }
+
+    /// Whether a peer is stale, or has caught up after `start` and soon become stale again. A peer with a flapping link
+    /// is up to date whenever it can report.
+    func isStaleOrFlapping(_ replica: ReplicaID, after start: Tick) -> Bool {
+        if health(of: replica) == .behind { return true }
+        guard let recovery = others[replica]?.briefRecovery else { return false }
+        return recovery.lowerBound >= start && isRecent(recovery.upperBound)
+    }
+
+    private func isRecent(_ tick: Tick) -> Bool { time.now < tick.adding(milliseconds: Self.relapseMilliseconds) }
 
     /// Whether a quorum of the newest membership's voters has synced all slots before the one at which that membership
     /// takes effect.
@@ -125,10 +139,13 @@ final class ProgressReports {
     }
 
     func receive(durableThrough slot: Slot, isCurrent: Bool, from sender: ReplicaIdentity) {
-        let since = others[sender.replica]?.currentSince ?? time.now
+        let previous = others[sender.replica]
+        let since = previous?.currentSince ?? time.now
+        let relapses = !isCurrent && previous?.currentSince != nil && isRecent(since)
         others[sender.replica] = Report(
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
-            received: time.now, lagSlotCount: lag(of: slot))
+            briefRecovery: relapses ? since...max(since, time.now) : previous?.briefRecovery, received: time.now,
+            lagSlotCount: lag(of: slot))
         lastReceived[sender.replica] = time.now
         if cluster.isCutOff(sender.replica) {
             links.report(.removed(asOf: slots.applied), to: sender.replica)

@@ -247,7 +247,8 @@ final class LeaderPolicy {
         else {
             return false
         }
-        let staleCount = cluster.voters.count { $0 != cluster.own && reports.health(of: $0) == .behind }
+        let start = max(pauseEffectsEnd, consensus.leadingSince)
+        let staleCount = cluster.voters.count { $0 != cluster.own && reports.isStaleOrFlapping($0, after: start) }
         return staleCount >= cluster.newestMembership.quorumCount
     }
 
