@@ -27,8 +27,8 @@ internal import ZnodeTree
 /// **In a cluster**, any replica accepts writes. A write returns after a majority of the voters has synced it and the
 /// local replica has applied it. It is applied exactly once, even across leader changes and failures. Without a quorum,
 /// a write waits. Reads are local: they see this replica's own writes, but can briefly miss writes made through other
-/// replicas (see `ClusterStatus.unconfirmedMilliseconds`). A read after `sync` sees every write acknowledged before the
-/// `sync`.
+/// replicas, or miss them for as long as this replica is cut off (see `ClusterStatus.unconfirmedMilliseconds`). A read
+/// after `sync` sees every write acknowledged before the `sync`.
 public final class MetadataStore: Sendable {
     let directory: String
     let driver: EngineDriver

@@ -51,7 +51,7 @@ enum GeneralSettings {
             }.orProperty, note: "Counts the plain and the secure port together."),
         .honored(
             "jute.maxbuffer", .entry(takeFrameByteCount).orProperty,
-            note: "Limits requests, to at most 64 MiB. Responses have no limit."),
+            note: "Limits requests, to at most 64 MiB. It does not limit responses."),
         .honored(
             "globalOutstandingLimit",
             .number(1...100_000_000, "a number of requests") { $0.server.outstandingRequestCountMax = $1 }.orProperty,
