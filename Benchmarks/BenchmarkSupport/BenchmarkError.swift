@@ -8,7 +8,8 @@ package struct BenchmarkError: Error, CustomStringConvertible, Sendable {
 
     /// A server closes the connection without a response in each of these cases.
     static let sessionRemedy =
-        "check that the server has a quorum, that its maxClientCnxns is high enough, and that --tls matches the port"
+        "check that the server is up and has a quorum, that its maxClientCnxns is high enough, and that --tls matches the"
+        + " port and has any client certificate that it requires"
 
     package init(_ description: String) { self.description = description }
 

@@ -24,6 +24,7 @@ struct AviaryBench: AsyncParsableCommand {
               3   recovery found that an acknowledged write was lost
               4   the results are valid, but the run's znodes remain on a running server
               64  invalid command line
+            An interrupted run ends by its signal.
             """,
         version: "aviary-bench \(Release.version)",
         subcommands: [CheckCommand.self],

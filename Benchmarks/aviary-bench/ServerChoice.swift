@@ -1,5 +1,6 @@
 import ArgumentParser
 import BenchmarkSupport
+import Glibc
 
 extension TLSVersion: ExpressibleByArgument {}
 
@@ -86,6 +87,9 @@ struct ServerChoice: ParsableArguments {
                     '\(text)' is not a server: use NAME=PATH or NAME=HOST:PORT, with a plain name that has no / or \
                     leading dot
                     """)
+            }
+            if let slash = place.firstIndex(of: "/"), place[..<slash].contains(":"), access(place, F_OK) != 0 {
+                throw BenchmarkError("'\(text)' ends in a chroot, which --servers does not take; pass it as --path")
             }
             if place.contains("/") { return .aviaryd(path: place, arguments: aviarydArguments) }
             guard !name.hasSuffix("-tls") else {

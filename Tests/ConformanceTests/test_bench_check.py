@@ -12,6 +12,7 @@ from support.clients import kazoo
 from support.cluster import Cluster
 from support.control import aviaryctl
 from support.server import Aviary, ZooKeeper, wait_until
+from support.slow_disk import SlowDisks
 
 pytestmark = pytest.mark.benchmark
 
@@ -99,6 +100,15 @@ def test_a_running_server_gets_a_light_load(tmp_path, running):
     assert max(rate for (case, _), rate in rates.items() if not case.startswith("locks")) < 4100
 
 
+def test_a_short_step_notices_a_server_that_falls_behind(tmp_path):
+    with Aviary(tmp_path / "server") as server:
+        disks = SlowDisks(tmp_path, [server])
+        server.start()
+        disks.set_sync_time(0.15)
+        limits = run_bench(tmp_path, f"{CHECK} --seconds 0.4 --server {server.hosts}")["limits"]
+        assert limits["writes"] and limits["writeLatency"] == "disk"
+
+
 @pytest.mark.parametrize("line, number", [
     ("check --seconds 1000 --server ", signal.SIGINT),
     ("check --seconds 1000 --saturate --server ", signal.SIGTERM),
@@ -142,7 +152,8 @@ def test_a_failed_cleanup_has_its_own_exit_code(tmp_path, running):
     client.create("/tests", acl=[make_acl("world", "anyone", read=True, create=True)])
     errors = run_bench(tmp_path, f"{CHECK} --server {server.hosts} --path /tests --report report", status=4)
     (left,) = client.get_children("/tests")
-    assert f"cannot delete /tests/{left}" in errors
+    assert f"deleting /tests/{left} needs a login" in errors
+    assert client.get_children(f"/tests/{left}") == []
     assert (tmp_path / "report/index.html").exists()
 
 

@@ -72,6 +72,7 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
     ("cluster --servers floor --link-delay-microseconds 1", "cannot delay the links"),
     ("timeline --workload churn", "or a file"),
     ("soak --workload set/1x1", "must be a workload file"),
+    ("coordination --servers mine=localhost:1/x", "pass it as --path"),
     ("replay . --speed nan", "--speed must be"),
     ("replay . --root /", "--root must be"),
     ("speed --servers zookeeper", "must start with an aviaryd"),

@@ -139,6 +139,9 @@ package struct PerformanceCheck {
             record("\(series.name) at \(rate)/s", rate: round.result.rate, round.result.latencies, x: rate)
             // Only a queue that lasts for most of the step raises the median so far.
             if round.value(.p50) > Bottleneck.batchingFactor * alone + 50e6 { return round }
+            // A short step ends sooner. By Little's law, it already needs more requests in flight than it may have.
+            let inFlightCountMax = series.workload.connectionCount * series.workload.outstandingCount
+            if Double(rate) * round.value(.p50) / 1e9 > Double(inFlightCountMax) { return round }
         }
         return nil
     }

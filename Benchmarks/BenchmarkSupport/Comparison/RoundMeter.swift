@@ -37,8 +37,8 @@ final class RoundMeter {
         let known = Int64(clamping: used.processorNanoseconds + generator.processorNanoseconds)
         return RoundResult(
             result: result, server: server.processes.isEmpty ? nil : used, generator: generator,
-            // The CPU time of an external server cannot be distinguished from other load.
-            othersNanoseconds: server.processes.isEmpty ? 0 : UInt64(max(0, busy - known)),
+            // The CPU time of an external server, or of a volume's kernel threads, cannot be distinguished from other load.
+            othersNanoseconds: server.processes.isEmpty || !server.volumes.isEmpty ? 0 : UInt64(max(0, busy - known)),
             stolenNanoseconds: after.machine.stolenNanoseconds - before.machine.stolenNanoseconds,
             diskBytes: after.diskBytes.flatMap { end in before.diskBytes.map { end - $0 } }, counters: moved)
     }

@@ -53,6 +53,9 @@ package struct Replay {
         guard code == ErrorNumber.noNode else {
             throw BenchmarkError("\(trace.root) already exists; delete it, or choose another --root")
         }
+        if server.recipe.isExternal, trace.workspace == nil {
+            ProgressReporter.step("working under \(trace.root), which is kept, also after an interruption")
+        }
         _ = try send(trace.start, "loading the starting tree", to: address, speed: 0, outstandingCount: 4)
         _ = server.waitUntilIdle(seconds: 60)
         let meter = RoundMeter(server)
@@ -75,9 +78,8 @@ package struct Replay {
         func accept(_ request: Request, _ reply: Reply) throws {
             let code = WriteBatch.error(in: reply, to: request.operation)
             guard code == 0 else {
-                throw BenchmarkError(
-                    "\(activity): request \(request.index + 1) (\(request.operation)) failed with error \(code); check"
-                        + " the server's ACLs and quotas, and that no other client changes \(trace.root)")
+                let name = "\(activity) under \(trace.root): request \(request.index + 1) (\(request.operation))"
+                throw ErrorNumber.refusal(of: name, code)
             }
             let now = monotonicNanoseconds()
             result.writes.record(now - request.dueAt)

@@ -2,16 +2,14 @@ import ToolOutput
 
 /// A session that deletes the znodes of a `Workspace`.
 final class TreeRemoval {
-    /// Another client has created a znode in the workspace.
-    struct ForeignZnode: Error, CustomStringConvertible {
-        let path: String
-
-        var description: String { "this run did not create \(path.debugDescription)" }
+    /// A reason to keep a znode that no retry can remove.
+    struct Obstacle: Error, CustomStringConvertible {
+        let description: String
     }
 
     private let session: PipelinedSession<String>
     private let isOwn: (String) -> Bool
-    private var foreign: ForeignZnode?
+    private var obstacle: Obstacle?
     private var progress = ProgressReporter()
     private var requestCount: UInt64 = 0
 
@@ -30,10 +28,10 @@ final class TreeRemoval {
         return ["d", "k", "n"].contains(name.first) && digits.count >= 5 && digits.allSatisfy(\.isNumber)
     }
 
-    /// Deletes `root` and its descendants. It keeps any znode whose name `isOwn` rejects, and then throws.
+    /// Deletes `root` and its descendants. It keeps any znode that `isOwn` rejects or an ACL protects, and then throws.
     func deleteTree(_ root: String) throws {
         if try deleteTrees([root]).isEmpty { return }
-        if let foreign { throw foreign }
+        if let obstacle { throw obstacle }
         // Creates from an abandoned connection can arrive late.
         throw BenchmarkError("znodes are still being created in it")
     }
@@ -46,10 +44,15 @@ final class TreeRemoval {
             frame.append(version)
         }
         try session.wait(leaving: 0) { _, reply in
+            guard reply.error != ErrorNumber.noAuth else { throw Self.protection(of: path) }
             guard [0, ErrorNumber.noNode, ErrorNumber.notEmpty, ErrorNumber.badVersion].contains(reply.error) else {
                 throw BenchmarkError("delete \(path) failed with error \(reply.error)")
             }
         }
+    }
+
+    private static func protection(of path: String) -> Obstacle {
+        Obstacle(description: "deleting \(path) needs a login that its parent's ACL permits")
     }
 
     /// Returns the paths that remain.
@@ -58,20 +61,24 @@ final class TreeRemoval {
         for parent in parents {
             let names = try children(of: parent)
             if let name = names.first(where: { !isOwn($0) }) {
-                foreign = ForeignZnode(path: "\(parent)/\(name)")
+                let path = "\(parent)/\(name)"
+                obstacle = Obstacle(description: "this run did not create \(path.debugDescription)")
             }
             _ = try deleteTrees(names.filter(isOwn).map { "\(parent)/\($0)" })
         }
         return try delete(parents)
     }
 
-    /// Deletes znodes in order, and returns those that have children.
+    /// Deletes znodes in order, and returns those that remain.
     private func delete(_ paths: [String]) throws -> [String] {
         var parents: [String] = []
         func accept(_ path: String, _ reply: Reply) throws {
             switch reply.error {
             case 0, ErrorNumber.noNode: break
             case ErrorNumber.notEmpty: parents.append(path)
+            case ErrorNumber.noAuth:
+                obstacle = Self.protection(of: path)
+                parents.append(path)
             default: throw BenchmarkError("delete \(path) failed with error \(reply.error)")
             }
         }

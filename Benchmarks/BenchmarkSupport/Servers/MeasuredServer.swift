@@ -67,7 +67,7 @@ package final class MeasuredServer {
     static func with<Value>(_ recipe: ServerRecipe, in directory: String, _ body: (MeasuredServer) throws -> Value)
         throws -> Value
     {
-        ProgressReporter.step("starting \(recipe.name)")
+        if !recipe.isExternal { ProgressReporter.step("starting \(recipe.name)") }
         let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
         defer { server.stop() }
         return try server.labelingErrors { try body(server) }

@@ -62,7 +62,7 @@ package enum ScratchDirectory {
 
     /// The absolute path of a directory that exists.
     package static func absolute(_ path: String) throws -> String {
-        guard let resolved = realpath(path, nil) else { throw BenchmarkError.system("find", path) }
+        guard let resolved = realpath(path, nil) else { throw BenchmarkError.system("cannot find", path) }
         defer { free(resolved) }
         return String(cString: resolved)
     }

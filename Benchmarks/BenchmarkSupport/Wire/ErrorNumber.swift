@@ -1,6 +1,7 @@
 /// The ZooKeeper error codes that this tool handles.
 enum ErrorNumber {
     static let noNode: Int32 = -101
+    static let noAuth: Int32 = -102
     static let badVersion: Int32 = -103
     static let nodeExists: Int32 = -110
     static let notEmpty: Int32 = -111
@@ -10,11 +11,12 @@ enum ErrorNumber {
     static func explained(_ code: Int32) -> String {
         let advice =
             switch code {
-            case -102: ": the ACL forbids it; pass --login, or choose a --path that this client may write to"
+            case noAuth: ": the ACL forbids it; choose another --path, or pass a --login that the ACL permits"
+            case noNode, nodeExists, notEmpty: ": another client may have changed the run's znodes"
             case -108: ": the parent is ephemeral; choose another --path"
             case authenticationRequired:
-                ": the server requires authentication; pass --login, or --tls with a client folder"
-            case -125: ": a quota is exceeded; lower --keys, or choose another --path"
+                ": the server requires authentication; pass --login, unless it accepts certificates through --tls"
+            case -125: ": a quota is exceeded; raise it, or choose another --path"
             default: ""
             }
         return "error \(code)\(advice)"
