@@ -34,40 +34,63 @@ def test_the_page_is_current_and_short(checkout: Path) -> None:
     generate(checkout)
     for name in OUTPUTS:
         assert (checkout / name).read_text() == (CHECKOUT / name).read_text(), "run Tools/results --recorded"
-    assert len((checkout / PAGE).read_text().split()) < 1200
+    assert len((checkout / PAGE).read_text().split()) < 1600
 
 
 def test_the_headline_repeats_the_page() -> None:
-    headline = re.findall(r"^\| (.+) \| ([\d,]+) \| ([\d,]+) \|$", (CHECKOUT / "README.md").read_text(), re.MULTILINE)
-    assert headline
-    for title, own, other in headline:
-        assert re.search(rf"\| {title} \| {own}/s .* \| {other}/s ", (CHECKOUT / PAGE).read_text()), title
-    rows = re.findall(r"^\| List .*", (CHECKOUT / "README.md").read_text(), re.MULTILINE)
-    assert rows and set(rows) <= set((CHECKOUT / PAGE).read_text().splitlines())
-    (locks,) = re.findall(r"^\| One server (\| .*)", (CHECKOUT / "README.md").read_text(), re.MULTILINE)
-    assert re.search(rf"^\| Lock .* {re.escape(locks)}", (CHECKOUT / PAGE).read_text(), re.MULTILINE)
+    """Each row has the same title and values as a row of the page, which may also have latencies."""
+    headline = (CHECKOUT / "README.md").read_text().partition("## Performance")[2].partition("## Manual")[0]
+    rows = re.findall(r"^\| .+ \| \d.+ \|$", headline, re.MULTILINE)
+    assert len(rows) >= 8
+    assert set(rows) <= set(re.sub(r"/s \(.*?\)", "/s", (CHECKOUT / PAGE).read_text()).splitlines())
+
+
+def test_all_parts_come_from_one_commit() -> None:
     runs = json.loads((CHECKOUT / OUTPUTS[2]).read_text())
-    assert runs["results"]["label"] == runs["coordination"]["label"]
+    assert list(runs) == re.findall(r"^[a-z]\S*", (CHECKOUT / "Tools/performance/parts.txt").read_text(), re.MULTILINE)
+    (label,) = {run["label"] for run in runs.values()}
+    assert re.fullmatch(r"[0-9a-f]{8,}", label)
 
 
-def test_a_history_replaces_the_comparison_without_goals_or_notes(checkout: Path) -> None:
+def write_history(checkout: Path, omitted: str = "") -> None:
+    """A history of the commit `new`, with the recorded medians except for one case."""
     case = "one server, set/16x8"
-    rounds = {"aviaryd": [1000, 9000, 3000], "zookeeper": [1500]}
-    findings = {
-        "figures": [{"subject": case, "server": name, "name": "rate", "rounds": rounds[name]} for name in rounds],
-        "goals": [{"name": "a secret goal"}],
-        "notes": ["zookeeper: version 3.8.0", "a secret note", "synced 4 KiB write, O_DSYNC: p50 142 us"],
-        "warnings": ["noisy machine: repeat the run on an idle machine"],
-        "trees": {case: "200 znodes, uniform, hot keys"},
-    }
-    run = {"title": "results", "label": "secret", "arguments": ["--rounds=5"], "machine": ["8 x X, clock tsc"]}
-    (checkout / "history").write_text(json.dumps(run | {"findings": findings}) + "\n")
+    rounds = {"aviaryd": [1000, 9000, 3000], "zookeeper-tuned": [1500]}
+    lines = []
+    for part, run in json.loads((checkout / OUTPUTS[2]).read_text()).items():
+        figures = []
+        for key, row in run["medians"].items():
+            subject, _, server = key.rpartition(" | ")
+            for name, value in row.items():
+                values = rounds.get(server, [value]) if (subject, name) == (case, "rate") else [value]
+                figures.append({"subject": subject, "server": server, "name": name, "rounds": values})
+        findings = {
+            "figures": figures,
+            "goals": [{"name": "a secret goal"}],
+            "notes": ["zookeeper-tuned: version 3.8.0", "a secret note", "synced 4 KiB write, O_DSYNC: p50 142 us"],
+            "warnings": ["noisy machine: repeat the run on an idle machine"],
+            "trees": dict.fromkeys([case, "set/16x8"], "200 znodes, uniform, hot keys"),
+        }
+        record = {"arguments": ["--rounds=5", "--seconds", "7"], "machine": ["8 x X, clock tsc"], "findings": findings}
+        lines.append(json.dumps(record | {"label": f"{'old' if part == omitted else 'new'} {part}"}))
+    (checkout / "history").write_text("\n".join(lines))
+
+
+def test_a_history_replaces_the_page_without_goals_or_notes(checkout: Path) -> None:
+    write_history(checkout)
     generate(checkout, "history")
     page = " ".join((checkout / PAGE).read_text().split())
-    for text in ("writes | 3,000/s (n/a) | 1,500/s", "reads | n/a | n/a", "200 znodes", "5 rounds", "3.8.0", "142 µs"):
+    assert re.search(r"One server, writes \| 3,000/s \S+ \S+ \| 1,500/s", page)
+    for text in ("200 znodes", "5 rounds", "3.8.0", "142 µs"):
         assert text in page
     assert "secret" not in page and page.count("Other load disturbed") == 1
     assert "2.0×" in (checkout / OUTPUTS[1]).read_text()
+
+
+def test_parts_of_two_commits_are_not_mixed(checkout: Path) -> None:
+    write_history(checkout, omitted="rejoin")
+    assert "new lacks the parts rejoin" in generate(checkout, "history", status=1)
+    assert not (checkout / PAGE).exists()
 
 
 @pytest.mark.parametrize("text", ["", "not JSON", "[]", '{"title": "results"}'])

@@ -2,8 +2,7 @@
 
     page.py [HISTORY]
 
-HISTORY is a file of `aviary-bench --history`. If its last run is a part of `Tools/results`, the parts of that commit
-replace all entries. Otherwise its last `results` and `coordination` runs replace only those two.
+HISTORY is the history of `Tools/results`. The parts of its last commit, which must be complete, replace results.json.
 Times are in nanoseconds, and sizes in bytes.
 """
 
@@ -245,6 +244,13 @@ def coordination(run: Run, size: str) -> str:
     return table([size.capitalize(), "Aviary", "ZooKeeper"], rows)
 
 
+def slower_operations(run: Run) -> str:
+    """The rows of `coordination operations` that take at least a fifth longer than with ZooKeeper."""
+    own, other = (run["medians"][f"one server, operations | {name}"] for name in ("aviaryd", variant(run, "zookeeper")))
+    slower = [f"`{name}` ({time / other[name]:.1f} times)" for name, time in own.items() if time >= 1.2 * other[name]]
+    return f"{len(slower)} of {len(own)}" + (f": {', '.join(slower)}" if slower else "")
+
+
 def volumes(runs: dict[str, Run]) -> dict[str, str]:
     """The template's values that come from three servers on the volume model."""
     rows = []
@@ -265,7 +271,7 @@ def doubts(runs: dict[str, Run]) -> str:
     found = ["Other load disturbed some rounds."] if any(run.get("noisy") for run in runs.values()) else []
     unsteady = sorted({name for run in runs.values() for name in run.get("unsteady", [])})
     found += [f"`{name}` was not always steady after its warm-up, so it may appear slow." for name in unsteady]
-    return " ".join([*found, runs["results"].get("note", "")])
+    return " ".join(found)
 
 
 def others(runs: dict[str, Run]) -> dict[str, str]:
@@ -274,8 +280,9 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
     def own(run: str, case: str, name: str) -> float | None:
         return median(runs[run], case, "aviaryd", name)
 
-    def start(title: str, run: str, case: str) -> list[str]:
-        return [title, mebibytes(own(run, case, "peak anonymous memory")), duration(own(run, case, "first read"))]
+    def start(count: int) -> list[str]:
+        memory, time = (own("huge-tree", f"{count} znodes", name) for name in ("peak anonymous memory", "first read"))
+        return [f"{count:,}", mebibytes(memory), duration(time)]
 
     def waits(row: str, server: str) -> str:
         found = [median(runs["bystander"], f"standalone, {row}", server, f"longest {kind}") for kind in ("get", "set")]
@@ -288,13 +295,6 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
     def embedded(case: str, name: str) -> list[float | None]:
         return [median(runs["embedded"], case, store, name) for store in ("aviary", "sqlite")]
 
-    trees = [
-        ("A million persistent znodes", "start", "persistent"),
-        ("A million containers", "start", "containers"),
-        ("A million 16-byte znodes, under load", "huge-tree", "1000000 znodes"),
-        ("100 million of them, under load", "huge-tree", "100000000 znodes"),
-    ]
-    starts = [start(title, run, case) for title, run, case in trees if run in runs]
     store = number(own("rejoin", "2000000 znodes, rejoin", "store file"), " GiB", 2**30)
     events = {
         "Writes resume after the leader is killed (10,000 znodes)": own("timeline", "set/16x8", "longest pause"),
@@ -308,30 +308,24 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
     isolation = [[title, waits(row, "aviaryd"), waits(row, "zookeeper")] for row, title in LARGE_OPERATIONS.items()]
     stores = [[title, *(number(rate, "/s") for rate in embedded(case, "rate"))] for case, title in EMBEDDED.items()]
     stores.append(["Disk use after closing", *map(mebibytes, embedded("disk afterwards, all files", "disk"))])
-    feed = runs.get("feed", runs["embedded"])
     return {
-        "memory": table(["Tree", "Memory", "Start"], starts),
+        "memory": table(["Znodes of 16 bytes", "Memory", "Start"], [start(1_000_000), start(100_000_000)]),
         "events": table(["Event", "Time"], [[title, duration(time)] for title, time in events.items()]),
         "isolation": table(["Another client", "Aviary", "ZooKeeper, default settings"], isolation),
         "options": table(["Option", "Reads", "90% reads", "Writes"], options),
         "embedded": table(["200,000 rows", "Aviary", "SQLite 3.40"], stores),
-        "feed_one": number(median(feed, "change feed, 1 writing", "aviary", "slowdown"), "%", 0.01),
-        "feed_many": number(median(feed, "change feed, 64 writing", "aviary", "slowdown"), "%", 0.01),
+        "feed_one": number(median(runs["embedded"], "change feed, 1 writing", "aviary", "slowdown"), "%", 0.01),
+        "feed_many": number(median(runs["embedded"], "change feed, 64 writing", "aviary", "slowdown"), "%", 0.01),
         "cold_gets": number(own("cold-store", "9000000 znodes, cold readers", "rate"), ""),
         "cold_sets": number(own("cold-store", "9000000 znodes, cold writers", "rate"), ""),
     }
 
 
 def page(runs: dict[str, Run]) -> str:
-    """Fills in the template, which has one line for each paragraph, and wraps the paragraphs.
-
-    Text in <whole> applies if all parts come from one commit, and text in <mixed> otherwise.
-    """
-    is_whole = set(runs) == set(parts()) and len({run["label"] for run in runs.values()}) == 1
-    omitted = "mixed" if is_whole else "whole"
-    text = (HERE / "page.template").read_text(encoding="utf-8")
-    template = string.Template(re.sub(rf"<{omitted}>.*?</{omitted}>|</?(whole|mixed)>", "", text, flags=re.DOTALL))
-    values = comparison(runs["results"]) | others(runs) | (volumes(runs) if is_whole else {})
+    """Fills in the template, which has one line for each paragraph, and wraps the paragraphs."""
+    template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
+    values = comparison(runs["results"]) | others(runs) | volumes(runs)
+    values["slower_operations"] = slower_operations(runs["operations"])
     values["coordination"] = coordination(runs["coordination"], "one server")
     values["cluster_coordination"] = coordination(runs["coordination"], "three servers")
     values["doubts"] = doubts(runs)
@@ -348,19 +342,17 @@ def parts() -> list[str]:
     return re.findall(r"^[a-z]\S*", (HERE / "parts.txt").read_text(encoding="utf-8"), re.MULTILINE)
 
 
-def updated(runs: dict[str, Run], history: Path) -> dict[str, Run]:
-    records = [json.loads(line) for line in history.read_text(encoding="utf-8").splitlines() if line.strip()]
-    labels = [dict(record).get("label") or "" for record in records]
+def last_commit(history: Path) -> dict[str, Run]:
+    """Summarizes all parts of the commit that was measured last."""
+    records = [dict(json.loads(line)) for line in history.read_text(encoding="utf-8").splitlines() if line.strip()]
+    labels = [record.get("label") or "" for record in records]
     commit, _, part = "".join(labels[-1:]).rpartition(" ")
-    if commit and part in parts():
-        labeled = dict(zip(labels, records, strict=True))
-        if missing := [name for name in parts() if f"{commit} {name}" not in labeled]:
-            raise ValueError(f"{commit} lacks the parts {', '.join(missing)}")
-        return {name: summary(name, labeled[f"{commit} {name}"]) for name in parts()}
-    found = {record["title"]: record for record in records if record["title"] in ("results", "coordination")}
-    if not found:
-        raise ValueError("it has no run of 'aviary-bench results'")
-    return runs | {title: summary(title, record) for title, record in found.items()}
+    if not commit or part not in parts():
+        raise ValueError("its last run is not a part of Tools/results")
+    labeled = dict(zip(labels, records, strict=True))
+    if missing := [name for name in parts() if f"{commit} {name}" not in labeled]:
+        raise ValueError(f"{commit} lacks the parts {', '.join(missing)}")
+    return {name: summary(name, labeled[f"{commit} {name}"]) for name in parts()}
 
 
 def main(arguments: list[str]) -> int:
@@ -370,7 +362,7 @@ def main(arguments: list[str]) -> int:
     runs = json.loads(RECORD.read_text(encoding="utf-8"))
     for history in arguments:
         try:
-            runs = updated(runs, Path(history))
+            runs = last_commit(Path(history))
         except (OSError, ValueError, LookupError, TypeError) as error:
             print(f"cannot use {history}: {error}; run Tools/results to measure what is missing", file=sys.stderr)
             return 1
