@@ -143,7 +143,12 @@ struct SimulatedRunsTests {
     @Test("have the same history as on the model, through runs, merges, compactions and crashes")
     func history() throws {
         let files = try ClusterFiles()
-        for seed: UInt64 in [1, 3, 5, 9] {
+        // Any change to the engine gives a seed another run, so continue until the runs have covered every case.
+        var isCovered: Bool {
+            let counts = files.counts
+            return counts.runsMax >= 3 && counts.startsWithRuns > 0 && counts.compactions > 0
+        }
+        for seed: UInt64 in 1...24 where seed <= 4 || !isCovered {
             var options = WorldOptions(seed: seed)
             options.stepCount = 4_000
             // The model cannot predict the real store's page cache.
@@ -154,7 +159,6 @@ struct SimulatedRunsTests {
             #expect(report.failure == nil, "\(report)")
             #expect(report.traceHash == World(options).run().traceHash, "seed \(seed)")
         }
-        let counts = files.counts
-        #expect(counts.runsMax >= 3 && counts.startsWithRuns > 0 && counts.compactions > 0, "\(counts)")
+        #expect(isCovered, "\(files.counts)")
     }
 }
