@@ -146,6 +146,8 @@ extension World {
             return scheduleIterationEnd(leader)
         }
         guard engine.mode != .leader else { return transferLeadership(from: replica) }
+        // No command forces an election. Behind a slow link, each would restart the recovery of the one before.
+        guard hardship.ailment != .slowLink else { return }
         replica.setClocks(now)
         engine.campaign()
         scheduleIterationEnd(replica)
