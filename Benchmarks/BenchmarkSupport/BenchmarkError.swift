@@ -26,15 +26,17 @@ package struct BenchmarkError: Error, CustomStringConvertible, Sendable {
     }
 
     static func stall(seconds: UInt64, inFlightCount: Int) -> BenchmarkError {
-        stall("no reply for \(seconds) seconds with \(inFlightCount) requests in flight")
+        stall("no reply for \(seconds) seconds with \(requests(inFlightCount)) in flight")
     }
 
     /// - Parameter code: the `errno`, or 0 at the end of the stream.
     static func lost(_ connection: String, inFlightCount: Int, code: Int32) -> BenchmarkError {
         let reason = code == 0 ? "the server closed it" : String(cString: strerror(code))
         return BenchmarkError(
-            "\(connection) was lost with \(inFlightCount) requests in flight: \(reason); check the server log")
+            "\(connection) was lost with \(requests(inFlightCount)) in flight: \(reason); check the server log")
     }
+
+    private static func requests(_ count: Int) -> String { count == 1 ? "1 request" : "\(count) requests" }
 
     /// Returns the error for a failed system call, including the `strerror` text.
     package static func system(_ call: String, _ subject: String, code: Int32 = errno) -> BenchmarkError {

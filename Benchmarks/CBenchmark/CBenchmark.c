@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdio.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
@@ -117,3 +118,5 @@ uint64_t benchmark_file_system_kind(const char *path) {
     struct statfs information;
     return statfs(path, &information) == 0 ? (uint64_t)information.f_type : 0;
 }
+
+int benchmark_flush_output(void) { return fflush(stdout) != 0 || ferror(stdout) ? -1 : 0; }

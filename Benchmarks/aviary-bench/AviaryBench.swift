@@ -1,6 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
 import CoreTypes
+import Glibc
 
 /// The entry point of the tool. Each subcommand has its own file.
 @main
@@ -14,13 +15,13 @@ struct AviaryBench: AsyncParsableCommand {
             Servers are compared within one run, in alternating rounds. The disk and loopback baselines are measured \
             in the same run and printed with the results. Do not compare results from different machines or days.
 
-            Results go to standard output, and progress goes to standard error. Temporary data is stored in \
-            .aviary-bench/ in the working directory, or in --directory. A comparison needs about 20 GB on a real disk.
+            Results go to standard output, and progress goes to standard error. Each run keeps its temporary data \
+            in a new subdirectory of .aviary-bench or of --directory. A comparison needs about 20 GB on a real disk.
 
             Exit codes:
               0   success
-              1   a measurement failed or a reply was wrong; discard all results
-              2   a --require bound or a limit was missed
+              1   a measurement failed, a reply was wrong, or the output failed; discard all results
+              2   a goal, or a bound of --require or --limits, was missed
               3   recovery found that an acknowledged write was lost
               4   the results are valid, but the run's znodes remain on a running server
               64  invalid command line
@@ -54,8 +55,21 @@ struct AviaryBench: AsyncParsableCommand {
         ],
         defaultSubcommand: ServerCommand.self)
 
+    /// The handler runs on whichever thread ends the process, so it must not be declared in `main`, on the main actor.
+    private static func cleanUpAtExit() {
+        atexit {
+            flushOutput()
+            RunDirectory.removeAll()
+            Interruption.endProcessIfPending()
+        }
+    }
+
     static func main() async {
+        cleanUpAtExit()
         await main(nil)
+        guard flushOutput() else {
+            exit(withError: BenchmarkError("cannot write the results to standard output; check its disk or pipe"))
+        }
         if Workspace.hasFailedCleanup { exit(withError: ExitCode(4)) }
     }
 }

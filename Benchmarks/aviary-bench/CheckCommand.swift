@@ -26,7 +26,9 @@ struct CheckCommand: ParsableCommand {
                   --tls tls/client-bench --login bench.login --path /tests
             """)
 
-    @Option(name: .shortAndLong, help: "The running servers, as a comma-separated list of host:port.")
+    @Option(
+        name: .shortAndLong,
+        help: "The running servers, as a comma-separated list of host:port, with an optional chroot.")
     var server: String?
     @Flag(help: "Find the highest rates of running servers. This slows down their other clients.")
     var saturate = false
@@ -68,7 +70,7 @@ struct CheckCommand: ParsableCommand {
     private func recipes() throws -> [ServerRecipe] {
         if let server {
             let addresses = try ConnectionOptions.addresses(String(server.prefix { $0 != "/" }))
-            return [ServerRecipe(name: "running", program: .running(addresses))]
+            return [ServerRecipe(name: "target", program: .running(addresses))]
         }
         let path = aviaryd ?? ScratchDirectory.sibling("aviaryd")
         var recipe = ServerRecipe(name: "aviaryd", program: .aviaryd(path: path, arguments: []))
@@ -98,13 +100,11 @@ struct CheckCommand: ParsableCommand {
         options.valueByteCount = valueByteCount
         options.threadCount = threads
         try common.prepareOutputs()
-        let createsDirectory = server == nil && access(common.directory, F_OK) != 0
-        let directory = try server == nil ? ScratchDirectory.prepare(common.directory) : "/"
-        defer { if createsDirectory { rmdir(directory) } }
+        let directory = try server == nil ? RunDirectory.create(in: common.directory) : "/"
         var machine = MachineDescription(directory: directory)
         if let server {
             machine.describeAsClient(of: server)
-            ProgressReporter.step("checking \(server) \(saturate ? "up to saturation" : "with a light load")")
+            ProgressReporter.step("checking \(server) \(saturate ? "up to saturation" : "at limited rates")")
         } else {
             Interruption.postpone()
         }

@@ -1,20 +1,19 @@
 import ArgumentParser
 import BenchmarkSupport
 import CoreTypes
-import Glibc
 import ToolOutput
 
 /// The options shared by the measuring subcommands.
 struct CommonOptions: ParsableArguments {
-    @Option(help: "Directory for temporary data. Must be on a real disk.")
+    @Option(help: "Keep temporary data in a new subdirectory of this directory. Must be on a real disk.")
     var directory = ".aviary-bench"
     @Flag(help: "Print one JSON document instead of tables.")
     var json = false
     @Option(
         help: ArgumentHelp(
             """
-            Write an HTML report to index.html in this directory. It shows this run and the latest run of each \
-            other kind.
+            Write an HTML report to index.html in this directory, and its data to runs.jsonl. A report that is \
+            already there keeps the results of other commands.
             """, valueName: "directory"))
     var report: String?
     @Option(help: ArgumentHelp("Append this run to a file as one JSON line; see 'help compare'.", valueName: "file"))
@@ -28,16 +27,24 @@ struct CommonOptions: ParsableArguments {
         }
     }
 
-    /// Creates the data directory and returns its absolute path. Fails early if the report or history is not writable.
+    /// Creates the run's directory and returns its absolute path. Fails early if the report or history is not writable.
     func prepareDirectory() throws -> String {
         try prepareOutputs()
-        return try ScratchDirectory.prepare(directory)
+        return try RunDirectory.create(in: directory)
     }
 
     /// Throws unless the report and the history are writable.
     func prepareOutputs() throws {
-        if let report { _ = try ReportPage(directory: report) }
-        if let history { try RunRecord.prepare(history) }
+        do {
+            if let report { _ = try ReportPage(directory: report) }
+        } catch {
+            throw BenchmarkError("cannot write the report", error, remedy: "choose another --report")
+        }
+        do {
+            if let history { try RunRecord.prepare(history) }
+        } catch {
+            throw BenchmarkError("cannot write --history", error)
+        }
     }
 
     /// Writes a finished run to the JSON output, the report and the history, as the options request.
@@ -85,6 +92,3 @@ struct CommonOptions: ParsableArguments {
         flushOutput()
     }
 }
-
-/// Flushes standard output, which is buffered when it is a pipe.
-func flushOutput() { fflush(nil) }

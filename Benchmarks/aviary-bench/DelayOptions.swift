@@ -35,7 +35,9 @@ struct DelayOptions: ParsableArguments {
                     "cannot delay the syncs of \(recipe.name), which bypasses the C library; remove it from --servers")
             }
             guard recipe.replicaCount > 1 || linkDelayMicroseconds == 0 else {
-                throw BenchmarkError("--link-delay-microseconds needs a cluster, but \(recipe.name) is standalone")
+                throw BenchmarkError(
+                    "--link-delay-microseconds needs a cluster, but \(recipe.name) is standalone; use 'cluster' or"
+                        + " --replicas 3")
             }
             guard recipe.program != .floor || linkDelayMicroseconds == 0 else {
                 throw BenchmarkError("cannot delay the links of \(recipe.name); remove it from --servers")

@@ -16,7 +16,7 @@ struct FloorServerCommand: ParsableCommand {
     var port: UInt16 = 0
     @Option(name: .customLong("value-bytes"), help: "Size in bytes of the constant value that gets return.")
     var valueByteCount = 100
-    @Option(help: "Directory for the log file. Must be on a real disk.")
+    @Option(help: "Keep the log file in a new subdirectory of this directory. Must be on a real disk.")
     var directory = ".aviary-bench"
     @Option(help: "In a cluster: the port at which the previous server of the ring connects.")
     var peerPort: UInt16?
@@ -34,7 +34,7 @@ struct FloorServerCommand: ParsableCommand {
         var ring: BaselineRing?
         if let peerPort, let nextPort { ring = try BaselineRing(port: peerPort, nextPort: nextPort) }
         var server = try BaselineServer(
-            directory: try ScratchDirectory.prepare(directory), port: port, valueByteCount: valueByteCount, ring: ring)
+            directory: try RunDirectory.create(in: directory), port: port, valueByteCount: valueByteCount, ring: ring)
         print("listening on 127.0.0.1:\(server.port)")
         flushOutput()
         try server.run()

@@ -1,6 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
 import DirectoryTools
+import Glibc
 import ToolOutput
 
 /// Replays recorded writes.
@@ -68,15 +69,10 @@ struct ReplayCommand: ParsableCommand {
 
     func run() throws {
         let recipes = try running.connection.applied(to: recipes())
-        let directory = try common.prepareDirectory()
-        // The run empties each server's directory.
-        for path in [source, logDirectory, snapshot].compactMap({ $0 }) {
-            let absolute = try BenchmarkSupport.ScratchDirectory.absolute(path) + "/"
-            for recipe in recipes where absolute.hasPrefix("\(directory)/\(recipe.name)/") {
-                throw BenchmarkError(
-                    "\(path) would be overwritten by the data of \(recipe.name); choose another --directory")
-            }
+        for path in [source, logDirectory, snapshot].compactMap({ $0 }) where access(path, F_OK) != 0 {
+            throw BenchmarkError.system("cannot find", path)
         }
+        let directory = try common.prepareDirectory()
         let workspace = root == nil && recipes.contains(where: \.isExternal) ? running.newWorkspace() : nil
         let trace = try ReplayTrace(root: root ?? "/bench-replay", in: workspace, directory: directory)
         try fill(trace, scratch: directory)

@@ -80,7 +80,7 @@ struct ServerChoice: ParsableArguments {
     private func program(_ text: String) throws -> ServerRecipe.Program {
         if let equals = text.firstIndex(of: "=") {
             let (name, place) = (String(text[..<equals]), String(text[text.index(after: equals)...]))
-            // The name is also used for a directory that gets emptied, so it must not be a path.
+            // The name is also used for a directory, so it must not be a path.
             guard !name.isEmpty, !name.hasPrefix("."), !name.contains("/"), !place.isEmpty else {
                 throw BenchmarkError(
                     """

@@ -41,6 +41,7 @@ import Testing
         #expect(limit(.init(writes: true, nanoseconds: 300, generatorShare: 0.95)) == .generator)
         #expect(limit(.init(writes: true, nanoseconds: 300, diskSync: 140)) == .disk)
         #expect(limit(.init(writes: true, nanoseconds: 300, diskSync: 4)) == .serverCPU)
+        #expect(limit(.init(writes: true, nanoseconds: 300, diskSync: 4, isRateLimited: true)) == .rateLimit)
         #expect(limit(.init(writes: true, nanoseconds: 300, serverCores: 0.1)) == .disk)
         #expect(limit(.init(writes: false, nanoseconds: 30, serverCores: 1, diskSync: 140)) == .serverCPU)
     }

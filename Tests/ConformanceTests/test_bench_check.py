@@ -109,6 +109,13 @@ def test_a_short_step_notices_a_server_that_falls_behind(tmp_path):
         assert limits["writes"] and limits["writeLatency"] == "disk"
 
 
+def test_a_rate_limit_is_named_as_the_limit(tmp_path):
+    with Aviary(tmp_path / "server") as server:
+        server.settings["aviary.rateLimit.address.requests"] = "600"
+        limits = run_bench(tmp_path, f"{CHECK} --seconds 1 --server {server.start().hosts}")["limits"]
+        assert limits["reads"] == "rate-limit"
+
+
 @pytest.mark.parametrize("line, number", [
     ("check --seconds 1000 --server ", signal.SIGINT),
     ("check --seconds 1000 --saturate --server ", signal.SIGTERM),

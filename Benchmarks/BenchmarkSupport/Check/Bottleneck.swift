@@ -3,8 +3,15 @@ package struct Bottleneck {
     package enum Resource: String {
         case disk, links, generator
         case serverCPU = "server-cpu"
+        case rateLimit = "rate-limit"
 
-        var text: String { self == .serverCPU ? "the server's CPU" : "the \(rawValue)" }
+        var text: String {
+            switch self {
+            case .disk, .links, .generator: "the \(rawValue)"
+            case .serverCPU: "the server's CPU"
+            case .rateLimit: "a rate limit"
+            }
+        }
     }
 
     /// The observations of a load whose requests were all in flight.
@@ -18,6 +25,8 @@ package struct Bottleneck {
         var serverCores: Double?
         /// The mean time of a disk sync under this load, if the servers report it.
         var diskSync: Double?
+        /// Whether the servers report that a rate limit delayed any client.
+        var isRateLimited = false
     }
 
     /// A write waits for the group before it and then for its own, on the leader and on a follower. Up to this multiple
@@ -37,8 +46,8 @@ package struct Bottleneck {
         let peers = single.links > 0 ? ", \(Format.time(single.links)) between the servers," : ""
         return Bottleneck(
             single.disk >= max(single.links, single.client) ? .disk : .links,
-            "A single write takes \(Format.time(single.total)): about \(Format.time(single.disk)) for the disk\(peers)"
-                + " and \(Format.time(single.client)) between this client and its server.")
+            "A single write takes \(Format.time(single.total)) on average: about \(Format.time(single.disk)) for the"
+                + " disk\(peers) and \(Format.time(single.client)) between this client and its server.")
     }
 
     static func ofThroughput(_ load: Saturation, _ single: WriteLatency) -> Bottleneck {
@@ -53,16 +62,21 @@ package struct Bottleneck {
         if load.nanoseconds <= batchingFactor * alone {
             return Bottleneck(
                 load.writes ? ofLatency(single).resource : .links,
-                "\(times) and \(Format.time(alone)) alone, so more requests in flight may raise the rate.")
+                "\(times) and \(Format.time(alone)) alone, so more requests in flight may raise the rate; see"
+                    + " 'aviary-bench help cluster'.")
         }
         if load.writes, let sync = load.diskSync, load.nanoseconds <= batchingFactor * sync {
             return Bottleneck(.disk, "\(times), when each sync takes \(Format.time(sync)).")
         }
+        if load.isRateLimited {
+            return Bottleneck(
+                .rateLimit, "\(times), and the metric rate_limit_delays grew. Check the aviary.rateLimit settings.")
+        }
         guard let cores = load.serverCores else {
             return Bottleneck(
                 .serverCPU,
-                "\(times), which no measured delay explains. Confirm it on the servers, because a limit on network or"
-                    + " disk bandwidth can look the same.")
+                "\(times), which no measured delay explains. Confirm it on the servers, because a rate limit or a"
+                    + " limit on network or disk bandwidth can look the same.")
         }
         let use = "Server processes used \(Format.decimal(cores, 2)) cores"
         if load.writes, cores < 0.3 { return Bottleneck(.disk, "\(times). \(use), so they mostly waited.") }
@@ -80,5 +94,6 @@ extension Bottleneck.Saturation {
         generatorShare = Double(round.result.threadNanosecondsMax) / Double(max(1, round.result.elapsedNanoseconds))
         serverCores = round.server.map { _ in round.value(.serverCPU) }
         diskSync = WriteLatency.diskSync { round.counters[$0] }
+        isRateLimited = round.counters["zk_rate_limit_delays"] ?? 0 > 0
     }
 }

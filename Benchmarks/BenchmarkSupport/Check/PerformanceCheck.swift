@@ -40,11 +40,12 @@ package struct PerformanceCheck {
         let comparison = try ServerComparison(experiment, workloads: all.map(\.workload))
         defer { comparison.stop() }
         self.comparison = comparison
-        server = comparison.servers[0]
-        let probes = try Self.probe(server, experiment.options)
+        let server = comparison.servers[0]
+        self.server = server
+        let probes = try server.labelingErrors { try Self.probe(server, experiment.options) }
         single = WriteLatency(probes)
         for series in all { try measure(series) }
-        try measureLocks()
+        try server.labelingErrors { try measureLocks() }
         record(probes)
         findings.notes +=
             comparison.notes + [
@@ -56,7 +57,8 @@ package struct PerformanceCheck {
             findings.notes.append("a saturated step sends a request only after a reply, so its latency omits queueing")
         }
         let latency = "Write latency is limited by \(latencyLimit.resource.text). \(latencyLimit.evidence)"
-        let advice = saturates ? [] : ["To find the highest rates, add --saturate, which slows down other clients."]
+        let keptUp = bottlenecks.contains { $0.found == nil }
+        let advice = keptUp ? ["To find the highest rates, add --saturate, which slows down other clients."] : []
         let headline = "Limit on write \(throughputLimit == nil ? "latency" : "throughput"): \(limit.resource.text)"
         findings.conclusions = [headline, latency] + conclusions + advice
     }
@@ -104,6 +106,7 @@ package struct PerformanceCheck {
         _ = try run(saturates ? series.workload : series.workload.at(series.lightRate / 10), share: 0.4)
         findings.charts.append(Self.chart(series.name, over: Chart.Axis("requests scheduled", .perSecond)))
         let saturated = try saturates ? saturate(series) : approach(series)
+        if stepNumber < lastStep { ProgressReporter.step("\(series.name) fell behind; skipping the higher rates") }
         let found = saturated.map { Bottleneck.ofThroughput(.init($0, of: series.workload), single) }
         bottlenecks.append((series.name, found))
         let title = series.name.prefix(1).uppercased() + series.name.dropFirst()

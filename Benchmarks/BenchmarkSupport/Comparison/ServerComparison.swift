@@ -239,7 +239,7 @@ package final class ServerComparison {
         if let lastLoaded, lastLoaded !== server, !lastLoaded.waitUntilIdle() {
             ProgressReporter.step("\(lastLoaded.name) was still busy when the round of \(server.name) began")
         }
-        server.purgeSnapshots()
+        ZooKeeperPurge.run(on: server)
         sync()
         if !server.waitUntilIdle() { ProgressReporter.step("\(server.name) was still busy when its round began") }
         let factor = options.lengthened.flatMap { $0.workload == workload ? $0.factor : nil } ?? 1
@@ -286,7 +286,7 @@ package final class ServerComparison {
         plan.durationNanoseconds = nanoseconds
         plan.seed = seed
         lastLoaded = server
-        do {
+        return try server.labelingErrors(as: "\(workload) on \(server.name)") {
             if workload.kind.grows {
                 try TreePreparation.makeDirectories(plan.keySpace, count: workload.connectionCount, on: server)
             }
@@ -298,8 +298,6 @@ package final class ServerComparison {
             let result = try server.run(plan, atStart: atStart, atEnd: atEnd)
             if workload.kind.grows { _ = try TreePreparation.sweep(result, of: plan, run: LoadRun.run) }
             return result
-        } catch let error as BenchmarkError {
-            throw BenchmarkError("\(workload) on \(server.name)", error)
         }
     }
 }

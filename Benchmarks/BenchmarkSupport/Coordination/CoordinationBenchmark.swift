@@ -142,7 +142,7 @@ package struct CoordinationBenchmark {
                 record(trial.name, server, .nanoseconds, time)
                 if round == roundCount - 1 { try sessions[index].crowd.close() }
             }
-            server.purgeSnapshots()
+            ZooKeeperPurge.run(on: server)
             if comparison.servers.count > 1, server.recipe.checksContent { _ = server.waitUntilIdle(seconds: 0.2) }
         }
     }

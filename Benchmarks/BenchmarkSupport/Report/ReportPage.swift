@@ -10,12 +10,17 @@ package struct ReportPage {
             + "replies. For a cluster, it also waits for one other server’s sync. It is a reference, not a limit.",
     ]
 
+    private static let title = "<title>Aviary benchmarks</title>"
+
     package let path: String
     private let runsPath: String
 
     package init(directory: String) throws {
         path = "\(directory)/index.html"
         runsPath = "\(directory)/runs.jsonl"
+        if let page = TextFile.read(path), !page.isEmpty, !page.contains(Self.title) {
+            throw BenchmarkError("\(path) exists and is not a report of this tool")
+        }
         try ScratchDirectory.make(directory)
         try RunRecord.prepare(runsPath)
     }
@@ -40,7 +45,7 @@ package struct ReportPage {
         return """
             <!doctype html>
             <html lang='en'><head><meta charset='utf-8'><meta name='viewport' content='width=device-width, initial-scale=1'>
-            <title>Aviary benchmarks</title><style>\(style)</style></head><body>
+            \(title)<style>\(style)</style></head><body>
             <h1>Aviary benchmarks</h1>
             \(warnings(runs))
             \(aside(machine))

@@ -21,10 +21,11 @@ package enum Interruption {
             // Preserves the effect of nohup.
             if number == SIGHUP, previous != nil { signal(number, previous) }
         }
-        atexit {
-            fflush(nil)
-            if Interruption.isPending { Interruption.endProcess() }
-        }
+    }
+
+    /// Ends the process by the signal that was postponed, if any.
+    package static func endProcessIfPending() {
+        if isPending { endProcess() }
     }
 
     static func check() throws {

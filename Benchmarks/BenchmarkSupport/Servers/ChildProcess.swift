@@ -9,6 +9,8 @@ final class ChildProcess {
     private let command: [String]
     let logPath: String
     private var hasEnded = false
+    /// The signal that ended the process, or 0. `kill` does not set it.
+    private var fatalSignal: Int32 = 0
 
     /// Starts a program, given by its path and arguments, and appends its output to `logPath`. Call it from the main thread.
     init(_ command: [String], logPath: String) throws {
@@ -51,7 +53,11 @@ final class ChildProcess {
 
     /// True as long as the program runs.
     var isRunning: Bool {
-        if !hasEnded, waitpid(process, nil, WNOHANG) == process { hasEnded = true }
+        var status: Int32 = 0
+        if !hasEnded, waitpid(process, &status, WNOHANG) == process {
+            hasEnded = true
+            fatalSignal = status & 0x7f
+        }
         return !hasEnded
     }
 
@@ -79,6 +85,7 @@ final class ChildProcess {
     /// The last lines of the process's output, for error messages.
     var outputTail: String {
         let lines = (TextFile.read(logPath) ?? "").split(separator: "\n").suffix(12)
-        return lines.isEmpty ? "(no output)" : lines.map { "    \($0)" }.joined(separator: "\n")
+        let text = lines.isEmpty ? "(no output)" : lines.map { "    \($0)" }.joined(separator: "\n")
+        return isRunning || fatalSignal == 0 ? text : "\(text)\nthe process was ended by signal \(fatalSignal)"
     }
 }

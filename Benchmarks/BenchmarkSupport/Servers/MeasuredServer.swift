@@ -173,18 +173,6 @@ package final class MeasuredServer {
         }
     }
 
-    /// Deletes all but ZooKeeper's three newest snapshots. Its own purge runs at most hourly, so the snapshots of a large
-    /// tree would fill the disk.
-    func purgeSnapshots() {
-        for index in children.indices where recipe.isZooKeeper {
-            let folder = "\(dataDirectory(index))/version-2"
-            let names = ScratchDirectory.names(in: folder).filter { $0.hasPrefix("snapshot.") }
-            for name in names.sorted(by: { ($0.count, $0) < ($1.count, $1) }).dropLast(3) {
-                unlink("\(folder)/\(name)")
-            }
-        }
-    }
-
     /// Runs a load for as long as `body` takes, regardless of the plan's duration.
     func sustain(_ plan: LoadPlan, during body: () throws -> Void) throws -> LoadResult {
         var endless = plan
@@ -230,14 +218,14 @@ package final class MeasuredServer {
     /// Starts one replica again, without waiting for it.
     func relaunch(_ index: Int) throws { children[index] = try children[index].relaunched() }
 
-    /// Runs `body`, and prefixes any error with this server's name.
-    func labelingErrors<Value>(_ body: () throws -> Value) throws -> Value {
+    /// Runs `body`, and prefixes any error with `label` or this server's name.
+    func labelingErrors<Value>(as label: String? = nil, _ body: () throws -> Value) throws -> Value {
         do {
             return try body()
         } catch {
-            var labeled = BenchmarkError(name, error)
-            // The logs are deleted with the servers' directories.
-            if labeled.description.hasSuffix("check the server log") {
+            var labeled = BenchmarkError(label ?? name, error)
+            // The logs are deleted with the servers' directories. An error of several lines already has one.
+            if !Interruption.isPending, !labeled.description.contains("\n") {
                 for (index, child) in children.enumerated() {
                     labeled.description += "\nend of the log of server \(index + 1):\n\(child.outputTail)"
                 }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Manages the temporary data directory of a run.
+/// Operations on the directories that hold temporary data.
 package enum ScratchDirectory {
     /// Creates a directory and its missing parents, accessible only to the owner.
     package static func make(_ path: String) throws {
@@ -73,20 +73,5 @@ package enum ScratchDirectory {
     /// Returns the path of the program `name` in this program's directory.
     package static func sibling(_ name: String) -> String {
         ownProgram.split(separator: "/").dropLast().reduce("") { "\($0)/\($1)" } + "/\(name)"
-    }
-
-    /// Creates the directory of a run and returns its absolute path. Rejects in-memory file systems.
-    package static func prepare(_ path: String) throws -> String {
-        try make(path)
-        let absolutePath = try absolute(path)
-        guard !MachineDescription.isMemory(absolutePath) else {
-            rmdir(absolutePath)  // Succeeds only if the directory is empty.
-            throw BenchmarkError(
-                """
-                \(absolutePath) is on an in-memory file system, where syncs do nothing; set --directory to a \
-                real disk
-                """)
-        }
-        return absolutePath
     }
 }

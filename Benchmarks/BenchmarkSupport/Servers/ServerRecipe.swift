@@ -140,7 +140,7 @@ extension ServerRecipe {
                     + " or remove it from --servers")
         case .aviaryd(let path, _) where access(path, X_OK) != 0:
             throw BenchmarkError(
-                "aviaryd not found at \(path); run swift build -c release --product aviaryd, or set --aviaryd PATH")
+                "aviaryd not found at \(path); start the tool with Tools/run, or give --aviaryd the program's path")
         case .etcd(let path, _) where access(path, X_OK) != 0:
             throw BenchmarkError(
                 "etcd not found at \(path); run apt-get install etcd-server, set --etcd PATH, or remove it from --servers"

@@ -12,10 +12,11 @@ enum ErrorNumber {
         let advice =
             switch code {
             case noAuth: ": the ACL forbids it; choose another --path, or pass a --login that the ACL permits"
-            case noNode, nodeExists, notEmpty: ": another client may have changed the run's znodes"
+            case noNode, nodeExists, notEmpty:
+                ": another client may have changed the run's znodes, or the addresses belong to different clusters"
             case -108: ": the parent is ephemeral; choose another --path"
             case authenticationRequired:
-                ": the server requires authentication; pass --login, unless it accepts certificates through --tls"
+                ": the server requires authentication; pass a --login of one of its users, or a certificate through --tls"
             case -125: ": a quota is exceeded; raise it, or choose another --path"
             default: ""
             }

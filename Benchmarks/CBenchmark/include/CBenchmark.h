@@ -61,6 +61,9 @@ int benchmark_spawn(const char *path, char *const arguments[], int output);
 /// The magic number of the file system that holds `path`, or 0.
 uint64_t benchmark_file_system_kind(const char *path);
 
+/// Flushes standard output. Returns -1 if this or any earlier write to it failed.
+int benchmark_flush_output(void);
+
 #define BENCHMARK_EMPTY_BLOCK_COUNT 13
 
 /// Jumps through `blockCount` blocks of empty code, each of 100 cache lines of 64 bytes.

@@ -5,15 +5,24 @@ enum ZooKeeperPurge {
     /// A snapshot ends with the string "/".
     private static let seal: [UInt8] = [0, 0, 0, 1, UInt8(ascii: "/")]
 
+    /// Purges every replica once. Does nothing unless this tool started the server as a ZooKeeper.
+    static func run(on server: MeasuredServer) {
+        for folder in folders(of: server) { purge(folder) }
+    }
+
     /// Purges every replica once a second, until the thread is joined.
     static func start(on server: MeasuredServer) throws -> WorkerThread<Void> {
-        let folders = server.addresses.indices.map { "\(server.dataDirectory($0))/version-2" }
+        let folders = folders(of: server)
         return try WorkerThread { stop in
             while !stop.isRaised {
                 for folder in folders { purge(folder) }
                 sleep(1)
             }
         }
+    }
+
+    private static func folders(of server: MeasuredServer) -> [String] {
+        server.recipe.isZooKeeper ? server.addresses.indices.map { "\(server.dataDirectory($0))/version-2" } : []
     }
 
     /// Keeps the newest complete snapshot, the log that contains its zxid, and all later files.
