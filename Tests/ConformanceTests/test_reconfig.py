@@ -250,7 +250,7 @@ def test_the_last_voter_is_not_told_to_ask_others_for_what_is_damaged(cluster):
 @pytest.mark.campaign
 def test_a_newcomer_takes_a_snapshot_of_servers_that_founded_nothing(cluster):
     for replica in cluster:
-        replica.settings |= {"aviary.peerLogMegabytes": 0, "aviary.snapshotMegabytes": 1}
+        replica.settings |= {"aviary.peerLogMegabytes": 0, "aviary.snapshotMegabytes": 1, "aviary.recoveryWindowMinutes": 0}
     first, four, five = begin(cluster, 3), cluster[4], cluster[5]
     arrive(first, four)
     change(first[0], "add", entry(four))
