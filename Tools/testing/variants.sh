@@ -5,18 +5,19 @@
 releases=(0.1 0.2 0.3 0.4)
 declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d3bb1e)
 
-# build_former COMMIT FOLDER
+# build_former COMMIT FOLDER: all commits share one build folder, so that their dependencies are compiled once.
 build_former() {
-    local product products=(aviaryd aviaryctl)
+    local product products=(aviaryd aviaryctl) source=.build/former/source
     if git merge-base --is-ancestor "${release_commits[0.4]}" "$1"; then products+=(sample-programs); fi
     [ -x "$2/${products[-1]}" ] && return 0
     phase "build ${products[*]} of $1"
-    { rm -rf "$2" && mkdir -p "$2/source" && git archive "$1" | tar -x -C "$2/source"; } || return
+    mkdir -p "$2" $source || return
+    find $source -mindepth 1 -maxdepth 1 ! -name .build -exec rm -rf {} + || return
+    git archive "$1" | tar -x -C $source || return
     for product in "${products[@]}"; do
-        swift build -c release --package-path "$2/source" --product "$product" || return
-        mv "$2/source/.build/release/$product" "$2" || return
+        swift build -c release -debug-info-format none --package-path $source --product "$product" || return
+        mv "$source/.build/release/$product" "$2" || return
     done
-    rm -rf "$2/source"
 }
 
 # upgrade RELEASE|COMMIT: a commit gets the tests of the last release that it contains.
