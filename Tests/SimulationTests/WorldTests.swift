@@ -135,21 +135,25 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
-    @Test("a few dozen seeds cover every kind of fault")
+    @Test("a few dozen seeds cover every common kind of fault")
     func coverageCampaign() {
         var counters = WorldCounters()
         var network = NetworkCounters()
-        // These events are rare in such short runs. `simulate --require-all` requires them too.
+        // These events are rare in such short runs. The simulation campaign requires them, in longer runs.
         let rare = [
             "segments recycled", "behind a write", "torn", "torn groups cut", "refused", "refused requests",
             "snapshots", "snapshots installed", "installations cut", "damaged snapshots", "tampered pieces",
             "pieces or snapshots refused", "starts without room", "starts refused for a block", "tears denied",
             "faulty answers", "damaged segment headers", "lost directories that came back", "starts behind an upgrade",
             "stores rebuilt from a snapshot", "rollbacks of a held upgrade", "upgrades finalized",
+            "not lost, for a copy must be left", "duplicate servers", "duplicate connections refused",
+            "duplicates accepted", "restarts beside a refused duplicate", "intact directories displaced",
+            "waits: cleanup", "waits: backoff",
         ]
         var missing: [String] = []
         for seed: UInt64 in 21...100 {
             let report = World(options(seed)).run()
+            #expect(report.failure == nil, "\(report)")
             counters.add(report.counters)
             network.add(report.network)
             missing = counters.missing(isChanging: false).filter { !rare.contains($0) }

@@ -20,12 +20,12 @@ first_seed() { echo $((16#0$(git rev-parse HEAD 2>/dev/null | cut -c1-7) + 1)); 
 
 simulate=.build/release/simulate
 
-# simulate_seeds FIRST SCALE [COMMAND]...: runs 95 seeds for each unit of SCALE, beside the other commands.
+# simulate_seeds FIRST SCALE [COMMAND]...: runs 45 seeds with varied options for each unit of SCALE, beside the
+# other commands.
 simulate_seeds() {
     local run="$simulate --first-seed $1 --seeds"
     phase "simulation"
     check_in_parallel "${@:3}" \
-        "$run $(($2 * 50))" \
         "$run $(($2 * 10)) --changing" \
         "$run $(($2 * 10)) --replicas 5 --observers 1" \
         "$run $(($2 * 5)) --slow" \
@@ -45,9 +45,13 @@ simulation() {
     build_simulator || return
     # In the fixed seed, memberships keep a slow log busy while its values wait for the identity file.
     simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000" \
-        "$simulate --first-seed 167435131 --seeds 1 --slow --changing"
+        "$simulate --first-seed 167435131 --seeds 1 --slow --changing" "$simulate --first-seed $(first_seed) --seeds 200"
 }
 
 simulation_campaign() {
-    build_simulator && simulate_seeds $(($(first_seed) + 1000)) 10 ".build/release/decoder-inputs 2000000"
+    local first=$(($(first_seed) + 1000))
+    local run="$simulate --first-seed $first --require-all --seeds"
+    build_simulator || return
+    # The rarest events occur about three times in 500 seeds. If one is missing (130), it must occur in 2,000.
+    simulate_seeds $first 10 "$run 500 || { [ \$? = 130 ] && $run 2000; }" ".build/release/decoder-inputs 2000000"
 }
