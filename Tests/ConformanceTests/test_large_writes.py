@@ -28,6 +28,13 @@ def fill(wire):
         wire.multi(*(multi_create(f"/d/{number}", b"x", flags=EPHEMERAL) for number in range(start, start + 500)))
 
 
+def connect_and_fill(server):
+    """Other clients connect afterwards, because they could time out while a slow build creates the znodes."""
+    wire = connect(server)
+    fill(wire)
+    return wire
+
+
 def test_a_new_quota_counts_the_writes_that_overlap_its_count(server):
     with connect(server.start()) as wire:
         fill(wire)
@@ -49,8 +56,7 @@ def test_a_read_of_a_new_quota_waits_for_a_count_in_steps(server):
 
 def test_a_watcher_gets_every_event_of_a_large_close_before_its_next_reply(server):
     server.settings["audit.enable"] = "true"
-    with connect(server.start()) as owner, connect(server) as wire:
-        fill(owner)
+    with connect_and_fill(server.start()) as owner, connect(server) as wire:
         wire.call(Op.ADD_WATCH, Writer().string("/d").int32(1).bytes)
         owner.submit(Op.CLOSE_SESSION)
         events = []
@@ -93,11 +99,10 @@ def test_a_close_request_behind_a_full_share_of_writes_survives_a_disconnect(ser
 
 def test_a_pipeline_of_large_reads_keeps_its_session_alive(server):
     server.settings["minSessionTimeout"] = 1_000
-    with connect(server.start()) as owner, Wire(server.port, seconds=60) as reader:
-        fill(owner)
+    with connect_and_fill(server.start()), Wire(server.port, seconds=60) as reader:
         assert reader.connect(timeout=1_000).timeout == 1_000
         # The pipeline grows until it outlasts the latest expiry of a silent session.
-        count, seconds = 100, 0
+        count, seconds = 1, 0
         while seconds < expiry_bound(1):
             count *= 2
             assert count < 100_000
