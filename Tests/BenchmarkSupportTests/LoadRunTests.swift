@@ -33,7 +33,7 @@ struct LoadRunTests {
         let stall = #expect(throws: BenchmarkError.self) { try LoadRun.run(plan) }
         server.finish()
         #expect(stall?.isStall == true)
-        #expect(stall?.description.contains("with 1 requests in flight") == true)
+        #expect(stall?.description.contains("with 1 request in flight") == true)
     }
 
     @Test("an unanswered closeSession is also a stall, so that a comparison can repeat the round")
