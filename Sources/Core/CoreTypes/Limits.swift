@@ -37,7 +37,7 @@ package enum Limits {
     package static let connectionCountMax = 65_536
     /// Number of outstanding requests at which the server stops reading from a connection.
     package static let outstandingRequestsPerConnectionMax = 4_096
-    /// Maximum size of the replies that a client has not read yet. Above it, the server closes the connection.
+    /// Maximum size of a `multiRead` or list response, and of the watch events that a client has not read yet.
     package static let unreadReplyByteCountMax = 64 * 1_048_576
     /// Maximum number of watches per connection. A further watch closes the connection.
     package static let watchesPerConnectionMax = 1_048_576
@@ -46,7 +46,7 @@ package enum Limits {
 
     // MARK: Cluster
 
-    /// The highest server ID (`server.N`, `myid`). A configuration with a higher ID is rejected.
+    /// The highest replica number. A server with a higher ID (`server.N`, `myid`) is mapped to one; see `ServerID`.
     package static let replicaNumberMax = 254
     /// Size range of the secret that the replicas share. A configuration with a shorter or longer secret is rejected.
     package static let peerSecretByteCountMin = 16
