@@ -67,8 +67,10 @@ struct AviaryBench: AsyncParsableCommand {
     static func main() async {
         cleanUpAtExit()
         await main(nil)
-        guard flushOutput() else {
-            exit(withError: BenchmarkError("cannot write the results to standard output; check its disk or pipe"))
+        do {
+            try requireOutput()
+        } catch {
+            exit(withError: error)
         }
         if Workspace.hasFailedCleanup { exit(withError: ExitCode(4)) }
     }

@@ -39,9 +39,7 @@ struct CollectionsCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let directory = try common.prepareDirectory() + "/collections"
-        try ScratchDirectory.makeEmpty(directory)
-        defer { ScratchDirectory.remove(directory) }
+        let directory = try common.prepareDirectory()
         var findings = Findings()
         if records > 0 { try await compare(in: directory, &findings) }
         try await measureClient(in: directory, &findings)

@@ -59,6 +59,7 @@ struct CommonOptions: ParsableArguments {
                 JSONValue.object([("machine", lines)] + members + [("findings", try JSONValue(encoding: findings))])
                     .formatted(.indented))
         }
+        try requireOutput()
         var run = RunRecord(title: title, label: label, machine: machine.lines, findings: findings)
         if let report {
             let page = try ReportPage(directory: report)

@@ -41,7 +41,8 @@ struct ScaleCommand: ParsableCommand {
               bytes      values of 16 to 1,000,000 bytes
 
             Each size uses new servers. "memory" is VmRSS, and "disk" is the size of the server's directory after \
-            the rounds, including logs. etcd supports only znodes, and bytes up to 16,000.
+            the rounds, including logs. ZooKeeper is purged to one snapshot and its logs between rounds. \
+            etcd supports only znodes, and bytes up to 16,000.
 
             Measurements of the storage engine, which also report their goals, and their default --sizes (znodes), \
             --value-bytes and --seconds:

@@ -62,12 +62,13 @@ def test_a_report_replaces_only_an_earlier_report(tmp_path):
         run_bench(tmp_path, f"{CHECK} --report report")
 
 
-@pytest.mark.parametrize("line", [CHECK, f"{CHECK} --json", "workload clickhouse"])
+@pytest.mark.parametrize("line", [f"{CHECK} --history runs", f"{CHECK} --json --history runs", "workload clickhouse"])
 def test_lost_output_is_a_failure(tmp_path, line):
     with open("/dev/full", "w") as full:
         words = [Aviary.executable.parent / "aviary-bench", *line.split()]
         done = subprocess.run(words, cwd=tmp_path, stdout=full, stderr=subprocess.PIPE, text=True, timeout=300)
     assert done.returncode == 1 and "cannot write the results" in done.stderr
+    assert not any(files(tmp_path).values())
 
 
 def test_the_log_of_a_server_that_died_is_shown(tmp_path):

@@ -182,7 +182,8 @@ package final class ServerComparison {
                     stallCounts[index] < Self.stallCountMax
                 else { throw stall }
                 stallCounts[index] += 1
-                ProgressReporter.step("\(stall); retrying with new sessions")
+                let firstLine = stall.description.prefix { $0 != "\n" }
+                ProgressReporter.step("\(firstLine); retrying with new sessions")
             }
         }
     }

@@ -37,10 +37,16 @@ package struct RunDirectory: Sendable {
     /// Deletes the directories of this process.
     package static func removeAll() {
         for directory in all.withLock({ $0 }).reversed() {
-            ScratchDirectory.remove(directory.path)
+            remove(directory.path)
             // Fails if the parent has other entries.
             if let parent = directory.ownParent { rmdir(parent) }
         }
+    }
+
+    /// Deletes the marker last, so that the next run completes an interrupted deletion.
+    private static func remove(_ path: String) {
+        for name in ScratchDirectory.names(in: path) where name != marker { ScratchDirectory.remove("\(path)/\(name)") }
+        ScratchDirectory.remove(path)
     }
 
     private static func makeUnique(_ template: inout UnsafeMutableBufferPointer<CChar>) -> String? {
@@ -52,7 +58,7 @@ package struct RunDirectory: Sendable {
             let path = "\(parent)/\(name)"
             guard access("\(path)/\(marker)", F_OK) == 0, let descriptor = lock(path) else { continue }
             ProgressReporter.step("deleting \(path), which a killed run left")
-            ScratchDirectory.remove(path)
+            remove(path)
             close(descriptor)
         }
     }
