@@ -5,19 +5,26 @@
 releases=(0.1 0.2 0.3 0.4)
 declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d3bb1e)
 
-# build_former COMMIT FOLDER: all commits share one build folder, so that their dependencies are compiled once.
+# build_commit COMMIT FOLDER PRODUCT...: all commits share one build folder, so that their dependencies are compiled once.
+build_commit() (
+    source=.build/former/source
+    mkdir -p "$2" $source && exec 9>$source.lock && flock 9 || exit
+    find $source -mindepth 1 -maxdepth 1 ! -name .build -exec rm -rf {} + || exit
+    # The build detects changes by modification time, and two commits can have the same time.
+    git archive "$1" | tar -x --touch -C $source || exit
+    for product in "${@:3}"; do
+        swift build -c release -debug-info-format none --package-path $source --product "$product" || exit
+        mv "$source/.build/release/$product" "$2" || exit
+    done
+)
+
+# build_former COMMIT FOLDER
 build_former() {
-    local product products=(aviaryd aviaryctl) source=.build/former/source
+    local products=(aviaryd aviaryctl)
     if git merge-base --is-ancestor "${release_commits[0.4]}" "$1"; then products+=(sample-programs); fi
     [ -x "$2/${products[-1]}" ] && return 0
     phase "build ${products[*]} of $1"
-    mkdir -p "$2" $source || return
-    find $source -mindepth 1 -maxdepth 1 ! -name .build -exec rm -rf {} + || return
-    git archive "$1" | tar -x -C $source || return
-    for product in "${products[@]}"; do
-        swift build -c release -debug-info-format none --package-path $source --product "$product" || return
-        mv "$source/.build/release/$product" "$2" || return
-    done
+    build_commit "$1" "$2" "${products[@]}"
 }
 
 # upgrade RELEASE|COMMIT: a commit gets the tests of the last release that it contains.
