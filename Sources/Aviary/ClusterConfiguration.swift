@@ -95,7 +95,7 @@ public struct ClusterConfiguration: Sendable {
     /// voters. Later starts need a majority.
     public var openTimeoutMilliseconds = 60_000
     /// The timeout of the store's built-in session, in milliseconds. The session's ephemeral znodes are deleted this
-    /// long after the process is killed or partitioned from the cluster.
+    /// long after the process is killed or partitioned from the cluster. A value below 1,000 is raised to that.
     public var sessionTimeoutMilliseconds = 10_000
     /// The logger for peer connections and unreachable peers, or nil for no logging.
     public var logger: Logger?

@@ -21,12 +21,12 @@ public final class Session: CoordinationSession {
 
     /// Whether the session and its ephemeral znodes are known to exist.
     ///
-    /// This is false after the session ends. It also becomes false when the store has been partitioned for two thirds
-    /// of the session timeout, because the cluster may expire the session soon.
-    public var isOpen: Bool { !local.ending.isOver }
+    /// This is false after the session ends. It also becomes false before a cluster can expire the session: when the
+    /// store has been partitioned or blocked for about two thirds of the session timeout.
+    public var isOpen: Bool { !local.deadline.hasPassed }
 
     /// Waits until `isOpen` is false or the task is cancelled.
-    public func waitForEnd() async { await local.ending.wait() }
+    public func waitForEnd() async { await local.deadline.wait() }
 
     /// Creates a znode. An ephemeral znode belongs to this session.
     ///
@@ -74,7 +74,8 @@ public final class Session: CoordinationSession {
 extension MetadataStore {
     /// Opens a session.
     ///
-    /// - Parameter timeoutMilliseconds: how long the session's ephemeral znodes remain if this process is killed.
+    /// - Parameter timeoutMilliseconds: how long the session's ephemeral znodes remain if this process is killed. A
+    ///   cluster uses at least 1,000.
     /// - Throws: `AviaryError`: `timedOut`, `cancelled`, `diskFull`, `stopped`, `closed`.
     public func openSession(timeoutMilliseconds: Int = 10_000) async throws(AviaryError) -> Session {
         try await openSession(timeoutMilliseconds: timeoutMilliseconds, as: Identities.owner)

@@ -282,7 +282,7 @@ struct RecipeTests {
             let follower = try #require(await Self.follower(of: stores))
             let other = stores[(follower + 1) % 3]
             let held = try await ZnodeLock(other, "/lock").acquire()
-            let lock = ZnodeLock(stores[follower], "/lock", sessionTimeoutMilliseconds: 500)
+            let lock = ZnodeLock(stores[follower], "/lock", sessionTimeoutMilliseconds: 3_000)
             let waiting = Task { try await lock.withLock { _ in true } }
             while try await ZnodeLock(other, "/lock").holders().count < 2 { await Task.yield() }
             network.isolate(follower + 1)

@@ -26,6 +26,9 @@ final class EmbeddedGateway: ClientGateway {
     /// It is smaller than `deliveryCount`, to wake the threads of Swift's task pool early. It is more than 1, because
     /// after a single result those threads would be asleep again before the next results arrive.
     private static let firstDeliveryCount = 4
+    /// Sessions are kept alive at least at this interval, and at least this often in each timeout.
+    private static let keepAliveMillisecondsMax: UInt64 = 250
+    private static let keepAliveCountPerTimeout: UInt64 = 20
 
     /// The replica's cluster membership, or nil for a standalone store.
     let member: ClusterMember?
@@ -35,8 +38,9 @@ final class EmbeddedGateway: ClientGateway {
     /// Caches the session of the last result, because consecutive results usually belong to the same session.
     private var recent: LocalSession?
     var openings: [AttachmentID: SessionOpening] = [:]
-    /// Requests to open a session, which are submitted once the replica has finished installing a snapshot.
+    /// Requests to open a session that must be repeated, or that wait for the installation of a snapshot.
     var postponed: [SessionOpening] = []
+    private var nextKeepAlive = Tick(rawValue: 0)
     /// False while the replica installs a snapshot from a peer.
     var isServing = true
     /// Set when the replica has finished installing a snapshot. The engine dropped its pending requests during the
@@ -161,10 +165,11 @@ final class EmbeddedGateway: ClientGateway {
         timeoutMilliseconds: UInt32, isHidden: Bool, isRenewable: Bool = false, on engine: ReplicaEngine,
         _ done: @escaping @Sendable (Result<LocalSession, AviaryError>) -> Void
     ) {
+        let timeout = max(timeoutMilliseconds, engine.isClustered ? SessionOpening.clusterTimeoutMillisecondsMin : 0)
         ask(
             SessionOpening(
-                timeoutMilliseconds: timeoutMilliseconds, isHidden: isHidden,
-                renewalMilliseconds: isRenewable ? timeoutMilliseconds : nil, done: done), engine)
+                timeoutMilliseconds: timeout, isHidden: isHidden, renewalMilliseconds: isRenewable ? timeout : nil,
+                done: done), engine)
     }
 
     func ask(_ opening: SessionOpening, _ engine: ReplicaEngine) {
@@ -173,6 +178,7 @@ final class EmbeddedGateway: ClientGateway {
         var random = SystemRandomNumberGenerator()
         openings[attachment] = opening
         openings[attachment]?.requestedAt = MonotonicClock.tick
+        openings[attachment]?.lease = nil
         let result = engine.openSession(
             attachment, timeoutMilliseconds: opening.timeoutMilliseconds, password: SessionPassword(using: &random),
             isHidden: opening.isHidden)
@@ -187,24 +193,51 @@ final class EmbeddedGateway: ClientGateway {
         opening.done?(.failure(.refusedSession(code)))
     }
 
-    /// Keeps this process's sessions alive. They expire only if the process dies or loses contact with the cluster. Also
-    /// repeats the postponed requests for sessions.
-    func touchAll(_ engine: ReplicaEngine, at tick: Tick) {
-        for opening in exchange(&postponed, with: []) { ask(opening, engine) }
-        let unconfirmed = member == nil ? 0 : engine.unconfirmedMilliseconds(at: tick) ?? 0
-        for session in sessions.values where !session.isAbandoned {
-            guard let lease = session.lease else { continue }
-            engine.touch(lease, at: tick)
-            // Report the session as ended after two thirds of its timeout without contact with a quorum, or without a
-            // confirmation of its activity. The program then learns of it before the cluster can expire the session
-            // and give its locks to another program.
-            // Opening the session was itself contact with a quorum, so the time without contact is at most the
-            // session's age.
-            guard let timeout = session.timeoutMilliseconds, timeout > 0 else { continue }
-            let age = tick.rawValue - min(tick.rawValue, session.openedTick.rawValue)
-            let isCutOff = min(unconfirmed, age) * 3 >= UInt64(timeout) * 2
-            if isCutOff || engine.isClustered && lease.isInDoubt(at: tick) { session.ending.signal() }
+    /// Returns an open session to its caller once it is usable. If its lease has lapsed, lets it expire and requests
+    /// another.
+    private func advanceOpening(of attachment: AttachmentID, at now: Tick) {
+        guard let opening = openings[attachment], let lease = opening.lease else { return }
+        scheduleKeepAlive(timeoutMilliseconds: opening.timeoutMilliseconds, after: now)
+        guard member == nil || opening.isUsable(at: now) else {
+            if lease.hasLapsed(at: now) { repeatOpening(of: attachment) }
+            return
         }
+        openings[attachment] = nil
+        opening.renewed?.renew(id: lease.session, attachment: attachment)
+        let session =
+            opening.renewed
+            ?? LocalSession(
+                id: lease.session, attachment: attachment, timeoutMilliseconds: opening.timeoutMilliseconds,
+                renewalMilliseconds: opening.renewalMilliseconds)
+        session.lease = opening.isHidden ? nil : lease
+        if member != nil { session.deadline.set(to: lease.doubtTick) }
+        sessions[attachment] = session
+        opening.done?(.success(session))
+    }
+
+    private func repeatOpening(of attachment: AttachmentID) {
+        if let opening = openings.removeValue(forKey: attachment) { postponed.append(opening) }
+    }
+
+    /// Keeps this process's sessions alive. They expire only if the process dies or loses contact with the cluster. Also
+    /// continues the requests for sessions. Call it before each tick.
+    func keepSessionsAlive(on engine: ReplicaEngine, at now: Tick) {
+        guard now >= nextKeepAlive else { return }
+        nextKeepAlive = now.adding(milliseconds: Self.keepAliveMillisecondsMax)
+        for (attachment, opening) in openings {
+            if let lease = opening.lease { engine.touch(lease, at: now) }
+            advanceOpening(of: attachment, at: now)
+        }
+        for opening in exchange(&postponed, with: []) { ask(opening, engine) }
+        for session in sessions.values {
+            session.keepAlive(on: engine, at: now)
+            if let timeout = session.timeoutMilliseconds { scheduleKeepAlive(timeoutMilliseconds: timeout, after: now) }
+        }
+    }
+
+    private func scheduleKeepAlive(timeoutMilliseconds: UInt32, after now: Tick) {
+        let interval = UInt64(timeoutMilliseconds) / Self.keepAliveCountPerTimeout
+        nextKeepAlive = min(nextKeepAlive, now.adding(milliseconds: interval))
     }
 
     /// Calls `done` with true once all commands accepted so far are applied, or with false if they never will be.
@@ -259,28 +292,14 @@ final class EmbeddedGateway: ClientGateway {
     func sessionEvent(_ event: SessionEvent) {
         switch event.kind {
         case .opened, .attached:
-            guard let opening = openings.removeValue(forKey: event.attachment) else { return }
-            let lease = SessionLease(
-                event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: opening.requestedAt)
-            // After a long wait for a quorum, this session may be about to expire. Leave it to that, and open another.
-            let now = MonotonicClock.tick
-            if member != nil, !event.isHidden, now > opening.requestedAt.adding(milliseconds: 1_000),
-                lease.isInDoubt(at: now.adding(milliseconds: UInt64(event.timeoutMilliseconds) / 6))
-            {
-                return postponed.append(opening)
-            }
-            let session =
-                opening.renewed
-                ?? LocalSession(
-                    id: event.session, attachment: event.attachment, timeoutMilliseconds: opening.timeoutMilliseconds,
-                    renewalMilliseconds: opening.renewalMilliseconds)
-            if opening.renewed != nil { session.renew(id: event.session, attachment: event.attachment) }
-            session.lease = event.isHidden ? nil : lease
-            sessions[event.attachment] = session
-            opening.done?(.success(session))
+            guard let requestedAt = openings[event.attachment]?.requestedAt else { return }
+            openings[event.attachment]?.lease = SessionLease(
+                event.session, timeoutMilliseconds: event.timeoutMilliseconds, requestedAt: requestedAt)
+            advanceOpening(of: event.attachment, at: MonotonicClock.tick)
         case .refused:
             fail(openings.removeValue(forKey: event.attachment), .system)
         case .closed, .expired, .moved:
+            if openings[event.attachment]?.lease != nil { return repeatOpening(of: event.attachment) }
             // If this attachment was still waiting for its session to open, fail that request. The engine reports such
             // an event when it retries a refused request to open a session and finds the disk full.
             fail(openings.removeValue(forKey: event.attachment), .diskFull)

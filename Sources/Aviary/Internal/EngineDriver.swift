@@ -64,7 +64,6 @@ final class EngineDriver: @unchecked Sendable {
     /// The value of `EngineWake.eventCount` at the start of the last iteration.
     private let seenEvents = Atomic<UInt64>(0)
     private var tick = Tick(rawValue: 0)
-    private var touchTick = Tick(rawValue: 0)
     private var writerIterationCount = 0
     private var closingFailure: EngineError?
     /// Whether a writing task may ever act as the driver. This is false on a single core, where that task would keep
@@ -76,8 +75,6 @@ final class EngineDriver: @unchecked Sendable {
     private static let tickMillisecondsStandalone: UInt64 = 250
     /// Shorter in a cluster, so that a replica detects a failed leader promptly.
     private static let tickMillisecondsInCluster: UInt64 = 10
-    /// The interval at which this process's sessions are kept alive.
-    private static let touchMilliseconds: UInt64 = 250
     /// How long closing waits for results that depend on other replicas.
     private static let drainMilliseconds: UInt64 = 10_000
     /// The store size, and the log written since opening, at which a standalone store shrinks its files when it closes.
@@ -424,10 +421,7 @@ final class EngineDriver: @unchecked Sendable {
         let now = MonotonicClock.tick
         guard now >= tick.adding(milliseconds: tickMilliseconds) else { return }
         tick = now
-        if now >= touchTick.adding(milliseconds: Self.touchMilliseconds) {
-            touchTick = now
-            gateway.touchAll(engine, at: now)
-        }
+        gateway.keepSessionsAlive(on: engine, at: now)
         DriverTurn(tick: now).run(on: engine)
         engine.watchHealth()
         reporter?.report(engine, watchCount: gateway.watches.count, now: now)

@@ -35,7 +35,7 @@ final class LocalSession: @unchecked Sendable {
     /// The local time at which the session was opened.
     let openedTick = MonotonicClock.tick
     /// Notifies waiters when the session ends or may have ended.
-    let ending = SessionEnding()
+    let deadline = SessionDeadline()
     /// Whether a replacement session has been requested.
     var isRenewing = false
 
@@ -55,27 +55,25 @@ final class LocalSession: @unchecked Sendable {
         isRenewing = false
     }
 
+    /// Reports the session as active, and updates its deadline.
+    func keepAlive(on engine: ReplicaEngine, at now: Tick) {
+        guard let lease, let timeoutMilliseconds, !isAbandoned else { return }
+        engine.touch(lease, at: now)
+        guard let staleness = engine.unconfirmedMilliseconds(at: now) else { return }
+        deadline.set(to: lease.doubtTick)
+        // A replica that is cut off or far behind also ends the session. Opening the session was itself contact with a
+        // quorum, so the time without contact is at most the session's age.
+        let age = now.rawValue - min(now, openedTick).rawValue
+        if now >= lease.doubtTick || min(staleness, age) * 3 >= UInt64(timeoutMilliseconds) * 2 { deadline.end() }
+    }
+
     /// Ends the session locally. It may still exist in the cluster.
     ///
     /// - Parameter outcome: the outcome to report for the pending writes.
     func end(_ outcome: WriteOutcome) {
         isOver = true
-        ending.signal()
+        deadline.end()
         for completion in waiting { completion?.resume(returning: outcome) }
         waiting.removeAll()
     }
-}
-
-/// A pending or postponed request to open a session.
-struct SessionOpening {
-    /// The session timeout, or 0 if the session never expires.
-    var timeoutMilliseconds: UInt32
-    var isHidden = false
-    /// No later than the submission of the command.
-    var requestedAt = Tick(rawValue: 0)
-    /// The session that the new one replaces, or nil.
-    var renewed: LocalSession?
-    /// See `LocalSession.renewalMilliseconds`.
-    var renewalMilliseconds: UInt32?
-    var done: (@Sendable (Result<LocalSession, AviaryError>) -> Void)?
 }

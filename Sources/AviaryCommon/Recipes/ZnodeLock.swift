@@ -219,7 +219,11 @@ public struct ZnodeLock: Sendable {
                 try await body(self)
             }
             if isReleased.load(ordering: .relaxed) { return result }
-            guard session.isOpen else { return nil }
+            guard session.isOpen else {
+                // The session may have survived, and the closure may have kept this handle.
+                session.closeSoon()
+                return nil
+            }
             _ = await CallLimit.runEnding { try? await release() }
             return result
         }

@@ -14,7 +14,7 @@ package final class SessionLease {
         case close
     }
 
-    let session: SessionID
+    package let session: SessionID
     private let timeoutMilliseconds: UInt64
     // Every request updates these, and no accessor calls out, so they skip runtime exclusivity checks.
     /// The last sign of life from the client.
@@ -43,17 +43,20 @@ package final class SessionLease {
     /// An idle client pings after a third of its timeout. This much more lets the ping be answered before it is confirmed.
     private var slackMilliseconds: UInt64 { min(timeoutMilliseconds / 4, 1_000) * 3 / 5 }
 
-    /// Whether this many thirds of the timeout, and the slack, have passed since the last confirmed contact.
+    /// When this many thirds of the timeout, and the slack, have passed since the last confirmed contact.
     @inline(__always)
-    private func hasPassed(thirds: UInt64, at now: Tick) -> Bool {
-        now >= confirmed.adding(milliseconds: timeoutMilliseconds * thirds / 3 + slackMilliseconds)
+    private func end(ofThirds thirds: UInt64) -> Tick {
+        confirmed.adding(milliseconds: timeoutMilliseconds * thirds / 3 + slackMilliseconds)
     }
 
-    /// Whether a program in this process must stop relying on the session. A third of the timeout remains.
-    package func isInDoubt(at now: Tick) -> Bool { hasPassed(thirds: 2, at: now) }
+    /// When a program in this process must stop relying on the session. A third of the timeout then remains.
+    package var doubtTick: Tick { end(ofThirds: 2) }
+
+    /// Whether a leader has confirmed a later contact.
+    package func isConfirmed(after tick: Tick) -> Bool { confirmed > tick }
 
     /// Whether nothing can ever be sent again.
-    package func hasLapsed(at now: Tick) -> Bool { hasPassed(thirds: 3, at: now) }
+    package func hasLapsed(at now: Tick) -> Bool { now >= end(ofThirds: 3) }
 
     /// Whether the client has been silent for so long that no extension would cover the reply to a request that runs now.
     package func isExhausted(at now: Tick) -> Bool { now > heard.adding(milliseconds: timeoutMilliseconds) }
@@ -71,7 +74,7 @@ package final class SessionLease {
     fileprivate var isHolding: Bool { heldSince != nil }
 
     func verdict(at now: Tick) -> Verdict {
-        guard hasPassed(thirds: 1, at: now) else {
+        guard now >= end(ofThirds: 1) else {
             heldSince = nil
             return .send
         }

@@ -1,0 +1,104 @@
+import TestSupport
+import Testing
+
+@testable import Aviary
+
+@Suite("Session deadlines in an embedded cluster", .serialized)
+struct SessionDeadlineTests {
+    /// Runs `body` with a follower, its replica number, and the leader.
+    private func withCluster(
+        _ body: (InProcessNetwork, _ follower: MetadataStore, _ number: Int, _ leader: MetadataStore) async throws ->
+            Void
+    ) async throws {
+        try await StoreCluster.run { cluster, stores in
+            let leader = try await StoreCluster.leader(asked: stores[0])
+            try await MetadataStore.withTimeout(.seconds(60)) {
+                try await body(cluster.network, stores[leader % 3], leader % 3 + 1, stores[leader - 1])
+            }
+        }
+    }
+
+    /// Blocks the store's thread while `body` runs, as a hung disk read or log handler would.
+    private func blocking(_ store: MetadataStore, _ body: () async throws -> Void) async throws {
+        let resumed = OneShotValue<Bool>()
+        defer { resumed.set(true) }
+        #expect(store.driver.perform { _, _ in _ = resumed.wait(milliseconds: 30_000) })
+        try await body()
+    }
+
+    /// Starts a task that holds the lock until it is lost.
+    private func hold(on store: MetadataStore) async throws -> (ZnodeLock.Holding, Task<Void, any Error>) {
+        let (holdings, continuation) = AsyncStream<ZnodeLock.Holding>.makeStream()
+        let work = Task {
+            defer { continuation.finish() }
+            try await ZnodeLock(store, "/lock", sessionTimeoutMilliseconds: 3_000).withLock { holding in
+                continuation.yield(holding)
+                await untilCancelled()
+            }
+        }
+        return (try #require(await holdings.first { _ in true }), work)
+    }
+
+    /// Lets real time pass, which leases follow.
+    private func wait(milliseconds: Int, at barrier: ZnodeBarrier) async {
+        try? await MetadataStore.withTimeout(.milliseconds(milliseconds)) { try await barrier.wait() }
+    }
+
+    @Test("a holder whose store is blocked has lost the lock when another acquires it")
+    func blockedHolder() async throws {
+        try await withCluster { _, follower, _, leader in
+            let first = try await ZnodeLock(follower, "/lock", sessionTimeoutMilliseconds: 3_000).acquire()
+            try await blocking(follower) {
+                let second = try await ZnodeLock(leader, "/lock").acquire()
+                #expect(!first.isHeld && second.isHeld)
+            }
+        }
+    }
+
+    @Test("a lock's closure is cancelled while its store is blocked")
+    func blockedClosure() async throws {
+        try await withCluster { _, follower, _, _ in
+            let (_, work) = try await hold(on: follower)
+            try await blocking(follower) {
+                let nextJob = OneShotValue<Bool>()
+                #expect(follower.driver.perform { _, _ in nextJob.set(true) })
+                let error = await #expect(throws: AviaryError.self) { try await work.value }
+                #expect(error?.code == .sessionExpired)
+                #expect(nextJob.wait(milliseconds: 0) == nil, "the store's thread has resumed")
+            }
+        }
+    }
+
+    @Test("withLock releases a lost lock whose session survives, although the program keeps the handle")
+    func survivingSession() async throws {
+        try await withCluster { network, follower, number, leader in
+            let (first, work) = try await hold(on: follower)
+            network.isolate(number)
+            await #expect(throws: AviaryError.self) { try await work.value }
+            network.rejoin(number)
+            let second = try await ZnodeLock(leader, "/lock").acquire(timeout: .seconds(30))
+            #expect(!first.isHeld && second.isHeld)
+        }
+    }
+
+    @Test(
+        "a new session stays open, also with a short timeout and after a partition",
+        arguments: [(1, 1), (100, 1), (500, 500), (1_000, 800), (1_000, 1_500)])
+    func newSession(timeout: Int, partition: Int) async throws {
+        try await withCluster { network, follower, number, leader in
+            let barrier = ZnodeBarrier(leader, "/barrier")
+            try await barrier.raise()
+            // A stalled machine may end so short a session.
+            for _ in 0..<8 {
+                network.isolate(number)
+                async let requested = follower.openSession(timeoutMilliseconds: timeout)
+                await wait(milliseconds: partition, at: barrier)
+                network.rejoin(number)
+                let session = try await requested
+                await wait(milliseconds: 1_000, at: barrier)
+                if session.isOpen { return }
+            }
+            Issue.record("every session ended within a second")
+        }
+    }
+}
