@@ -303,7 +303,7 @@ let verification: [Target] = [
         logging, system),
     tests("ConfigurationParser", "ZooKeeperServer", "CoreTypes", "ReplicaEngine"),
     tests("AviaryCommon", "CoreTypes", "ZooKeeperWire", "ZnodeTransactions"),
-    tests("Aviary", "AviaryClient", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
+    tests("Aviary", "AviaryClient", "AviaryCommon", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
     // Tests of programs that embed a store, compiled with an application's ordinary settings.
     .testTarget(
         name: "ProgramTests",
@@ -313,7 +313,7 @@ let verification: [Target] = [
     // Checks the client against a server that a test has started.
     .executableTarget(
         name: "client-check", dependencies: ["AviaryClient"], path: "Tests/ClientCheck", swiftSettings: standard),
-    tests("AviaryClient", "CoreTypes"),
+    tests("AviaryClient", "CoreTypes", nioCore),
     tests("AviaryService", "Aviary", logging, metrics, serviceLifecycle),
     tests("BenchmarkSupport", "CoreTypes", "ZooKeeperWire"),
     tests("lint"),

@@ -153,7 +153,7 @@ public final class ZooKeeperClient: Sendable {
     public var lastZxid: Int64 { session.machine.knownZxid.load(ordering: .relaxed) }
 
     /// Waits until `isOpen` becomes false or the task is cancelled.
-    public func waitForEnd() async { await session.machine.liveness.ending.wait() }
+    public func waitForEnd() async { await session.machine.liveness.waitForEnd() }
 
     /// Closes the session and deletes its ephemeral znodes.
     ///

@@ -177,7 +177,7 @@ struct ClusterTests {
             for try await event in end { #expect(event.kind == .deleted) }
             cluster.network.rejoin(1)
             let session = try await requested
-            // The store reviews its sessions four times a second.
+            // The store reviews its sessions at least four times a second.
             let timer = try await stores[1].watch("/timer", .subtree)
             try await stores[1].create("/timer", mode: .timeToLive(milliseconds: 300))
             for try await event in timer where event.kind == .deleted { break }

@@ -2,6 +2,7 @@ import TestSupport
 import Testing
 
 @testable import Aviary
+@testable import AviaryCommon
 
 @Suite("Session deadlines in an embedded cluster", .serialized)
 struct SessionDeadlineTests {
@@ -62,8 +63,7 @@ struct SessionDeadlineTests {
             try await blocking(follower) {
                 let nextJob = OneShotValue<Bool>()
                 #expect(follower.driver.perform { _, _ in nextJob.set(true) })
-                let error = await #expect(throws: AviaryError.self) { try await work.value }
-                #expect(error?.code == .sessionExpired)
+                await expectError(.sessionExpired) { try await work.value }
                 #expect(nextJob.wait(milliseconds: 0) == nil, "the store's thread has resumed")
             }
         }
@@ -78,6 +78,61 @@ struct SessionDeadlineTests {
             network.rejoin(number)
             let second = try await ZnodeLock(leader, "/lock").acquire(timeout: .seconds(30))
             #expect(!first.isHeld && second.isHeld)
+        }
+    }
+
+    @Test("a lock is not held while the outcome of its release is unknown")
+    func pendingRelease() async throws {
+        try await withCluster { _, follower, _, _ in
+            let holding = try await ZnodeLock(follower, "/lock", sessionTimeoutMilliseconds: 600_000).acquire()
+            try await blocking(follower) {
+                try? await MetadataStore.withTimeout(.milliseconds(50)) { try await holding.release() }
+                #expect(!holding.isHeld)
+            }
+        }
+    }
+
+    @Test("a closing store gives up its locks before another replica can apply that")
+    func closingStore() async throws {
+        try await withCluster { _, follower, _, _ in
+            let holding = try await ZnodeLock(follower, "/lock").acquire()
+            let isHeld = await withCheckedContinuation { done in
+                _ = follower.driver.perform { engine, gateway in
+                    gateway.closeSessions(on: engine)
+                    done.resume(returning: holding.isHeld)
+                }
+            }
+            #expect(!isHeld)
+        }
+    }
+
+    @Test("a recipe repeats a claim whose session has ended by the time that its result arrives")
+    func lateClaim() async throws {
+        try await Deployment.withStore { store in
+            var attemptCount = 0
+            let session = try await store.inNewSession(for: "/jobs", timeoutMilliseconds: 10_000) {
+                session throws(AviaryError) in
+                attemptCount += 1
+                if attemptCount == 1 { try await session.close() }
+                return session
+            }
+            #expect(attemptCount == 2 && session.isOpen)
+        }
+    }
+
+    @Test("a job that is cancelled by the loss of its claim reports sessionExpired")
+    func lostClaim() async throws {
+        try await withCluster { network, follower, number, _ in
+            let queue = ZnodeQueue(follower, "/jobs", sessionTimeoutMilliseconds: 3_000)
+            try await queue.add([1])
+            await expectError(.sessionExpired) {
+                try await queue.withNext { _ in
+                    network.isolate(number)
+                    await untilCancelled()
+                    try Task.checkCancellation()
+                }
+            }
+            network.rejoin(number)
         }
     }
 

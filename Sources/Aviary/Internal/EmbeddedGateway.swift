@@ -152,6 +152,8 @@ final class EmbeddedGateway: ClientGateway {
     /// Submits commands that close all sessions, after all earlier commands.
     func closeSessions(on engine: ReplicaEngine) {
         for session in sessions.values {
+            // Another replica may apply the command first, and pass the session's locks on.
+            session.deadline.end()
             submit(OpCode.closeSession.rawValue, session, nil, RawSpan(), engine)
         }
     }

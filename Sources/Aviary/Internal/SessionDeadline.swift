@@ -31,14 +31,6 @@ final class SessionDeadline: Sendable {
     /// Waits until `hasPassed` is true or the task is cancelled.
     func wait() async {
         guard milliseconds.load(ordering: .relaxed) != .max else { return await ending.wait() }
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask { [self] in
-                while !hasPassed, !Task.isCancelled {
-                    try? await Task.sleep(for: .milliseconds(remainingMilliseconds))
-                }
-            }
-            await ending.wait()
-            group.cancelAll()
-        }
+        await ending.wait { [self] in .milliseconds(remainingMilliseconds) }
     }
 }

@@ -22,8 +22,8 @@ struct SessionOpening {
     /// Whether a cluster's session can be returned to the caller. Its lease starts with the request, so after a slow
     /// commit the leader must renew it first.
     func isUsable(at now: Tick) -> Bool {
-        guard let lease, now < lease.doubtTick else { return false }
-        return now < requestedAt.adding(milliseconds: UInt64(timeoutMilliseconds) / 3)
-            || lease.isConfirmed(after: requestedAt)
+        let timeout = UInt64(timeoutMilliseconds)
+        guard let lease, now.adding(milliseconds: timeout / 6) < lease.doubtTick else { return false }
+        return now < requestedAt.adding(milliseconds: timeout / 3) || lease.isConfirmed(after: requestedAt)
     }
 }

@@ -4,6 +4,9 @@ internal import NIOCore
 
 /// The event loop and the network of one session. Its timers and `execute` run on that loop, in order.
 package protocol ClientRuntime: LibraryRuntime {
+    /// Whether the program's tasks continue while the loop is blocked.
+    var runsTasksOffLoop: Bool { get }
+
     /// Any thread may call it.
     func execute(_ body: @escaping @Sendable () -> Void)
     /// Runs blocking work off the loop.

@@ -24,6 +24,8 @@ final class NetworkRuntime: ClientRuntime {
         }
     }
 
+    var runsTasksOffLoop: Bool { true }
+
     var nanoseconds: Int64 { Int64(NIODeadline.now().uptimeNanoseconds) }
 
     func randomNumber() -> UInt64 { TaskRuntime().randomNumber() }

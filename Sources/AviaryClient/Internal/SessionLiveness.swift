@@ -2,7 +2,7 @@ internal import AviaryCommon
 internal import NIOCore
 internal import Synchronization
 
-/// Tracks whether a session is known to be alive. Any thread may read it; only the event loop changes it.
+/// Tracks whether a session is known to be alive. Any thread may read it; only the event loop extends it.
 ///
 /// Invariant: `isOpen` becomes false before a server can expire the session. A server expires a session after receiving
 /// nothing for the timeout. Only a reply proves that a request was received, so the client measures from the time at
@@ -24,6 +24,12 @@ final class SessionLiveness: Sendable {
     /// How long the session has not been known to be alive. Negative while it is.
     var overdue: TimeAmount {
         .nanoseconds(runtime.nanoseconds - safeUntil.load(ordering: .relaxed))
+    }
+
+    /// Waits until `isOpen` is false or the task is cancelled.
+    func waitForEnd() async {
+        guard runtime.runsTasksOffLoop else { return await ending.wait() }
+        await ending.wait { [self] in .nanoseconds(-overdue.nanoseconds) }
     }
 
     /// Forgets the previous session's time limit.

@@ -8,6 +8,9 @@ package final class SessionEnding: Sendable {
         var count: UInt64 = 0
     }
 
+    /// A cancelled sleep keeps its timer until that is due.
+    private static let sleepMax = Duration.seconds(1)
+
     private let state = Mutex(State())
 
     package init() {}
@@ -21,6 +24,22 @@ package final class SessionEnding: Sendable {
             return state.waiting
         }
         for continuation in waiting.values { continuation.resume() }
+    }
+
+    /// Like `wait()`, and fires the signal when no time remains. The timer is a task, so it also works while the thread
+    /// that serves the session is blocked.
+    package func wait(remainingTime: @escaping @Sendable () -> Duration) async {
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask { [self] in
+                while !Task.isCancelled {
+                    let remaining = remainingTime()
+                    guard remaining > .zero else { return signal() }
+                    try? await Task.sleep(for: min(remaining, Self.sleepMax))
+                }
+            }
+            await wait()
+            group.cancelAll()
+        }
     }
 
     /// Waits until the signal fires or the task is cancelled.

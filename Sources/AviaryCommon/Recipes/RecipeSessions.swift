@@ -33,7 +33,9 @@ extension CoordinationStore {
             do throws(AviaryError) {
                 let opened = try await openSession(timeoutMilliseconds: timeoutMilliseconds)
                 session = opened
-                return try await OpenAttempt.ignoring { () throws(AviaryError) in try await take(opened) }
+                let value = try await OpenAttempt.ignoring { () throws(AviaryError) in try await take(opened) }
+                guard opened.isOpen else { throw AviaryError(.sessionExpired, "\(path.short): the session has ended") }
+                return value
             } catch {
                 // Closing the session deletes its znodes, including any whose creation had an unknown outcome.
                 session?.closeSoon()

@@ -28,7 +28,7 @@ public struct ZnodeLock: Sendable {
     /// - Parameters:
     ///   - store: the store or client to use.
     ///   - path: the parent of the contenders' znodes, which is created if it is missing.
-    ///   - sessionTimeoutMilliseconds: how long a dead program keeps the lock.
+    ///   - sessionTimeoutMilliseconds: how long a dead program keeps the lock. An embedded cluster uses at least 1,000.
     public init(_ store: some CoordinationStore, _ path: String, sessionTimeoutMilliseconds: Int = 10_000) {
         self.store = store
         self.path = path
@@ -180,9 +180,11 @@ public struct ZnodeLock: Sendable {
 
         deinit { session.closeSoon() }
 
-        /// Whether the lock is still held. This is false after a release, or when this program is partitioned and
-        /// another may soon acquire the lock.
-        public var isHeld: Bool { session.isOpen }
+        /// Whether the lock is still held. This is false once a release has begun, or when the store is partitioned or
+        /// blocked and another program may soon acquire the lock.
+        ///
+        /// Release or drop a lost lock too. Its session may have survived, and then keeps other programs waiting.
+        public var isHeld: Bool { !isReleased.load(ordering: .relaxed) && session.isOpen }
 
         /// Waits until the lock is lost or released, or the task is cancelled.
         public func waitForLoss() async { await session.waitForEnd() }

@@ -35,7 +35,7 @@ public struct ZnodeQueue: Sendable {
     /// - Parameters:
     ///   - store: the store or client to use.
     ///   - path: the queue's root znode, which is created if it is missing.
-    ///   - sessionTimeoutMilliseconds: how long a dead worker keeps its job.
+    ///   - sessionTimeoutMilliseconds: how long a dead worker keeps its job. An embedded cluster uses at least 1,000.
     public init(_ store: some CoordinationStore, _ path: String, sessionTimeoutMilliseconds: Int = 10_000) {
         self.store = store
         self.path = path
@@ -76,7 +76,13 @@ public struct ZnodeQueue: Sendable {
         ) { session throws(AviaryError) in (session, try await take(in: session)) }
         // Closing the session releases the claim if the job was not completed.
         defer { session.closeSoon() }
-        let value = try await session.run { try await body(job) }.get()
+        let value: Value
+        do {
+            value = try await session.run { try await body(job) }.get()
+        } catch {
+            let isCancellation = error is CancellationError || AviaryError.Code.cancelled ~= error
+            throw isCancellation && !session.isOpen && !Task.isCancelled ? lostClaim(on: job) : error
+        }
         var transaction = Transaction()
         transaction.delete(taken.appendingName(job.name))
         transaction.delete(entries.appendingName(job.name))
@@ -87,12 +93,15 @@ public struct ZnodeQueue: Sendable {
                 return .success(())
             } catch {
                 guard error.code == .noNode || error.code == .sessionExpired else { return .failure(error) }
-                let text = "\(path.short): the claim on \(job.name) was lost before the job finished"
-                return .failure(AviaryError(.sessionExpired, text))
+                return .failure(lostClaim(on: job))
             }
         }
         try result.get()
         return value
+    }
+
+    private func lostClaim(on job: Job) -> AviaryError {
+        AviaryError(.sessionExpired, "\(path.short): the claim on \(job.name) was lost before the job finished")
     }
 
     /// Waits for a job and claims it for the lifetime of the session.

@@ -97,6 +97,8 @@ final class SimulatedRuntime: ClientRuntime, TaskExecutor, @unchecked Sendable {
 
     // MARK: For the library
 
+    var runsTasksOffLoop: Bool { false }
+
     func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         execute { unsafe job.runSynchronously(on: self.asUnownedTaskExecutor()) }
