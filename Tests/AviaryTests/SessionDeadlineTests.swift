@@ -11,7 +11,7 @@ struct SessionDeadlineTests {
         _ body: (InProcessNetwork, _ follower: MetadataStore, _ number: Int, _ leader: MetadataStore) async throws ->
             Void
     ) async throws {
-        try await StoreCluster.run { cluster, stores in
+        try await StoreCluster.run(sessionTimeoutMilliseconds: 60_000) { cluster, stores in
             let leader = try await StoreCluster.leader(asked: stores[0])
             try await MetadataStore.withTimeout(.seconds(60)) {
                 try await body(cluster.network, stores[leader % 3], leader % 3 + 1, stores[leader - 1])
@@ -133,6 +133,28 @@ struct SessionDeadlineTests {
                 }
             }
             network.rejoin(number)
+        }
+    }
+
+    @Test("a write that waited for the store's next session is applied before later writes")
+    func heldWrite() async throws {
+        try await withCluster { _, follower, _, _ in
+            try await follower.create("/value")
+            try await blocking(follower) {
+                for (value, isRenewing) in [("first", true), ("second", false)] {
+                    _ = follower.driver.perform { _, _ in
+                        follower.own.isOver = isRenewing
+                        follower.own.isRenewing = isRenewing
+                    }
+                    await expectError(.outcomeUnknown) {
+                        try await MetadataStore.withTimeout(.seconds(1)) {
+                            try await follower.set("/value", Array(value.utf8))
+                        }
+                    }
+                }
+            }
+            while try follower.get("/value").stat.version < 2 { try await follower.sync() }
+            #expect(try follower.get("/value").text == "second")
         }
     }
 

@@ -74,6 +74,8 @@ final class EmbeddedGateway: ClientGateway {
         if write.session.isOver {
             hold(write, body, engine)
         } else {
+            // The session may have just been renewed. Its held writes come first.
+            _ = submitHeld(to: engine)
             submit(write.kind, write.session, write.completion, body, engine)
         }
     }
