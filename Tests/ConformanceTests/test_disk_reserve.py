@@ -12,7 +12,7 @@ from support.cluster import Cluster
 from support.contents import Contents
 from support.control import aviaryctl, aviaryctl_json
 from support.disk import SmallDisk
-from support.server import Aviary, wait_until
+from support.server import Aviary, four_letter_word, wait_until
 from support.wire import EPHEMERAL, Closed, Wire, multi_create, multi_delete, multi_set
 
 DISK_BYTES = 360 << 20
@@ -53,6 +53,21 @@ def fill_with_znodes(server, generator, size=200_000) -> list[str]:
     return paths
 
 
+def fill_until_warned(server, generator) -> list[str]:
+    """Pauses at the warning, because a fast machine can fill the rest before the server logs its health again."""
+    paths = []
+    with session(server) as wire:
+
+        def is_warned():
+            if b"condition_disk_filling" not in four_letter_word(server.port, b"mntr"):
+                paths.append(f"/early{len(paths)}")
+                assert wire.create(paths[-1], generator.randbytes(200_000)).error == 0, "refused without a warning"
+            return "disk_filling" in server.output
+
+        wait_until(is_warned, 120, "the warning disk_filling", pause=0.01)
+    return paths
+
+
 def delete(server, paths):
     with session(server) as wire:
         for start in range(0, len(paths), 10):
@@ -78,7 +93,7 @@ def start_on(cluster, disks):
 
 def test_deletes_return_the_space_of_a_volume_that_znodes_have_filled(server, disk):
     generator = random.Random(1)
-    first = fill_with_znodes(server, generator)
+    first = fill_until_warned(server, generator) + fill_with_znodes(server, generator)
     server.wait_for_output("(?s)disk_filling.*low_disk_space")
     server.kill()
     delete(server.start(wrapper=disk.wrapper), first)
