@@ -91,8 +91,10 @@ def test_restarts_do_not_postpone_the_scrub(server):
 
 
 @pytest.mark.parametrize(("job", "command"), [("compaction", "compact"), ("scrub", "scrub"), ("snapshot", "snapshot")])
-def test_a_job_shows_progress_and_can_be_cancelled(server, job, command):
+def test_a_job_shows_progress_and_can_be_cancelled(server, job, command, monkeypatch):
     write(server.start(), multi_create, range(800))
+    # Under Thread Sanitizer, each command would otherwise take a second to exit, which can outlast the job.
+    monkeypatch.setenv("TSAN_OPTIONS", "atexit_sleep_ms=0", prepend=" ")
     assert f"no {job} is running" in aviaryctl("jobs", server.data, "--cancel", job, status=1)
 
     def is_cancelled():
