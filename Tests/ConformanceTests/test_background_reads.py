@@ -83,6 +83,14 @@ def read_bytes(server):
         return next(int(line.split()[1]) for line in counters if line.startswith("read_bytes"))
 
 
+def is_warming_up(server):
+    for task in pathlib.Path(f"/proc/{server.process.pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if (task / "comm").read_text() == "aviary-warm\n":
+                return True
+    return False
+
+
 @pytest.mark.disk
 def test_a_store_that_fits_in_memory_warms_itself(server):
     fill(server.start())
@@ -90,6 +98,8 @@ def test_a_store_that_fits_in_memory_warms_itself(server):
     evict(server)
     server.start()
     wait_until(lambda: read_bytes(server) >= store_size(server.data), 60, "the store is read")
+    # That count includes the transaction log, and reads that are still in flight.
+    wait_until(lambda: not is_warming_up(server), 60, "the warm-up ends")
     with connect(server) as wire:
         for number in range(0, COLD_COUNT, 299):
             assert wire.get(path(number)).body[0] == value(number)
