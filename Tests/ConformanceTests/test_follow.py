@@ -117,7 +117,8 @@ def churn(server, stopped: threading.Event):
 
 @pytest.mark.campaign
 def test_copies_from_different_fuzzy_snapshots_are_equal(tmp_path):
-    with Move(tmp_path, 1) as move, concurrent.futures.ThreadPoolExecutor() as pool:
+    # ZooKeeper 3.8.0 can leave a write of its only client unanswered (ZOOKEEPER-4537).
+    with Move(tmp_path, 1, "3.9") as move, concurrent.futures.ThreadPoolExecutor() as pool:
         member, stopped = move.start_zookeeper(write_snapshot(tmp_path, 30_000)), threading.Event()
         move.followers += [Follower(member, Aviary(tmp_path / name)) for name in "ab"]
         writer = pool.submit(churn, member, stopped)
