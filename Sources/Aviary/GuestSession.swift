@@ -118,7 +118,8 @@ extension MetadataStore {
     ///
     /// - Parameters:
     ///   - identities: the identities to act as. Pass none for an anonymous session.
-    ///   - timeoutMilliseconds: how long the session's ephemeral znodes remain if this process is killed.
+    ///   - timeoutMilliseconds: how long the session's ephemeral znodes remain if this process is killed. A
+    ///     cluster uses at least 1,000.
     /// - Throws: `AviaryError`: `badArguments` for an invalid identity, and the errors of `openSession`.
     public func openSession(
         for identities: [GuestSession.Identity], timeoutMilliseconds: Int = 10_000

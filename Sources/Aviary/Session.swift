@@ -21,9 +21,9 @@ public final class Session: CoordinationSession {
 
     /// Whether the session and its ephemeral znodes are known to exist.
     ///
-    /// This is false after the session ends. It also becomes false before a cluster can expire the session: when the
-    /// store has been partitioned or blocked for two thirds of the session timeout, plus at most 600 ms. The session
-    /// may survive that, so close it to delete its ephemeral znodes.
+    /// This is false after the session ends. In a cluster, it also becomes false before another store can see the end:
+    /// when the session is being closed, or at the latest when the store has been partitioned or blocked for two thirds
+    /// of the session timeout plus 600 ms. The session may survive that, so close it to delete its ephemeral znodes.
     public var isOpen: Bool { !local.deadline.hasPassed }
 
     /// Waits until `isOpen` is false or the task is cancelled.

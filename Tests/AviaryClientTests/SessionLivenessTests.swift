@@ -13,4 +13,13 @@ struct SessionLivenessTests {
         await liveness.waitForEnd()
         #expect(!Task.isCancelled && !liveness.isOpen && NIODeadline.now() >= deadline)
     }
+
+    @Test("a late reply does not reopen a session that a caller has seen as ended", arguments: [false, true])
+    func lateReply(reopens: Bool) throws {
+        let liveness = SessionLiveness(try NetworkRuntime(ZooKeeperClient.Options()))
+        liveness.confirm(until: .now(), reopens: reopens)
+        #expect(!liveness.isOpen)
+        liveness.confirm(until: .now() + .hours(1), reopens: reopens)
+        #expect(liveness.isOpen == reopens)
+    }
 }

@@ -135,8 +135,8 @@ struct ClusterTests {
 
     @Test("a partitioned store loses its ephemerals, and resumes when it reconnects")
     func cutOff() async throws {
-        try await StoreCluster.run(sessionTimeoutMilliseconds: 1_000) { cluster, stores in
-            let session = try await stores[0].openSession(timeoutMilliseconds: 1_000)
+        try await StoreCluster.run(sessionTimeoutMilliseconds: 3_000) { cluster, stores in
+            let session = try await stores[0].openSession(timeoutMilliseconds: 3_000)
             try await session.create("/of-session")
             let first = try await stores[0].create("/of-store", mode: .ephemeral)
             try await stores[1].sync()
@@ -187,7 +187,7 @@ struct ClusterTests {
 
     @Test("a write pending during a partition is applied once afterwards, or fails without being applied")
     func waitingWrite() async throws {
-        try await StoreCluster.run(sessionTimeoutMilliseconds: 1_000) { cluster, stores in
+        try await StoreCluster.run(sessionTimeoutMilliseconds: 3_000) { cluster, stores in
             try await stores[0].create("/short")
             try await stores[1].sync()
             // A partition shorter than the session timeout: the write waits and is applied.

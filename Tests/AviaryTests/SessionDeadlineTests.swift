@@ -106,6 +106,39 @@ struct SessionDeadlineTests {
         }
     }
 
+    @Test("a session is not open while a partition hides the outcome of its close")
+    func pendingClose() async throws {
+        try await withCluster { network, follower, number, _ in
+            let session = try await follower.openSession(timeoutMilliseconds: 600_000)
+            network.isolate(number)
+            session.closeSoon()
+            let isOpen = await withCheckedContinuation { done in
+                _ = follower.driver.perform { _, _ in done.resume(returning: session.isOpen) }
+            }
+            #expect(!isOpen)
+            network.rejoin(number)
+        }
+    }
+
+    @Test("a closing store applies a write that waited for its next session")
+    func heldWriteAtClose() async throws {
+        try await withCluster { _, follower, _, leader in
+            let created = try await leader.watch("/value", .subtree)
+            try await blocking(follower) {
+                _ = follower.driver.perform { _, _ in (follower.own.isOver, follower.own.isRenewing) = (true, true) }
+                await expectError(.outcomeUnknown) {
+                    try await MetadataStore.withTimeout(.seconds(1)) { try await follower.create("/value") }
+                }
+                _ = follower.driver.perform { engine, gateway in
+                    (follower.own.isOver, follower.own.isRenewing) = (false, false)
+                    gateway.closeSessions(on: engine)
+                }
+            }
+            let event = try await created.first { _ in true }
+            #expect(event?.kind == .created)
+        }
+    }
+
     @Test("a recipe repeats a claim whose session has ended by the time that its result arrives")
     func lateClaim() async throws {
         try await Deployment.withStore { store in

@@ -83,6 +83,8 @@ final class EmbeddedGateway: ClientGateway {
     private func submit(
         _ kind: Int32, _ session: LocalSession, _ completion: WriteCompletion?, _ body: RawSpan, _ engine: ReplicaEngine
     ) {
+        // Another replica may apply the command first, and pass the session's locks on.
+        if kind == OpCode.closeSession.rawValue, member != nil { session.deadline.end() }
         let identities = session.identities
         let result = engine.submit(
             kind: kind, session: session.id, attachment: session.attachment, sequence: session.nextSequence,
@@ -153,11 +155,8 @@ final class EmbeddedGateway: ClientGateway {
 
     /// Submits commands that close all sessions, after all earlier commands.
     func closeSessions(on engine: ReplicaEngine) {
-        for session in sessions.values {
-            // Another replica may apply the command first, and pass the session's locks on.
-            session.deadline.end()
-            submit(OpCode.closeSession.rawValue, session, nil, RawSpan(), engine)
-        }
+        _ = submitHeld(to: engine)
+        for session in sessions.values { submit(OpCode.closeSession.rawValue, session, nil, RawSpan(), engine) }
     }
 
     // MARK: Sessions, barriers, watches

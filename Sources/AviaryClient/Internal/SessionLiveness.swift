@@ -19,7 +19,11 @@ final class SessionLiveness: Sendable {
 
     /// This reads the clock instead of relying on `ending` alone, because a program that was suspended may ask before
     /// the timer that signals `ending` has fired.
-    var isOpen: Bool { !ending.isOver && overdue < .zero }
+    var isOpen: Bool {
+        let ending = ending
+        if overdue >= .zero { ending.signal() }
+        return !ending.isOver
+    }
 
     /// How long the session has not been known to be alive. Negative while it is.
     var overdue: TimeAmount {

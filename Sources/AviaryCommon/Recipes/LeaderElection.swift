@@ -16,7 +16,7 @@ public struct LeaderElection: Sendable {
     ///   - store: the store or client to use.
     ///   - path: the parent of the candidates' znodes, which is created if it is missing.
     ///   - name: this candidate's name, which `leader()` returns while it leads.
-    ///   - sessionTimeoutMilliseconds: how long failover takes after a leader is killed.
+    ///   - sessionTimeoutMilliseconds: how long a dead leader keeps its role. An embedded cluster uses at least 1,000.
     public init(_ store: some CoordinationStore, _ path: String, name: String, sessionTimeoutMilliseconds: Int = 10_000)
     {
         lock = ZnodeLock(store, path, sessionTimeoutMilliseconds: sessionTimeoutMilliseconds)
