@@ -71,18 +71,24 @@ def test_linearizable_reads_wait_where_local_ones_are_old(tmp_path):
             kazoo(behind, timeout=30, auth_data=[("reads", "linearizable")]) as fresh,
         ):
             writer.create("/large")
-            writer.create("/small", b"old")
-            for client in (local, fresh):
-                client.sync("/small")
-            writer.set("/large", bytes(VALUE))
-            writer.set("/small", b"new")
-            assert local.get("/small")[0] == b"old"
-            assert fresh.get("/small")[0] == b"new"
-            assert local.get("/small")[0] == b"new"
+            writer.create("/small")
+
+            def write_behind_a_large_value() -> int:
+                local.sync("/small")
+                writer.set("/large", bytes(VALUE))
+                return writer.set("/small", b"").version
+
+            def local_read_is_stale() -> bool:
+                version = write_behind_a_large_value()
+                is_stale = local.get("/small")[1].version < version
+                assert fresh.get("/small")[1].version == version
+                assert local.get("/small")[1].version == version
+                return is_stale
+
+            # On a busy machine, the writes can take longer than the slow line.
+            assert any(local_read_is_stale() for _ in range(10))
             fresh.add_auth("reads", "local")
-            writer.set("/large", bytes(VALUE))
-            writer.set("/small", b"newer")
-            assert fresh.get("/small")[0] == b"new"
+            assert any(write_behind_a_large_value() > fresh.get("/small")[1].version for _ in range(10))
 
 
 @pytest.mark.alone

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import threading
 
 from kazoo.client import KazooClient
 
@@ -16,8 +17,12 @@ def kazoo(server: Server, timeout: float = 10.0, **options):
     if TLS_PORTS and server.port in TLS_PORTS:
         options = TLS_PORTS[server.port].for_kazoo() | options
     client = KazooClient(timeout=timeout, **{"hosts": server.hosts} | options)
+    announced = threading.Event()
+    client.add_listener(lambda _: announced.set())
     client.start(timeout=15)
     try:
+        # `start` can return before kazoo announces CONNECTED, which a test's listener would take for a reconnect.
+        assert announced.wait(15)
         yield client
     finally:
         client.stop()
