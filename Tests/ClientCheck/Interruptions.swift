@@ -26,7 +26,9 @@ struct Interruptions: Sendable {
         try await session.create("/held")
         say("open")
         await session.waitForEnd()
-        let late = await code { try await session.create("/late") }
+        var late = await code { try await session.create("/late") }
+        // The first write can still meet the connection from before the pause.
+        if late == .outcomeUnknown { late = await code { try await session.create("/late") } }
         try check(
             late == .sessionExpired || late == .closed, "a lost session took a write: \(String(describing: late))")
         try check(!session.isOpen, "open after its end")
