@@ -55,6 +55,8 @@ final class TestReplica: ClientGateway, PeerOutbox {
     func start(now: Tick) throws {
         var options = EngineDriver.options()
         options.runsMaintenanceThreads = false
+        // On a busy machine, the real clock can be ahead of the cluster's, and the engine would ignore its ticks.
+        options.clock = { now }
         options.replica = identity.replica
         var cluster = ReplicationOptions(
             founding: ReplicationOptions.BootstrapResult(
