@@ -125,12 +125,16 @@ struct SessionDeadlineTests {
         try await withCluster { _, follower, _, leader in
             let created = try await leader.watch("/value", .subtree)
             try await blocking(follower) {
-                _ = follower.driver.perform { _, _ in (follower.own.isOver, follower.own.isRenewing) = (true, true) }
+                _ = follower.driver.perform { _, _ in
+                    follower.own.isOver = true
+                    follower.own.isRenewing = true
+                }
                 await expectError(.outcomeUnknown) {
                     try await MetadataStore.withTimeout(.seconds(1)) { try await follower.create("/value") }
                 }
                 _ = follower.driver.perform { engine, gateway in
-                    (follower.own.isOver, follower.own.isRenewing) = (false, false)
+                    follower.own.isOver = false
+                    follower.own.isRenewing = false
                     gateway.closeSessions(on: engine)
                 }
             }
