@@ -16,6 +16,7 @@ from support.control import aviaryctl
 from support.jute import Writer
 from support.server import wait_until
 from support.store import store_size, tables
+from support.threads import relative_niceness
 from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
 
 # The store must exceed 64 MiB, or the server reads all of it at startup.
@@ -130,6 +131,8 @@ def test_the_event_loop_does_not_wait_for_a_cold_store(server):
         on_loop = major_faults(server, "NIO") - before
     # The event loop also faults on pages of the executable.
     assert on_loop < server.figure("store_cold_lookups") // 2
+    # Clients wait for the loaders, so busy neighbors must not starve them.
+    assert relative_niceness(server, "aviary-load") == {0}
 
     restart_cold(server)
     with connect(server) as wire:

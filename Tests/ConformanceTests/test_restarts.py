@@ -8,7 +8,10 @@ import pytest
 from support.cluster import Cluster, free_ports
 from support.control import aviaryctl, aviaryctl_json
 from support.server import CHECKOUT, wait_until
-from test_outages import http
+from support.slow_disk import STALLED, SlowDisks
+from support.write_load import WriteLoad
+from test_health import metrics, wait_for_condition
+from test_outages import http, with_admin_ports
 
 
 def wait_for_health(replica):
@@ -45,6 +48,33 @@ def test_only_one_of_three_servers_may_stop(tmp_path):
         wait_for_text("unavailable", "cluster", "health", third.data, status=69)
         for replica in cluster:
             aviaryctl("cluster", "ok-to-stop", replica.data, "--timeout", 1, status=69)
+
+
+def test_a_voter_with_a_hung_disk_is_behind(tmp_path):
+    with Cluster(tmp_path, 3) as cluster:
+        disks = SlowDisks(tmp_path, cluster)
+        with_admin_ports(cluster)
+        leader, (hung, other) = cluster.start().leader(), cluster.followers()
+        wait_for_health(leader)
+        behind = f"server {hung.number} is behind"
+        with WriteLoad([leader], 10, connections=1) as load:
+            disks.set_sync_time(STALLED, hung)
+            for replica in (leader, other):
+                wait_for_text(behind, "cluster", "health", replica.data, status=1)
+            wait_until(lambda: exit_code("cluster", "health", hung.data) != 0, 60, "the server itself is unhealthy")
+            for replica in (leader, other):
+                assert behind in aviaryctl("cluster", "ok-to-stop", replica.data, status=1)
+            servers = aviaryctl_json("cluster", "status", leader.data, status=(0, 1, 69))["servers"]
+            assert [one["number"] for one in servers if one["health"] == "behind"] == [hung.number]
+            assert '<tr class="behind">' in http(leader.admin_port, "/")[1]
+            wait_for_condition(hung, "sync_stalled")
+            assert hung.figure("log_sync_age_ms") >= 10_000 > leader.figure("log_sync_age_ms")
+
+            disks.set_sync_time(0)
+            wait_for_health(leader)
+            wait_until(lambda: "condition_sync_stalled" not in metrics(hung), 60, "the condition ends")
+            aviaryctl("cluster", "ok-to-stop", other.data, "--wait", 60)
+            load.finish()
 
 
 def test_the_manual_restarts_each_server_in_turn(tmp_path):

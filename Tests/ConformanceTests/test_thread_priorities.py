@@ -5,6 +5,9 @@ import pathlib
 
 from support.control import aviaryctl
 from support.server import Aviary
+from support.threads import relative_niceness
+from support.wire import multi_create
+from test_background_reads import UNCACHED_LIST, WIDE_COUNT, connect, create_all
 
 
 def test_threads_that_writes_wait_for_have_the_priority_of_the_event_loop(tmp_path):
@@ -19,3 +22,11 @@ def test_threads_that_writes_wait_for_have_the_priority_of_the_event_loop(tmp_pa
             assert niceness == os.getpriority(os.PRIO_PROCESS, process), name
         # A background thread must not preempt the event loop when it wakes up.
         assert os.sched_getscheduler(int(tasks["aviary-transfer"].name)) == os.SCHED_BATCH
+
+
+def test_large_reads_have_the_priority_of_the_event_loop(tmp_path):
+    """Otherwise busy neighbors starve a read that a client waits for."""
+    with Aviary(tmp_path) as server, connect(server.start()) as wire:
+        create_all(wire, [multi_create("/wide"), *(multi_create(f"/wide/{number}") for number in range(WIDE_COUNT))])
+        assert len(wire.call(*UNCACHED_LIST).body[0]) == WIDE_COUNT
+        assert relative_niceness(server, "aviary-scan") == {0}

@@ -86,6 +86,7 @@ class Server:
     """A server process. `start` returns when clients are served."""
 
     name = "server"
+    address = "127.0.0.1"
     #: Exit statuses of a graceful stop.
     good_exits = (0,)
 

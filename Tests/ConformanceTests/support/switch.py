@@ -2,7 +2,8 @@
 
 The arguments are the devices' descriptors; the Nth one belongs to the host 10.0.0.N. Each input line is a JSON object
 that replaces the faults: `blocked` (pairs of sender and receiver), `loss` (a share of the packets) and `delay` (a range
-of seconds). The last host runs the clients, and its links have no faults.
+of seconds). With `only` (a host's number), they apply only to that host's links. The last host runs the clients, and
+its links have no faults.
 """
 
 import heapq
@@ -32,7 +33,7 @@ def forward(devices):
             if packet[0] >> 4 != 4 or not 1 <= link[1] <= len(devices):
                 continue
             arrival = time.monotonic()
-            if len(devices) not in link:
+            if len(devices) not in link and faults.get("only") in (None, *link):
                 if list(link) in faults.get("blocked", []) or chance.random() < faults.get("loss", 0):
                     continue
                 arrival += chance.uniform(*faults.get("delay", (0, 0)))
