@@ -4,6 +4,7 @@ import contextlib
 import os
 import pathlib
 import re
+import subprocess
 
 import pytest
 
@@ -33,7 +34,8 @@ def test_a_complete_upgrade_is_rolled_back_under_load(former, tmp_path, report):
             load.start()
             steps = [exchange(cluster, cluster[1], None)]
             status = aviaryctl_json("cluster", "status", cluster[1].data, status=(0, 69))
-            assert [one["release"] for one in status["servers"]] == [aviaryctl("--version").split()[1], "0.4", "0.4"]
+            old = re.search(r"[\d.]+", subprocess.check_output([former, "--version"], text=True))[0]
+            assert [one["release"] for one in status["servers"]] == [aviaryctl("--version").split()[1], old, old]
             steps += [exchange(cluster, cluster[number], None) for number in (2, 3)]
             for replica in cluster:
                 rewrite_all_files(replica)

@@ -2,8 +2,8 @@
 # Sourced by Tools/test: tests that need another build, of an earlier release, of LMDB, of the explorers, or with
 # sanitizers.
 
-releases=(0.1 0.2 0.3 0.4)
-declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d3bb1e)
+releases=(0.1 0.2 0.3 0.4 0.5)
+declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d3bb1e [0.5]=746013d5)
 
 # build_commit COMMIT FOLDER PRODUCT...: all commits share one build folder, so that their dependencies are compiled once.
 build_commit() (
@@ -21,7 +21,11 @@ build_commit() (
 # build_former COMMIT FOLDER
 build_former() {
     local products=(aviaryd aviaryctl)
-    if git merge-base --is-ancestor "${release_commits[0.4]}" "$1"; then products+=(sample-programs); fi
+    # Only the tests of the upgrade from 0.4 run the former sample programs.
+    if git merge-base --is-ancestor "${release_commits[0.4]}" "$1" &&
+        ! git merge-base --is-ancestor "${release_commits[0.5]}" "$1"; then
+        products+=(sample-programs)
+    fi
     [ -x "$2/${products[-1]}" ] && return 0
     phase "build ${products[*]} of $1"
     build_commit "$1" "$2" "${products[@]}"
@@ -43,10 +47,18 @@ upgrade() {
     0.1) ;;
     0.2) tests+=("$conformance/test_upgrade_from_0_2.py") ;;
     0.3) tests+=("$conformance/test_upgrade_from_0_3.py" "$with_tls") ;;
-    *)
+    0.4)
         # No command version is activated, so the tests of that step do not apply.
         tests=("$conformance"/test_upgrade{_from_0_4.py,.py::test_a_snapshot_of_an_older_release_restores} "$with_tls"
             "$conformance/test_upgrade.py::test_a_standalone_server_is_upgraded_rolled_back_and_upgraded_again"
+            "$conformance/test_upgrade_from_0_3.py::test_an_upgrade_and_a_rollback_expire_only_silent_sessions")
+        ;;
+    *)
+        # The store is not converted either.
+        tests=("$conformance/test_upgrade_from_0_5.py" "$with_tls"
+            "$conformance"/test_upgrade.py::test_a_{snapshot_of_an_older_release_restores,killed_server_rolls_back}
+            "$conformance/test_upgrade_from_0_4.py::test_a_complete_upgrade_is_rolled_back_under_load"
+            "$conformance/test_upgrade_from_0_4.py::test_ttl_znodes_and_runs_survive_a_crash_and_a_change_of_release"
             "$conformance/test_upgrade_from_0_3.py::test_an_upgrade_and_a_rollback_expire_only_silent_sessions")
         ;;
     esac
