@@ -19,7 +19,7 @@ def test_the_java_client_reports_a_refusal_and_loses_its_lock(server, tmp_path):
     server.start(environment=accept_password(server, "old"))
     with RecordedClients(timeout=6) as clients:
         clients.add_java({"holder": server.hosts}, *login_flags(tmp_path / "client.jaas", "old"))
-        wait_until(lambda: clients.history.write_times("holder", 0), 60, "the client takes the lock")
+        wait_until(lambda: clients.history.operation_times("holder", 0), 60, "the client takes the lock")
         assert server.figure("ephemerals_count") == 1
         server.stop()
         server.start(environment=accept_password(server, "new"))

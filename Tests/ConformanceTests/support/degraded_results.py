@@ -4,7 +4,8 @@ import json
 import os
 import pathlib
 
-from .degraded_conditions import CONDITIONS, DEMANDED, Condition
+from .degraded_conditions import CONDITIONS, DEMANDED
+from .degraded_trial import Condition
 from .server import CHECKOUT
 
 FOLDER = pathlib.Path(os.environ.get("DEGRADED_RESULTS", CHECKOUT / ".build/degraded-conditions"))
@@ -12,9 +13,13 @@ FOLDER = pathlib.Path(os.environ.get("DEGRADED_RESULTS", CHECKOUT / ".build/degr
 NOISE_SECONDS, NOISE_SHARE = 2, 0.1
 
 
-def save(condition: Condition, results: dict):
+def path(condition: Condition, load: str) -> pathlib.Path:
+    return FOLDER / f"{condition.name}-{load}.json"
+
+
+def save(condition: Condition, load: str, results: dict):
     FOLDER.mkdir(parents=True, exist_ok=True)
-    (FOLDER / f"{condition.name}.json").write_text(json.dumps(results, indent=1))
+    path(condition, load).write_text(json.dumps(results, indent=1))
 
 
 def worse_measures(results: dict) -> list[str]:
@@ -23,27 +28,44 @@ def worse_measures(results: dict) -> list[str]:
     return [measure for measure, allowance in allowances.items() if aviary[measure] > zookeeper[measure] + allowance]
 
 
-def row(condition: Condition, results: dict) -> str:
-    both, reasons = (results["aviary"], results["zookeeper"]), DEMANDED.get(condition.name, {})
-    pauses = " / ".join(f"{each['pause']:.1f}" + ("" if each["recovered"] else " (no recovery)") for each in both)
-    counts = [" / ".join(str(each[measure]) for each in both) for measure in ("disconnections", "expiries")]
-    worse = [f"{name}, for {reasons[name]}" if name in reasons else f"**{name}**" for name in worse_measures(results)]
-    return "| " + " | ".join([condition.title, pauses, *counts, "; ".join(worse)]) + " |"
+def cells(results: dict) -> list[str]:
+    """The pause, and the disconnections with any expiries."""
+    both = results["aviary"], results["zookeeper"]
+    pauses = [f"{each['pause']:.1f}" + ("" if each["recovered"] else " (no recovery)") for each in both]
+    counts = [f"{each['disconnections']}" + (f" ({each['expiries']})" if each["expiries"] else "") for each in both]
+    return [" / ".join(pauses), " / ".join(counts)]
+
+
+def row(condition: Condition, results_by_load: dict[str, dict]) -> str:
+    columns, worse, reasons = [], [], DEMANDED.get(condition.name, {})
+    for load in ("light", "loaded"):
+        if not (results := results_by_load.get(load)):
+            columns += ["not run" if load in condition.loads else "", ""]
+            continue
+        columns += cells(results)
+        for name in worse_measures(results):
+            worse.append(f"{load} {name}, for {reasons[name]}" if name in reasons else f"**{load} {name}**")
+    loaded = results_by_load.get("loaded")
+    rates = " / ".join(str(loaded[system]["load"]["rate"]) for system in ("aviary", "zookeeper")) if loaded else ""
+    return "| " + " | ".join([condition.title, *columns, rates, "; ".join(worse)]) + " |"
+
+
+def stored(condition: Condition) -> dict[str, dict]:
+    paths = {load: path(condition, load) for load in condition.loads}
+    return {load: json.loads(file.read_text()) for load, file in paths.items() if file.exists()}
 
 
 def table() -> str:
-    stored = {path.stem: json.loads(path.read_text()) for path in FOLDER.glob("*.json")}
-    versions = " or ".join(sorted({results["zookeeper"]["version"] for results in stored.values()}))
-    lines = [
-        f"Each cell shows Aviary / ZooKeeper {versions}.",
+    versions = {results["zookeeper"]["version"] for each in CONDITIONS for results in stored(each).values()}
+    return "\n".join([
+        f"Each cell shows Aviary / ZooKeeper {' or '.join(sorted(versions))}. Expiries are in parentheses.",
         f"A pause counts as worse if it exceeds ZooKeeper's by more than {NOISE_SECONDS} s plus {NOISE_SHARE:.0%}.",
         "",
-        "| Condition | Longest write pause (s) | Disconnections | Expiries | Aviary is worse in |",
-        "| --- | ---: | ---: | ---: | --- |",
-    ]
-    for each in CONDITIONS:
-        lines.append(row(each, stored[each.name]) if each.name in stored else f"| {each.title} | not run | | | |")
-    return "\n".join(lines)
+        "| Condition | Light: longest pause (s) | Light: disconnections | Loaded: longest pause (s) "
+        "| Loaded: disconnections | Loaded: added writes a second | Aviary is worse in |",
+        "| --- | ---: | ---: | ---: | ---: | ---: | --- |",
+        *(row(each, stored(each)) for each in CONDITIONS),
+    ])
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from . import java
 from .c_client import CClient
 from .client_history import ClientHistory
 from .server import ENDS_WITH_THE_TESTS, wait_until
+from .wire import Closed, Wire
 
 JAVA_SOURCE = pathlib.Path(__file__).parents[1] / "clients" / "RecordedClients.java"
 KAZOO_STATES = {"CONNECTED": "connected", "EXPIRED_SESSION": "expired", "AUTH_FAILED": "refused"}
@@ -89,6 +90,31 @@ class RecordedClients:
 
         if "writer" in name:
             self._start(write)
+
+    def add_reader(self, name: str, server, request: tuple[int, bytes]):
+        """Repeats one read on one server, and does not decode the result. The name must contain "reader"."""
+        record = self.history.add_client(name)
+
+        def run_session():
+            with Wire(server.port, seconds=self.timeout * 2 / 3, host=server.address) as wire:
+                wire.connect(timeout=round(self.timeout * 1000))
+                record("connected")
+                while not self.stopping.wait(WRITE_INTERVAL):
+                    wire.submit(*request)
+                    # The header is the xid, the zxid and the error code. Pings have a negative xid.
+                    while (reply := wire.receive_frame())[0] & 0x80:
+                        pass
+                    if not any(reply[12:16]):
+                        record("read")
+
+        def run():
+            while not self.stopping.wait(WRITE_INTERVAL):
+                try:
+                    run_session()
+                except (OSError, Closed):
+                    record("disconnected")
+
+        self._start(run)
 
     def add_bulk_load(self, servers, size: int, seconds: float) -> list[bool]:
         """Pipelines writes of /x to each server, outside the history. Returns a growing list of their outcomes."""

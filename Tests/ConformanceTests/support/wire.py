@@ -130,8 +130,8 @@ BODIES = {
 class Wire:
     """One connection. Requests take the next xid by themselves; replies are decoded by the request of their xid."""
 
-    def __init__(self, port: int, seconds: float = 10.0, tls=None, source: str | None = None):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=seconds, source_address=source and (source, 0))
+    def __init__(self, port: int, seconds: float = 10.0, tls=None, source: str | None = None, host: str = "127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout=seconds, source_address=source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if port in TLS_PORTS:
             tls = tls or TLS_PORTS[port].context()
