@@ -71,6 +71,7 @@ struct RandomSample {
         case .admission: return Sample(.admission)
         case .lowSpace: return Sample(.lowSpace)
         case .spaceAllowance: return Sample(.spaceAllowance(takesLargeWrites: flag()))
+        case .storePace: return Sample(.storePace(checkpointMilliseconds: UInt32(truncatingIfNeeded: number())))
         case .links: return Sample(.links(LinkReport(ballot(), number: number(), flag: flag())))
         case .stopVerdict:
             return Sample(
@@ -130,7 +131,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .lowSpace, .spaceAllowance, .links, .stopVerdict, .profile, .finalize, .rebalance,
+            .lowSpace, .spaceAllowance, .links, .stopVerdict, .storePace, .profile, .finalize, .rebalance,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
             .probe, .probeReply, .probeRequest:
             return .readIndexReply(

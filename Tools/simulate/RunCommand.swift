@@ -24,6 +24,7 @@ struct RunCommand: ParsableCommand {
     @Option(help: "Number of observers.") var observers = 0
     @Flag(help: "Start the first replica standalone or as the sole voter.") var growing = false
     @Flag(help: "Keep disks and links slow until the end of the run.") var slow = false
+    @Flag(help: "Write at a fixed rate on slow disks or links, and bound other clients' latency.") var loaded = false
     @Flag(help: "Also run and check read views and read-write transactions.") var transactions = false
     @Flag(help: "Keep changing the server list, roles and leases.") var changing = false
     @Option(help: "Number of clients per replica.") var clients = 2
@@ -41,6 +42,7 @@ struct RunCommand: ParsableCommand {
         guard replicas > 0, observers >= 0, clients > 0, replicas + observers < 10 else {
             throw ValidationError("use 1 to 9 replicas in all, with at least one voter and one client per replica")
         }
+        if loaded, growing || changing { throw ValidationError("use --loaded without --growing and --changing") }
         if let mutant, mutant != "all", Mutant(rawValue: mutant) == nil {
             throw ValidationError("unknown mutant \(mutant); valid mutants: \(Mutant.allCases.map(\.rawValue))")
         }
@@ -62,6 +64,7 @@ struct RunCommand: ParsableCommand {
         options.observerCount = observers
         options.isGrowing = growing
         options.isSlow = slow
+        options.isLoaded = loaded
         options.runsTransactions = transactions
         options.isChanging = changing
         options.clientCount = clients

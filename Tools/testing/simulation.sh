@@ -20,7 +20,7 @@ first_seed() { echo $((16#0$(git rev-parse HEAD 2>/dev/null | cut -c1-7) + 1)); 
 
 simulate=.build/release/simulate
 
-# simulate_seeds FIRST SCALE [COMMAND]...: runs 45 seeds with varied options for each unit of SCALE, beside the
+# simulate_seeds FIRST SCALE [COMMAND]...: runs about 46 seeds with varied options for each unit of SCALE, beside the
 # other commands.
 simulate_seeds() {
     local run="$simulate --first-seed $1 --seeds"
@@ -32,6 +32,8 @@ simulate_seeds() {
         "$run $(($2 * 2)) --slow --changing" \
         "$run $(($2 * 2)) --slow --replicas 5" \
         "$run $2 --slow --replicas 1" \
+        "$run $2 --loaded" \
+        "$run $((($2 + 3) / 4)) --loaded --replicas 1" \
         "$run $(($2 * 5)) --growing" \
         "$run $(($2 * 4)) --transactions" \
         "$run $2 --transactions --growing --changing" \

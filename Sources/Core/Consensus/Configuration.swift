@@ -38,12 +38,12 @@ package struct Configuration: Hashable, Sendable {
     /// A membership chosen in slot s becomes active in slot s plus this delay. The delay must be the same on every
     /// replica, and must never change.
     package var membershipDelaySlotCount = Limits.windowSlotCountMax
-    /// The maximum number of unacknowledged slots in flight to one peer. The peer must fetch any slot that is chosen
-    /// before it could be sent.
+    /// The maximum number of unacknowledged slots in flight to a peer that is too far behind to accept them.
     package var peerSlotCountMax = Limits.windowSlotCountMax
-    /// The maximum number of unacknowledged bytes in flight to one peer. A single proposal always fits.
+    /// The maximum number of unacknowledged bytes in flight to one peer. A single proposal always fits. The peer must
+    /// fetch any slot that is chosen before it could be sent.
     package var peerByteCountMax = 16 * 1_048_576
-    /// The maximum number of slots requested in one fetch.
+    /// The maximum number of corrupt or inherited slots requested at once. Other fetches are limited by the donor, in bytes.
     package var fetchSlotCountMax = 256
     /// The maximum number of read-index requests that wait for a quorum to confirm the leader. Further requests fail
     /// immediately.

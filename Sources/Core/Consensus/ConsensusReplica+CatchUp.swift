@@ -33,8 +33,23 @@ extension ConsensusReplica {
         catchUp.patience = CatchUp.patienceMax
         catchUp.asked = slots
         catchUp.askedPeer = receiver
-        catchUp.deadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
+        extendFetch()
+        if let index = peerIndex(of: receiver) { (peers[index].fetchSlot, peers[index].fetchTick) = (slots.first, now) }
         effects.send.append(Envelope(to: receiver, .fetch(first: slots.first, last: slots.last)))
+    }
+
+    /// Restarts the timeout of the fetch in flight. It allows for a distant donor, or one with a slow disk.
+    mutating func extendFetch() {
+        let usual = peerIndex(of: catchUp.askedPeer).map { peers[$0].fetchMilliseconds } ?? 0
+        catchUp.deadline = now.adding(milliseconds: configuration.retransmitMilliseconds + usual)
+    }
+
+    /// Times a peer's response, even if the fetch has timed out.
+    mutating func noteResponse(with slot: Slot, from replica: ReplicaID) {
+        guard let index = peerIndex(of: replica), peers[index].fetchSlot == slot else { return }
+        peers[index].fetchSlot = .none
+        peers[index].fetchMilliseconds = min(
+            now.rawValue - peers[index].fetchTick.rawValue, 8 * configuration.retransmitMilliseconds)
     }
 
     /// Sends the pending fetch request again. Called when the backlog of unsynced log records has dropped from its
@@ -60,17 +75,18 @@ extension ConsensusReplica {
 
     /// The first range of chosen slots whose values are missing locally. Corrupt slots take precedence.
     private var missingSlots: SlotRange? {
-        let limit = UInt64(configuration.fetchSlotCountMax) - 1
         if let damaged = catchUp.damaged.first {
-            let end = Slot(rawValue: damaged.first.rawValue + limit)
+            let end = Slot(rawValue: damaged.first.rawValue + UInt64(configuration.fetchSlotCountMax) - 1)
             return SlotRange(first: damaged.first, last: min(damaged.last, end))
         }
         let first = chosenThrough.next
         guard first <= catchUp.target else { return nil }
-        let end = min(catchUp.target, Slot(rawValue: first.rawValue + limit))
         var last = first
-        while last < end, last.next > window.lastUsed || !isLearned(window[last.next], last.next) { last = last.next }
-        return SlotRange(first: first, last: last)
+        while last < min(catchUp.target, window.lastUsed) {
+            if isLearned(window[last.next], last.next) { return SlotRange(first: first, last: last) }
+            last = last.next
+        }
+        return SlotRange(first: first, last: catchUp.target)
     }
 
     /// The next peer to fetch from, in round-robin order.

@@ -80,7 +80,9 @@ extension ConsensusReplica {
             if peer.sent.reduce(0, { $0 + Int($1.byteCount) }) != peer.sentByteCount {
                 return "bytes sent are miscounted"
             }
-            if peer.sent.count > configuration.peerSlotCountMax { return "too many slots are in flight to a peer" }
+            if peer.sent.count > 1, peer.sentByteCount > configuration.peerByteCountMax {
+                return "too many bytes are in flight to a peer"
+            }
             for index in peer.sent.indices.dropFirst() where peer.sent[index].slot <= peer.sent[index - 1].slot {
                 return "the slots in flight to a peer are out of order"
             }

@@ -58,10 +58,11 @@ extension ConsensusReplica {
             learnAnnounced(into: &effects)
             if role == .leader { recover(into: &effects) }
         }
+        noteResponse(with: learn.slot, from: sender.replica)
         guard let asked = catchUp.asked, catchUp.askedPeer == sender.replica, asked.contains(learn.slot) else {
             return
         }
-        catchUp.deadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
+        extendFetch()
         if learn.isLast || learn.slot == asked.last {
             catchUp.asked = nil
             requestMissing(preferring: sender.replica, into: &effects)

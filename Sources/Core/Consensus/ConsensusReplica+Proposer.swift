@@ -148,11 +148,9 @@ extension ConsensusReplica {
             let slot = peers[index].nextSlot
             let value = window[slot].value
             let byteCount = peers[index].sentByteCount + Int(value.byteCount)
-            guard
-                peers[index].sent.isEmpty
-                    || peers[index].sent.count < configuration.peerSlotCountMax
-                        && byteCount <= configuration.peerByteCountMax
-            else { return }
+            guard peers[index].sent.isEmpty || byteCount <= configuration.peerByteCountMax else { return }
+            // A few slots suffice to find out when the peer accepts again, and leave its link to the fetches.
+            if peers[index].isFarBehind, peers[index].sent.count >= configuration.peerSlotCountMax { return }
             if peers[index].sent.isEmpty { peers[index].progressTick = now }
             peers[index].sent.append(SentSlot(slot: slot, byteCount: value.byteCount))
             peers[index].sentByteCount = byteCount

@@ -20,7 +20,7 @@ extension ConsensusReplica {
             if role == .follower, leader == replica, !isLeaderLost { lastContact = now }
             if catchUp.asked != nil, catchUp.askedPeer == replica, catchUp.patience > 0 {
                 catchUp.patience -= 1
-                catchUp.deadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
+                extendFetch()
             }
         }
     }

@@ -22,6 +22,11 @@ struct Peer: Hashable, Sendable {
 
     /// The highest slot whose value the peer has sent in response to `fetchAccepted`.
     var heldThrough = Slot.none
+    /// The first slot of the last fetch from the peer, and when it was requested.
+    var fetchSlot = Slot.none
+    var fetchTick = Tick(rawValue: 0)
+    /// How long the peer last took to begin a response to a fetch.
+    var fetchMilliseconds: UInt64 = 0
 
     // MARK: Flow control
 
@@ -29,6 +34,8 @@ struct Peer: Hashable, Sendable {
     var nextSlot = Slot(rawValue: 1)
     /// The slots that are sent but not acknowledged, in ascending order.
     var sent: Deque<SentSlot> = []
+    /// Whether the peer's last fetch showed that it would drop new slots, and it has acknowledged none since.
+    var isFarBehind = false
     /// The total size of the slots in `sent`.
     var sentByteCount = 0
     /// When `sent` last shrank or became non-empty.
@@ -85,6 +92,7 @@ struct Peer: Hashable, Sendable {
     /// Removes the acknowledged slots from `sent`.
     mutating func acknowledge(through slot: Slot, now: Tick) {
         acceptedThrough = max(acceptedThrough, slot)
+        isFarBehind = false
         while let first = sent.first, first.slot <= slot {
             sentByteCount -= Int(first.byteCount)
             sent.removeFirst()

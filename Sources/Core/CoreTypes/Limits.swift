@@ -64,7 +64,7 @@ package enum Limits {
     package static let removalByteCountMax = 16 * 1_048_576
     /// Maximum number of commands in a proposal.
     package static let proposalCommandCountMax = 8_192
-    /// Maximum number of slots that are proposed but not yet chosen.
+    /// Maximum number of slots that are proposed but not yet applied. Batches share slots long before it is reached.
     package static let windowSlotCountMax = 256
     /// Maximum size of the values that are proposed but not yet chosen.
     package static let windowByteCountMax = 64 * 1_048_576
@@ -81,7 +81,8 @@ package enum Limits {
     package static let membershipByteCountMax = 2_048
     /// Maximum size of an encoded server list, in a command and in the tree: 256 bytes for each of 64 servers.
     package static let serverListByteCountMax = 16_384
-    /// Size above which a group of the transaction log is closed. The remaining records go into the next group.
+    /// Size above which a group of the transaction log is closed on a fast disk. The remaining records go into the next
+    /// group.
     package static let groupByteCountSoftMax = 1_048_576
 
     // MARK: Peers
@@ -112,8 +113,9 @@ package enum Limits {
     /// million small writes.
     package static let logTailByteCountForPeers = 512 * 1_048_576
 
-    /// Maximum number of slots that are accepted but not applied. Above it, a replica accepts no more values.
-    package static let pendingSlotCountMax = 16_384
+    /// Maximum number of slots that are accepted but not applied, each of which takes about a KiB of memory. Above it, a
+    /// replica accepts no more values.
+    package static let pendingSlotCountMax = unappliedByteCountMax / 1_024
     /// Maximum number of command batches that wait at the leader to be proposed. Above it, the leader drops batches
     /// that other replicas forward, and they resend them.
     package static let waitingBatchCountMax = 16_384
@@ -129,16 +131,14 @@ package enum Limits {
 
     /// Size of the active delta at which a checkpoint starts.
     package static let deltaByteCountCheckpoint = 24 * 1_048_576
-    /// Combined size of the active and frozen deltas at which writers wait for the checkpoint.
+    /// Combined size of the active and frozen deltas at which writers wait for the checkpoint. A follower applies the
+    /// writes of a faster quorum up to one and a half times this size.
     package static let deltaByteCountMax = 64 * 1_048_576
     /// Number of commands since the last checkpoint at which a new checkpoint starts. This keeps log replay short.
     package static let commandsPerCheckpointMax = 250_000
     /// The estimated time to replay the log since the last checkpoint, as a restart would, at which a new checkpoint
     /// starts.
     package static let replayMillisecondsCheckpoint: UInt64 = 100
-    /// Limits the estimated time that a restart would need to replay the commands applied during a running checkpoint.
-    /// At this limit, writers wait for that checkpoint to finish.
-    package static let replayMillisecondsWaiting: UInt64 = 100
     /// A store up to this size has all its pages verified each time it is opened.
     package static let auditedAtOpenByteCountMax = 64 * 1_048_576
     /// Maximum size of a name that fits into a store key. Longer names use a hashed key.

@@ -40,6 +40,8 @@ package enum PeerMessage: Hashable, Sendable {
     case lowSpace
     /// Replaces `lowSpace` while the sender has room for writes that hardly grow the tree.
     case spaceAllowance(takesLargeWrites: Bool)
+    /// How long the sender's last checkpoint took, or its running one if that is longer. It accompanies `standing`.
+    case storePace(checkpointMilliseconds: UInt32)
     /// What the sender has found out about a data directory.
     case directory(ReplicaIdentity, DirectoryFinding)
     /// Tells the receiver that it is not a member after `slot`, and that the sender withholds new slots from it.
@@ -87,7 +89,8 @@ extension PeerMessage {
         case .sessions(.deadlines(_, _, let count)): (Int(count) * 20, true)
         case .probes(.probe(_, let byteCount)): (Int(byteCount), true)
         case .digest, .fetchSnapshot, .admission, .standing, .lowSpace, .synced, .history, .directory, .removed,
-            .sessions(.succession), .probes(.reply), .probes(.request), .admin, .spaceAllowance, .links, .stopVerdict:
+            .sessions(.succession), .probes(.reply), .probes(.request), .admin, .spaceAllowance, .links, .stopVerdict,
+            .storePace:
             (0, true)
         case .forward: (Limits.proposalByteCountMax, false)
         case .snapshotPiece: (Limits.snapshotPieceByteCountMax, false)

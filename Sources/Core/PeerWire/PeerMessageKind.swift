@@ -54,6 +54,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case spaceAllowance = 89
     case links = 90
     case stopVerdict = 91
+    case storePace = 92
 }
 
 extension PeerMessageKind {
@@ -71,6 +72,7 @@ extension PeerMessageKind {
         case .spaceAllowance: self = .spaceAllowance
         case .links: self = .links
         case .stopVerdict: self = .stopVerdict
+        case .storePace: self = .storePace
         case .directory: self = .directory
         case .removed: self = .removed
         case .standing: self = .standing

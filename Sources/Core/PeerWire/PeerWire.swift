@@ -11,7 +11,7 @@ package import CoreTypes
 package enum PeerWire {
     /// The newest version of the message format that this binary supports; `versionMin` is the oldest. Two replicas use
     /// the newest version that both support.
-    package static let version: UInt16 = 5
+    package static let version: UInt16 = 6
     package static let versionMin: UInt16 = 2
     /// The version that added `PeerMessage.directory`, `PeerMessage.removed`, `PeerMessage.probes`,
     /// `PeerMessage.lowSpace` and `PeerMessage.admin`.
@@ -24,6 +24,10 @@ package enum PeerWire {
     package static let versionWithSpaceAllowances: UInt16 = 5
     /// The version that added `PeerMessage.links` and `PeerMessage.stopVerdict`.
     package static let versionWithLinkReports: UInt16 = 5
+    /// The version that added `PeerMessage.storePace`.
+    package static let versionWithStorePace: UInt16 = 6
+    /// From this version on, a replica executes reads within a slot, so any of its forwarded batches may share one.
+    package static let versionWithSharedSlots: UInt16 = 6
 
     /// Appends one frame body.
     ///
@@ -77,7 +81,7 @@ package enum PeerWire {
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
             .readIndexReply, .askLease, .lease, .touches, .standing, .lowSpace, .synced, .activity, .confirmation,
-            .succession, .spaceAllowance, .links, .stopVerdict,
+            .succession, .spaceAllowance, .links, .stopVerdict, .storePace,
             .probeReply, .probeRequest, .profile, .finalize, .rebalance:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,

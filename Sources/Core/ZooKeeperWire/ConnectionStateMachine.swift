@@ -11,8 +11,7 @@ internal import DequeModule
 /// - Replies are sent in request order: only the head of the queue is answered.
 /// - A local request executes after all earlier requests are answered, so it sees its connection's own writes.
 /// - A request that is not a command, such as a read, never sees a later write of its connection. Such a request may
-///   have to wait in the queue, and it executes between slots. So the commands submitted before it and those submitted
-///   after it never share a slot.
+///   have to wait in the queue. The next command is then marked, and the engine pauses before executing it.
 /// - Commands have the sequence numbers 1, 2, 3, ... in request order, without gaps.
 @usableFromInline
 package struct ConnectionStateMachine {
@@ -94,7 +93,7 @@ package struct ConnectionStateMachine {
     /// Whether all queued requests are linearizable reads.
     private var onlyReadsWait = false
     private var queue = Deque<Outstanding>()
-    private var nextSequence: UInt64 = 1
+    package private(set) var nextSequence: UInt64 = 1
     private var nextToken: UInt64 = 1
 
     package init() {}
@@ -279,14 +278,11 @@ package struct ConnectionStateMachine {
     private mutating func submit(_ header: RequestHeader, at now: Int64) -> RequestAction {
         let sequence = nextSequence
         nextSequence += 1
-        var followsWaiting = false
-        switch queue.last?.awaits {
-        case nil, .command: break
-        // Only linearizable reads are queued. They wait for none of this connection's commands and execute before this
-        // command's slot is applied, so the command need not be placed in a later slot for their sake.
-        case .barrier where onlyReadsWait: break
-        default: followsWaiting = true
-        }
+        let followsWaiting =
+            switch queue.last?.awaits {
+            case nil, .command: false
+            case .barrier, .turn, .turnToFail: true
+            }
         append(header, .command(sequence: sequence), at: now)
         return .submit(sequence: sequence, followsWaiting: followsWaiting)
     }

@@ -37,6 +37,8 @@ package struct GatewaySettings: Sendable {
     package var keptOutputByteCountMax = 1 << 16
     /// The requests of a connection that may wait for its earlier writes.
     package var keptRequestCountMax = 64
+    /// The least size of the `WriteBudget`, and whether it can grow.
+    package var writeBudget = (byteCountMin: 4 << 20, adapts: true)
     /// A read that costs more is encoded on another thread.
     package var smallReadCostMax = ScanCost.smallMax
     /// Connections share one copy of a list of this size.

@@ -231,28 +231,30 @@ package final class WireGateway {
     }
 
     /// Submits a connection's write. Returns the error to reply with if it was refused.
-    func submit(_ operation: OpCode, _ body: RawSpan, sequence: UInt64, from connection: Connection) -> ErrorCode? {
+    func submit(
+        _ operation: OpCode, _ body: RawSpan, sequence: UInt64, followsRead: Bool, from connection: Connection
+    ) -> ErrorCode? {
         if let invalid = SASLNames.invalidateMalformed(operation, body) {
-            return unsafe submit(operation, command: invalid.span.bytes, sequence, connection)
+            return unsafe submit(operation, command: invalid.span.bytes, sequence, followsRead, connection)
         }
-        guard operation == .reconfig else { return submit(operation, command: body, sequence, connection) }
+        guard operation == .reconfig else { return submit(operation, command: body, sequence, followsRead, connection) }
         do throws(ServerChangeRefusal) {
             let (command, identities) = (ByteBuilder(), connection.reads.identities)
             try host.reconfiguration(body, identities: identities.bytes).append(to: command)
-            return submit(operation, command: command.bytes, sequence, connection)
+            return submit(operation, command: command.bytes, sequence, followsRead, connection)
         } catch {
             log.refusedReconfiguration(error.reason, of: connection)
             return error.code
         }
     }
 
-    private func submit(_ operation: OpCode, command: RawSpan, _ sequence: UInt64, _ connection: Connection)
-        -> ErrorCode?
-    {
+    private func submit(
+        _ operation: OpCode, command: RawSpan, _ sequence: UInt64, _ followsRead: Bool, _ connection: Connection
+    ) -> ErrorCode? {
         let identities = connection.reads.identities
         let result = engine.submit(
             kind: operation.rawValue, session: connection.session, attachment: connection.attachment,
-            sequence: sequence, identities: identities.bytes, body: command)
+            sequence: sequence, identities: identities.bytes, body: command, followsRead: followsRead)
         scheduler.scheduleTurnEnd()
         connection.writes.priority.hasWaited = false
         switch result {
@@ -260,6 +262,7 @@ package final class WireGateway {
             if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined() }
             outstandingCount += 1
             takenByteCount += command.byteCount
+            load.budget.add(byteCount: command.byteCount)
             connection.writes.add(byteCount: command.byteCount + queueShare(ofRemovals: operation, command))
             if isWriteQueueFull { congestion.wasSeen = true }
             return nil

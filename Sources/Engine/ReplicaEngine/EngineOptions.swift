@@ -26,9 +26,6 @@ package struct EngineOptions: Sendable {
     /// A checkpoint starts once replaying the log after a crash would take this long. The replay time is estimated as
     /// the time spent applying commands since the last checkpoint.
     package var replayMillisecondsCheckpoint = Limits.replayMillisecondsCheckpoint
-    /// Writers must wait for a running checkpoint once the commands applied since it began would take this long to
-    /// replay after a crash.
-    package var replayMillisecondsWaiting = Limits.replayMillisecondsWaiting
     /// The clock, in nanoseconds, that measures how long a slot takes to apply, in order to estimate the replay time
     /// after a crash. It counts the thread's CPU time instead of elapsed time, because the replay at startup does not
     /// compete for the CPU.
@@ -69,6 +66,8 @@ package struct EngineOptions: Sendable {
     package var znodeCountPerStep = 1_024
     /// The watch events and notifications that a step may deliver in place of one znode. They take far less time.
     package var eventCountPerZnode = 8
+    /// With this many slots in flight or waiting, further batches share slots; see `SlotPacer`.
+    package var unsharedSlotCountMax = 64
     /// The granularity of session expiry.
     package var sessionPeriodMilliseconds: UInt64 = 100
 

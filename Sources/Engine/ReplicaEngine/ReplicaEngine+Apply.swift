@@ -116,7 +116,7 @@ extension ReplicaEngine {
         if hasWorked { for gateway in gateways.all { gateway.batchEnded() } }
     }
 
-    func paceLeader() { sender.paceLeader(isThrottled: capacity.mustWait, isApplying: deferred.hasYielded) }
+    func paceLeader() { sender.paceLeader(isThrottled: scheduler.isAheadOfCheckpoint, isApplying: deferred.hasYielded) }
 
     /// On the leader, tells the peers which slots are chosen before the leader responds to its own clients, if any peer
     /// may have clients. A client that has its response may at once read from another replica, or cause another client
@@ -137,12 +137,12 @@ extension ReplicaEngine {
         step { $0.damaged(SlotRange(first: slot, last: slot), into: &$1) }
     }
 
-    /// A follower begins no slot while its delta is at the limit. A leader keeps applying, but stops proposing
+    /// A follower begins no slot while it lacks memory or space. A leader keeps applying, but stops proposing
     /// (`WriteCapacity`). No replica applies to a store that is about to be replaced.
     private var mayApply: Bool {
         if receiver.blocksApply { return false }
         if consensus.isLeading || deferred.isWithinSlot { return true }
-        return !capacity.mustWait && !capacity.isStuck
+        return !scheduler.isOutOfMemory && !capacity.isStuck
     }
 
     /// Does the next step of a slot, which for most slots is the only one.
@@ -151,7 +151,9 @@ extension ReplicaEngine {
     private func apply(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence) -> Int {
         invariant(slot <= slots.chosen && slot == slots.pending.base.next, "a slot is applied out of order or unchosen")
         let (bytes, isContinued) = (batch?.bytes ?? noBytes, deferred.isWithinSlot)
-        guard isContinued || begin(slot, batch), let done = execute(slot, bytes) else { return 0 }
+        guard isContinued || begin(slot, batch) else { return 0 }
+        if let command = readPoints.reach(delivery.lastCommandIndex + 1) { barriers.release(before: command) }
+        guard let done = execute(slot, bytes) else { return 0 }
         let observer = observer
         observer?.executed(done.commands, of: bytes.bytes, output: output)
         if done.isLast {
@@ -161,7 +163,7 @@ extension ReplicaEngine {
         }
         delivery.lastCommandIndex = done.commands.upperBound - 1
         deliver(observer)
-        if !done.isLast { deferred.yield() }
+        if !done.isLast, done.commands.upperBound != readPoints.nextIndex { deferred.yield() }
         // A checkpoint that has waited starts before the next slot can be split too.
         if done.isLast, isContinued { jobs.startDueWork() }
         return 1 + done.cost
@@ -173,14 +175,14 @@ extension ReplicaEngine {
             stop(refusal)
             return false
         }
-        if let batch { barriers.release(before: batch) }
+        readPoints.find(in: bytes.bytes, of: options.replica)
         if isClustered, let batch {
             forwarder.resendLost(before: batch)
             sessions.slotTickMin = reports.freshTick ?? Tick(rawValue: 0)
         }
         output.removeAll()
         delivery.reset()
-        let isTimed = scheduler.load.isWorthTiming(bytes: bytes.count)
+        let isTimed = scheduler.load.isWorthTiming(bytes: bytes.count / (1 + readPoints.countInSlot))
         deferred.slotNanoseconds = isTimed ? 0 : nil
         return true
     }
@@ -195,7 +197,8 @@ extension ReplicaEngine {
             return try shared.withLock { tree throws(StorageFault) in
                 let done = try tree.advance(
                     slot: slot, proposal: bytes.bytes, watches: &gateways.watches,
-                    keepsAllEvents: keepsAllEvents || output.changes != nil, costMax: deferred.costMax, into: output)
+                    keepsAllEvents: keepsAllEvents || output.changes != nil, costMax: deferred.costMax,
+                    endIndex: readPoints.nextIndex, into: output)
                 slots.appliedZxid = tree.lastZxid
                 deferred.note(tree)
                 return done
@@ -229,7 +232,7 @@ extension ReplicaEngine {
         diagnostics.counters.commands += UInt64(output.executedCount)
         journal?.record(slot, lastZxid: appliedZxid, output)
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: appliedZxid, output: output)
-        if let batch { intake.recycle(batch) }
+        if let batch { intake.applied(batch) }
     }
 
     private func deliver(_ observer: (any ApplyObserver)?) {
@@ -264,6 +267,7 @@ extension ReplicaEngine {
         delivery.reset()
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))
         barriers.removeAll()
+        readPoints.removeAll()
         gateways.watches = WatchTable()
         intake.removeAll()
         digests.reset()

@@ -26,10 +26,6 @@ extension ReplicaEngine {
     /// Whether clients should use another server, because this one cannot write and the others can.
     package var isSidelined: Bool { capacity.isSidelined }
 
-    /// The number of the batch that is currently collecting commands. Commands submitted while it has the same value
-    /// share a slot.
-    package var batchNumber: UInt64 { intake.batchNumber }
-
     package var isCongested: Bool { intake.proposals.isCongested }
 
     /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.
@@ -73,9 +69,10 @@ extension ReplicaEngine {
     ///   - sequence: 1 for the attachment's first command, then one more for each that was accepted.
     ///  - identities: the connection's authenticated identities and address, as `CommandWriter` encodes them.
     ///   - body: the request as received, without its header. It is copied.
+    ///   - followsRead: whether a read or a barrier of the attachment must be answered before the command is executed.
     package func submit(
         kind: Int32, session: SessionID, attachment: AttachmentID, sequence: UInt64, identities: RawSpan,
-        body: RawSpan
+        body: RawSpan, followsRead: Bool = false
     ) -> SubmitResult {
         // Sessions can still open and close when writes are rejected, because readers need them and they use little
         // space.
@@ -96,6 +93,7 @@ extension ReplicaEngine {
             versions.want(CommandVersion.needed(by: kind, body))
         }
         let header = CommandHeader(kind: kind, session: session, attachment: attachment, sequence: sequence)
+        if followsRead { readPoints.add(.init(attachment: attachment, sequence: sequence)) }
         if operation != .setData, TicketAdmission.applies(to: operation, body) {
             let rewritten = shared.withLock { TicketAdmission.rewrite(operation, body, identities: identities, &$0) }
             intake.take(header, identities: identities, body: rewritten.bytes)
@@ -128,24 +126,21 @@ extension ReplicaEngine {
     /// before this call. In a cluster, the barrier also waits for every write acknowledged anywhere before this call
     /// (article *Replication*). A standalone server with no commands in flight calls the gateway before returning.
     ///
-    /// - Parameter followsCommands: false if the barrier need not wait for locally accepted commands, and the
-    ///   attachment has none in flight.
+    /// - Parameters:
+    ///   - followsCommands: false if the barrier need not wait for locally accepted commands, and the attachment has none
+    ///     in flight.
+    ///   - nextSequence: that of the attachment's next command. If it is submitted with `followsRead`, the barrier is reached
+    ///     before it is executed.
     package func barrier(
-        _ attachment: AttachmentID, token: UInt64, followsCommands: Bool = true, mayUseLease: Bool = false
+        _ attachment: AttachmentID, token: UInt64, followsCommands: Bool = true, nextSequence: UInt64? = nil,
+        mayUseLease: Bool = false
     ) {
-        if isClustered {
-            let batchNumber = followsCommands ? intake.proposals.lastNumber : 0
-            barriers.add(attachment, token: token, afterBatch: batchNumber, mayUseLease: mayUseLease)
-        } else if intake.proposals.isEmpty && slots.pending.isEmpty && !delivery.isPaused {
-            gateways[attachment]?.barrierReached(attachment, token: token)
-        } else {
-            // The barrier must wait for the last command accepted so far. Batches get consecutive slots in order, so
-            // that command's slot is the applied slot, plus the number of proposed but unapplied slots, plus the number
-            // of batches that have no slot yet.
-            let slot = Slot(
-                rawValue: appliedSlot.rawValue + UInt64(slots.pending.slotCount + intake.proposals.slotCount))
-            barriers.add(attachment, token: token, afterSlot: slot)
+        if !isClustered, intake.proposals.isEmpty, slots.pending.isEmpty, !delivery.isPaused {
+            return gateways[attachment]?.barrierReached(attachment, token: token) ?? ()
         }
+        barriers.add(
+            attachment, token: token, afterBatch: followsCommands || !isClustered ? intake.proposals.lastNumber : 0,
+            nextSequence: nextSequence, mayUseLease: mayUseLease)
     }
 
     /// Whether a lease proves that this replica has applied every acknowledged write. The reads that have arrived are then
@@ -206,16 +201,17 @@ extension ReplicaEngine {
     /// The approximate current duration of a sync, in nanoseconds; 0 before the first sync.
     package var syncNanoseconds: UInt64 { log.syncNanoseconds }
 
-    /// Closes the current batch. Later commands go into another slot, so they are applied only after all earlier
-    /// results have been delivered.
-    ///
-    /// A gateway uses this to execute a read between two writes of one connection, when the first write's result
-    /// arrives.
+    /// Closes the current batch, so that its results can be delivered before later commands are applied.
     package func endBatch() { intake.closeCurrent() }
 
     /// The bytes of accepted commands that this replica has not synced yet.
     package var waitingByteCount: Int { intake.proposals.byteCount + log.waitingByteCount }
 
+    /// The bytes of accepted commands that are not applied yet.
+    package var unappliedByteCount: Int { intake.unappliedByteCount }
+
+    /// The total bytes of accepted commands that were applied.
+    package var appliedByteCount: Int { intake.appliedByteCount }
 }
 
 extension AttachmentID {

@@ -92,6 +92,7 @@ extension ReplicaEngine {
         case .standing(let durable, let isCurrent):
             reports.receive(durableThrough: durable, isCurrent: isCurrent, from: sender)
             step { $0.peerReportedChosen(through: durable, from: peer, into: &$1) }
+        case .storePace(let milliseconds): reports.receive(checkpointMilliseconds: milliseconds, from: peer)
         case .synced(let position): positions.check(position, from: peer)
         }
     }

@@ -8,7 +8,8 @@ extension ReplicaEngine {
     /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
         while consensus.isProposing, let batch = intake.proposals.waiting.first, capacity.hasRoom(for: batch),
-            !consensus.state.isBacklogged, !leaderPolicy.isDraining
+            !consensus.state.isBacklogged, !leaderPolicy.isDraining,
+            intake.proposals.waiting.count > 1 || pacer.admits(slots, time)
         {
             guard propose(batch) else { break }
         }
@@ -19,10 +20,10 @@ extension ReplicaEngine {
     /// proposed slots are not chosen yet.
     private func propose(_ batch: ProposalBatch) -> Bool {
         versions.wantForSASLSuper(in: batch)
-        let (time, trailer) = clock.stamp()
+        let (timestamp, trailer) = clock.stamp()
         let version = versions.next()
         batch.stamp(
-            time, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
+            timestamp, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
             aclSetting: version >= CommandVersion.fifth ? options.aclSetting : nil,
             trailer: version >= CommandVersion.sixth ? trailer : nil)
         let value = batch.descriptor
@@ -32,7 +33,8 @@ extension ReplicaEngine {
         }
         batch.seal()
         intake.dequeue(batch)
-        slots.pending.hold(PendingValue(ballot: consensus.state.promised, value: value, batch: batch), in: slot)
+        slots.pending.hold(
+            PendingValue(ballot: consensus.state.promised, value: value, batch: batch, proposedAt: time.now), in: slot)
         diagnostics.counters.proposals += 1
         interpretEffects()
         return true

@@ -56,6 +56,7 @@ package final class ReplicaEngine {
     let diagnostics = Diagnostics()
     let faults = Faults()
     let links = PeerLinks()
+    let readPoints = ReadPoints()
     let consensus: ConsensusDriver
     let slots: Slots
     let cluster: ClusterView
@@ -100,6 +101,7 @@ package final class ReplicaEngine {
     package let stops: StopPermissions
     let planner: ReconfigurationPlanner
     let healthMonitor: HealthMonitor
+    @safe @exclusivity(unchecked) var pacer: SlotPacer
 
     init(_ parts: EngineParts) {
         (options, isClustered, replay) = (parts.options, parts.options.cluster != nil, parts.replay)
@@ -131,13 +133,14 @@ package final class ReplicaEngine {
         digests = DigestExchange(
             time, diagnostics, faults, directory, shared, links, consensus, slots, cluster, receiver, deferred, history,
             suspects)
-        reports = ProgressReports(time, log, links, consensus, slots, cluster, records, receiver)
+        reports = ProgressReports(time, log, links, consensus, slots, cluster, records, receiver, scheduler)
         let space = PeerSpace(time, links, cluster, reports)
         capacity = WriteCapacity(diagnostics, faults, log, slots, cluster, records, scheduler, jobs, space)
-        intake = CommandIntake(consensus, cluster, gateways, records, capacity)
+        intake = CommandIntake(options, consensus, slots, cluster, gateways, records, capacity)
         reads = BackgroundReads(time, diagnostics, faults, slots, receiver, intake, parts: parts)
         hosts = SessionHosts(shared, cluster)
-        sender = ConsensusSender(options, time, faults, links, consensus, slots, cluster, records, hosts)
+        let fetches = FetchResponder(time, log, links, slots, cluster, records, reads)
+        sender = ConsensusSender(time, faults, links, consensus, slots, cluster, records, hosts, fetches)
         forwarder = Forwarder(time, diagnostics, links, consensus, slots, cluster, intake, sender)
         activity = ActivityReports(time, links, consensus, cluster, runNumber: parts.runNumber)
         expiry = SessionExpiry(options, time, shared, links, consensus, cluster, intake, activity)
@@ -151,8 +154,9 @@ package final class ReplicaEngine {
             time, diagnostics, shared, links, consensus, slots, cluster, versions, lastStamp: parts.lastStamp,
             wallClock: parts.wallClock)
         reaper = Reaper(time, diagnostics, shared, slots, cluster, versions, intake, clock)
-        delivery = Delivery(diagnostics, output, cluster, gateways, acls, deferred, forwarder, sessions)
-        barriers = Barriers(time, consensus, slots, gateways, intake, delivery, runNumber: parts.runNumber)
+        delivery = Delivery(diagnostics, output, cluster, gateways, acls, deferred, forwarder, sessions, readPoints)
+        barriers = Barriers(
+            time, consensus, slots, gateways, intake, delivery, runNumber: parts.runNumber, isClustered: isClustered)
         directories = KnownDirectories(diagnostics, links, consensus, cluster)
         positions = SyncedPositions(replay, diagnostics, faults, directory, log, links, consensus, cluster)
         peerMemory = PeerMemory(
@@ -164,10 +168,11 @@ package final class ReplicaEngine {
             admission)
         leaderPolicy = LeaderPolicy(
             time, diagnostics, log, links, consensus, slots, cluster, records, receiver, capacity, intake, handover,
-            reports, admission)
+            reports, admission, scheduler)
         stops = StopPermissions(time, links, consensus, cluster, reports, capacity)
         planner = ReconfigurationPlanner(time, links, cluster, versions, reports, stops)
         healthMonitor = HealthMonitor(parts)
+        pacer = SlotPacer(options)
         faults.handler = self
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
     }

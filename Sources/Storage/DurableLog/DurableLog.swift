@@ -222,6 +222,12 @@ package final class DurableLog: @unchecked Sendable {
     /// The average duration of a durable write, in nanoseconds; 0 before the first write. Thread-safe.
     package var syncNanoseconds: UInt64 { shared.locked { shared.controller.syncNanoseconds } }
 
+    /// See `LogStatus.syncAgeMilliseconds`. Thread-safe.
+    package var syncAgeMilliseconds: UInt64 {
+        let start = shared.syncStart.load(ordering: .relaxed)
+        return start == 0 ? 0 : (max(MonotonicClock.nanoseconds, start) - start) / 1_000_000
+    }
+
     // MARK: Progress
 
     /// All records up to this sequence number are durable. Thread-safe.
@@ -361,6 +367,7 @@ package final class DurableLog: @unchecked Sendable {
                 segmentByteCount: catalog.live.reduce(0) { $0 + $1.header.segmentByteCount },
                 preparedCount: catalog.prepared.count, spareCount: catalog.spares.count, promised: shared.promised,
                 chosenThrough: shared.chosenThrough, pendingByteCount: shared.pendingByteCount,
+                syncAgeMilliseconds: syncAgeMilliseconds,
                 shortage: shared.shortage, archiveFailure: archiveFailure, archiveLagMilliseconds: archiveLag)
         }
     }
@@ -378,7 +385,7 @@ package final class DurableLog: @unchecked Sendable {
     }
 
     /// A reader for another thread.
-    package func makeReader() -> LogReader { LogReader(shared) }
+    package func makeReader() -> sending LogReader { LogReader(shared) }
 
     /// Creates a scrubber, which rereads the whole log to find corruption. Meant for a low-priority thread.
     package func makeScrub() -> LogScrub { LogScrub(shared) }

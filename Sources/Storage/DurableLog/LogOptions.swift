@@ -34,7 +34,7 @@ package struct LogOptions: Sendable {
     package var markDelayMilliseconds: UInt64 = 50
     /// A fixed time that each group waits for more records. Overrides `GroupCommitController`, for comparison with it.
     package var groupWaitMicroseconds: UInt64?
-    /// The size at which a group is closed. A longer record gets its own group.
+    /// The size at which a group is closed, unless syncs are slow. A longer record gets its own group.
     package var groupByteCountMax = Limits.groupByteCountSoftMax
     /// Whether the log has threads of its own; if not, `stepWriter` and `stepPreparer` do their work.
     package var runsOwnThreads = true

@@ -24,6 +24,8 @@ package struct LogStatus: Sendable {
     package var chosenThrough: Slot
     /// The size of the records that are not yet durable.
     package var pendingByteCount: Int
+    /// For how long the running sync has not returned; 0 if there is none.
+    package var syncAgeMilliseconds: UInt64
     /// The transient error that currently keeps the log from preparing or writing a segment: a lack of disk space, file
     /// descriptors or memory. Accepted records are refused once the prepared segments are used up or cannot be written.
     package var shortage: FileError?

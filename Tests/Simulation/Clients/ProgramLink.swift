@@ -7,7 +7,7 @@ final class ProgramLink: SocketPeer {
     let socket: SimulatedSocket
     /// Nil until the session is open.
     private(set) var response: ConnectResponse?
-    private var isClosed = false
+    private(set) var isClosed = false
     private let end: SimulatedTime
     private unowned let world: World
     private var completions: [(ReplyHeader, RawSpan) -> Void] = []

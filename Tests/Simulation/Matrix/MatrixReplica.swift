@@ -108,7 +108,7 @@ final class MatrixReplica {
         while engine.stepLogWriter() {}
         engine.processCompletions()
         while engine.stepLogPreparer() {}
-        while engine.stepMaintenance() { engine.processCompletions() }
+        while engine.reads.step() || engine.stepMaintenance() { engine.processCompletions() }
         while engine.stepLogWriter() {}
         engine.processCompletions()
         engine.endOfInput()

@@ -54,6 +54,8 @@ package struct SimulatedNetwork: Sendable {
     private var isFaulty = true
     /// The bandwidth of every link in bytes per millisecond. It is no fault, so `heal` keeps it.
     var lastingSpeed = UInt64.max
+    /// A replica whose links have an additional delay. That is no fault either.
+    var distant: (replica: ReplicaID, microseconds: UInt64)?
     package private(set) var counters = NetworkCounters()
     /// The hash of all delivered events.
     package private(set) var trace = TraceHash()
@@ -110,7 +112,10 @@ package struct SimulatedNetwork: Sendable {
         links[link].frameCount += 1
         let flight = Flight(frame: frame, link: link, connection: connections[link])
         let spread = generator.next() % (options.delayMicrosecondsSpread + 1)
-        let delay = options.delayMicrosecondsMin + spread
+        var delay = options.delayMicrosecondsMin + spread
+        if let distant, [replica(link / replicaCount), replica(link % replicaCount)].contains(distant.replica) {
+            delay += distant.microseconds
+        }
         if isUrgent, isSending(link, at: now) {
             queue.push(.flight(flight), at: now.adding(microseconds: delay))
             return

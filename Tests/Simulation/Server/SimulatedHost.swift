@@ -48,6 +48,7 @@ final class SimulatedHost: GatewayHost {
         (settings.outputByteCountPause, settings.smallReadCostMax, settings.isAudited) = (200, 2, true)
         (settings.sharedByteCountMin, settings.notifiedCountMax, settings.newWatchCountMax) = (16, 1, 2)
         settings.keptOutputByteCountMax = 64
+        if world.options.hasSmallWriteBudget { settings.writeBudget = (byteCountMin: 2_000, adapts: false) }
         if world.options.hasRateLimits {
             settings.rateLimits.limits[.session] = RateLimitSettings.Limit(requestCount: 60, byteCount: 0)
         }
@@ -90,9 +91,10 @@ final class SimulatedHost: GatewayHost {
     /// Lets the threads that load pages and encode large replies start, if they have work.
     func scheduleReads() {
         guard !engine.reads.isIdle, !exchange(&areReadsDue, with: true) else { return }
-        schedule(after: 1 + world.generator.next() % 2_000) { [self] in
+        let delay = world.load?.condition == .slowLogReads ? 4 * SustainedLoad.readMicroseconds : 1
+        schedule(after: delay + world.generator.next() % 2_000) { [self] in
             areReadsDue = false
-            if engine.reads.step() { gateway.processCompletions() }
+            if replica.onOtherThread(engine.reads.step) { gateway.processCompletions() }
         }
     }
 

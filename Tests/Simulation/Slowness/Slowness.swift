@@ -13,12 +13,18 @@ struct Slowness: Sendable {
     private var delayMicroseconds: UInt64 = 0
     /// Whether servers also crash, lose connections and transfer leadership.
     private(set) var hasFaults = false
+    private let load: SustainedLoad.Condition?
 
     /// The time that the clients' writes can spend in the queues of limited links.
     private static let queueMicroseconds: UInt64 = 4_000_000
 
     init?(_ options: WorldOptions) {
         guard options.isSlow else { return nil }
+        load = SustainedLoad.Condition(options)
+        if let load {
+            writeMicroseconds = Array(repeating: load == .slowDisks ? 1_400_000 : 0, count: options.replicaCount)
+            return
+        }
         var generator = SplitMix64(seed: options.seed ^ 0x510E)
         let syncs: [UInt64] = [150_000, 500_000, 1_000_000, 3_000_000]
         let common = generator.oneIn(2) ? syncs[generator.index(syncs.count)] : nil
@@ -34,7 +40,8 @@ struct Slowness: Sendable {
 
     /// The longest time that slowness adds to one commit.
     var commitMicroseconds: UInt64 {
-        (writeMicroseconds.max() ?? 0) + 4 * delayMicroseconds + (bandwidth == nil ? 0 : Self.queueMicroseconds)
+        if load == .distantServer { return 400_000 }
+        return (writeMicroseconds.max() ?? 0) + 4 * delayMicroseconds + (bandwidth == nil ? 0 : Self.queueMicroseconds)
     }
 
     func writeMicroseconds(at place: Int, now: SimulatedTime) -> UInt64 { now < onset ? 0 : writeMicroseconds[place] }
@@ -52,6 +59,9 @@ struct Slowness: Sendable {
         plan.segmentByteCount = 1_048_576
         plan.logTailByteCount = 4 * 1_048_576
         if bandwidth != nil { plan.largeByteCount = 80_000 }
+        guard load != nil else { return }
+        (plan.diskMicrosecondsSpread, plan.iterationMicroseconds) = (1_000, 100)
+        (plan.commandsPerCheckpoint, plan.logByteCountPerSnapshot) = (2_000, .max)
     }
 }
 

@@ -18,8 +18,10 @@ final class SlownessWatch {
     private static let holdMicrosecondsMax: UInt64 = 700_000
 
     init?(_ world: World) {
-        // A reconfiguration moves the leadership and the clients on purpose.
-        guard world.slowness?.hasFaults == false, !world.options.isChanging else { return nil }
+        // A reconfiguration moves the leadership and the clients on purpose. So can the other conditions of a load.
+        guard world.slowness?.hasFaults == false, !world.options.isChanging,
+            world.load?.condition ?? .slowDisks == .slowDisks
+        else { return nil }
         self.world = world
         lastUnheld = Array(repeating: .zero, count: world.clients.count)
     }

@@ -113,7 +113,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     case lostNewInputWakeUp, lostTurnEndWakeUp, lostPollWakeUp, lostZxidWakeUp
     case lostHerdWakeUp, lostSessionWakeUp, lostLoginWakeUp, lostRepliesWakeUp, lostReaderWakeUp
     case lostThrottleWakeUp, lostPagesWakeUp, lostLargeReadWakeUp, lostScannerWakeUp
-    case lostDeliveryWakeUp, lostCleanupWakeUp, lostPriorityWakeUp, lostBackoffWakeUp
+    case lostDeliveryWakeUp, lostCleanupWakeUp, lostPriorityWakeUp, lostBackoffWakeUp, lostWriteQueueWakeUp
 
     // MARK: Expiry
 
@@ -189,6 +189,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         case .lostCleanupWakeUp: .cleanup
         case .lostPriorityWakeUp: .priority
         case .lostBackoffWakeUp: .backoff
+        case .lostWriteQueueWakeUp: .writeQueue
         default: nil
         }
     }

@@ -160,12 +160,12 @@ final class ProcessStart {
         if world.options.hasSmallSteps, replica.place > 0 || world.replicas.count == 1 {
             (options.znodeCountPerStep, options.eventCountPerZnode) = (1, 1)
         }
+        if world.options.sharesSlotsEarly { options.unsharedSlotCountMax = 2 }
         options.enforcesQuotas = world.origin.hasTenant
         options.commandsPerCheckpointMax = plan.commandsPerCheckpoint
-        // The next three options depend on time measured on the real machine, which must not influence a run. Set them
+        // The next two options depend on time measured on the real machine, which must not influence a run. Set them
         // so high that they never trigger.
         options.replayMillisecondsCheckpoint = 1 << 40
-        options.replayMillisecondsWaiting = 1 << 40
         options.snapshotIntervalMilliseconds = 1 << 50
         options.logByteCountPerSnapshot = plan.logByteCountPerSnapshot
         options.logByteCountForPeers = plan.logTailByteCount

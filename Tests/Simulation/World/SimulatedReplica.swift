@@ -164,7 +164,10 @@ final class SimulatedReplica {
     /// Does a step of the work of one of the engine's other threads.
     func onOtherThread(_ step: () -> Bool) -> Bool {
         wakeLine.isOtherThread = true
-        defer { wakeLine.isOtherThread = false }
+        defer {
+            wakeLine.isOtherThread = false
+            world.load?.takeReadCount(of: self)
+        }
         return step()
     }
 }

@@ -30,6 +30,7 @@ extension World {
         case .grow: grow()
         case .duplicateStops: duplicate?.end()
         case .tenantActs: tenant?.act()
+        case .loadActs: load?.act()
         case .libraryRuns: transactors?.runtime.run(at: now)
         case .reconnect(let place, let other): reconnect(place, other)
         case .partitionEnds: network.endPartitions()

@@ -41,6 +41,7 @@ package final class World {
     private(set) var service: ServiceWatch?
     private(set) lazy var expiries = ExpiryWatch(self)
     private(set) lazy var slownessWatch = SlownessWatch(self)
+    private(set) lazy var load = SustainedLoad(self)
     private(set) lazy var situations = SituationWatch(self)
     private(set) lazy var sessionFaults = SessionFaults(self)
     /// The time by which the current phase must end.
@@ -158,6 +159,7 @@ package final class World {
                 service?.check()
                 expiries.check()
                 slownessWatch?.check()
+                load?.chargeReads()
             }
             advancePhase()
         }
@@ -202,6 +204,8 @@ package final class World {
         if options.isChanging { schedule(.change, after: generator.next() % 2_000_000) }
         beginHardship()
         if let bandwidth = slowness?.bandwidth { network.lastingSpeed = bandwidth }
+        if let load { schedule(.loadActs, at: load.start) }
+        if load?.condition == .distantServer { network.distant = (replicas[replicas.count - 1].node, 100_000) }
     }
 
     /// Performs the next event.
@@ -242,7 +246,7 @@ package final class World {
             let factor = max(
                 hardship.stepCountFactor, sessionPlan.stepCountFactor,
                 options.isChanging || options.isSlow || options.runsTransactions ? 3 : 1)
-            if stepCount >= UInt64(options.stepCount * factor) {
+            if load.map({ now >= $0.condition.end }) ?? (stepCount >= UInt64(options.stepCount * factor)) {
                 phase = .quorum
                 service?.endRest()
                 if service != nil { trial = QuorumTrial(self) }

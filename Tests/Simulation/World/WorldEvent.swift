@@ -25,6 +25,7 @@ enum WorldEvent {
     case observerWaitEnds(Int, runCount: Int)
     case duplicateStops
     case tenantActs
+    case loadActs
     case libraryRuns
     case resume(Int, pause: Int)
     case restart(Int)

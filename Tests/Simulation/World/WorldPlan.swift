@@ -119,6 +119,8 @@ package struct WorldOptions: Hashable, Sendable {
     package var isChanging = false
     /// Disks and links are slow until the end; see `Slowness`.
     package var isSlow = false
+    /// A `SustainedLoad` runs, and decides what is slow.
+    package var isLoaded = false { didSet { if isLoaded { isSlow = true } } }
     /// `Transactors` run in addition to the clients.
     package var runsTransactions = false
     /// Whether the store reports cold pages in the seeds with small steps.
@@ -143,8 +145,11 @@ package struct WorldOptions: Hashable, Sendable {
 
     /// In a third of the seeds, steps are so small that ordinary slots and deliveries are split, and the gateway's
     /// limits are so low that ordinary requests reach every kind of wait.
-    var hasSmallSteps: Bool { seed % 3 == 0 || mutant == .readBeforeEvents || mutant?.lostWakeUp != nil }
+    var hasSmallSteps: Bool { seed % 3 == 0 && !isLoaded || mutant == .readBeforeEvents || mutant?.lostWakeUp != nil }
 
+    /// Whether the few batches of ordinary clients share slots, as those of many clients do on a slow disk.
+    var sharesSlotsEarly: Bool { seed % 7 < 3 && mutant == nil && !isLoaded }
+    var hasSmallWriteBudget: Bool { mutant == nil ? seed % 2 == 0 : mutant == .lostWriteQueueWakeUp }
     var hasRateLimits: Bool { seed % 9 == 0 }
     var hasReadOnlyMode: Bool { seed % 5 < 2 }
 
@@ -162,7 +167,8 @@ package struct WorldOptions: Hashable, Sendable {
 
 extension WorldOptions: CustomStringConvertible {
     package var description: String {
-        let growing = (isGrowing ? " --growing" : "") + (isChanging ? " --changing" : "") + (isSlow ? " --slow" : "")
+        let slow = isLoaded ? " --loaded" : isSlow ? " --slow" : ""
+        let growing = (isGrowing ? " --growing" : "") + (isChanging ? " --changing" : "") + slow
         let bug = mutant.map { " --mutant \($0.rawValue)" } ?? ""
         let steering = situation.map { " --situation \($0.rawValue)" } ?? ""
         return "--first-seed \(seed) --replicas \(voterCount) --observers \(observerCount) --clients \(clientCount) "

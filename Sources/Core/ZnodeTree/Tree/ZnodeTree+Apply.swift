@@ -24,13 +24,14 @@ extension ZnodeTree {
     /// - Parameters:
     ///   - watches: decides which events a large write must produce, unless it `keepsAllEvents`.
     ///   - costMax: a lower limit than `stepCostMax` for this step.
+    ///   - endIndex: the command before which this step ends at the latest.
     ///   - output: the same for all steps of the slot, and unchanged between them.
     package mutating func advance(
         slot: Slot, proposal: RawSpan, watches: inout WatchTable, keepsAllEvents: Bool, costMax: Int = .max,
-        into output: ApplyOutput
+        endIndex: Int32 = .max, into output: ApplyOutput
     ) throws(StorageFault) -> ApplyStep {
         try applyCommands(slot, proposal, output, isStepwise: true) { tree, command, index throws(StorageFault) in
-            guard tree.large.cost < min(tree.large.costMax, costMax) else { return false }
+            guard tree.large.cost < min(tree.large.costMax, costMax), index < endIndex else { return false }
             return try tree.prepare(
                 command.header, proposal.extracting(command.body), index, &watches, keepsAllEvents: keepsAllEvents,
                 output)

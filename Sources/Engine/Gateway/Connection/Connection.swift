@@ -246,19 +246,17 @@ package final class Connection {
     func act(_ action: ConnectionStateMachine.RequestAction, on header: RequestHeader, body: RawSpan) {
         switch action {
         case .submit(let sequence, let followsWaiting):
-            if followsWaiting, engine.batchNumber == writes.lastBatchNumber { engine.endBatch() }
-            if let error = gateway.submit(header.operation, body, sequence: sequence, from: self), phase != .closed {
-                act(machine.submitRefused(with: error), on: header, body: body)
-            }
-            writes.lastBatchNumber = engine.batchNumber
+            let error = gateway.submit(
+                header.operation, body, sequence: sequence, followsRead: followsWaiting, from: self)
+            if let error, phase != .closed { act(machine.submitRefused(with: error), on: header, body: body) }
         case .execute: reads.execute(header.operation, xid: header.xid, body: body, receivedAt: gateway.now, on: self)
         case .keep: kept.append(body, of: header.operation)
         case .barrier(let token, let followsCommands):
             kept.append(body, of: header.operation)
             gateway.scheduler.scheduleTurnEnd()
-            writes.lastBatchNumber = engine.batchNumber
             engine.barrier(
-                attachment, token: token, followsCommands: followsCommands, mayUseLease: header.operation != .sync)
+                attachment, token: token, followsCommands: followsCommands, nextSequence: machine.nextSequence,
+                mayUseLease: header.operation != .sync)
         case .fail(let error): fail(header.operation, xid: header.xid, error: error, receivedAt: gateway.now)
         case .wait, .ignore: break
         }
@@ -386,7 +384,8 @@ package final class Connection {
 
     /// Sends an unsolicited ping reply if `KeepAlive` asks for one.
     func keepAlive() {
-        let isWaiting = phase == .served && lease != nil && (outstandingCount > 0 || wait == .session)
+        let isWaiting =
+            phase == .served && lease != nil && (outstandingCount > 0 || wait == .session || wait == .writeQueue)
         guard
             outbox.keepAlive.isDue(
                 isWaiting: isWaiting, sentCount: statistics.sent, timeout: UInt64(timeoutMilliseconds),

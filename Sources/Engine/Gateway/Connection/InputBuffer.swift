@@ -40,8 +40,8 @@ struct WritesInFlight {
     private(set) var count = 0
     /// Their approximate size.
     private(set) var byteCount = 0
-    /// The number of the engine's batch to which the connection's last command or barrier was added.
-    var lastBatchNumber: UInt64 = 0
+    /// The position in the queue of `Wait.writeQueue`; see `WriteBudget.rank`.
+    var rank = 0
     var priority = PriorityPause()
 
     mutating func add(byteCount added: Int) { (count, byteCount) = (count + 1, byteCount + added) }

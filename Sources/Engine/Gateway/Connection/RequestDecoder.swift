@@ -119,7 +119,8 @@ struct RequestDecoder {
         // An earlier write may start a quota count. Once accepted, this request would make all writes wait for it.
         let mayFollowQuota = connection.writes.count > 0 && body.extracting(droppingFirst: 4).isQuotaPath
         let restoresWatches = operation == .setWatches || operation == .setWatches2
-        guard mayBeSlow || mayBeLarge || mayFollowQuota || restoresWatches, connection.phase == .served,
+        let isRationed = operation.isWrite && gateway.load.rationsWrites
+        guard mayBeSlow || mayBeLarge || mayFollowQuota || restoresWatches || isRationed, connection.phase == .served,
             !connection.isLoginRequired, !connection.isAdmin,
             !connection.intake.isClosed
         else { return nil }
@@ -130,6 +131,7 @@ struct RequestDecoder {
         {
             return wait
         }
+        if isRationed { return gateway.load.wait(forWriteOf: body.byteCount, of: connection) }
         if restoresWatches {
             return gateway.load.herd.wait(
                 toRestore: body, hasPersistent: operation == .setWatches2, of: connection)

@@ -19,6 +19,9 @@ package final class LoadControl {
     @safe @exclusivity(unchecked) var share: FairShare
     @safe @exclusivity(unchecked) private(set) var backoff = Backoff()
     @safe @exclusivity(unchecked) private var sample: WriteSample?
+    @safe @exclusivity(unchecked) var budget: WriteBudget
+    /// The connection that may use the room in `budget`, although others wait for it.
+    private var admittedWriter: Connection?
     let priority: TransactionPriority
     /// The connection that may start the next large read.
     private var admitted: Connection?
@@ -36,6 +39,7 @@ package final class LoadControl {
         (self.engine, self.scheduler, self.host, usesBackoff) = (engine, scheduler, host, settings.usesBackoff)
         (self.outputs, herd) = (outputs, HerdPacer(scheduler, costMax: settings.newWatchCountMax))
         share = FairShare(cost: settings.shareCost, contendedCost: settings.contendedShareCost)
+        budget = WriteBudget(byteCountMin: settings.writeBudget.byteCountMin, adapts: settings.writeBudget.adapts)
         priority = TransactionPriority(engine)
     }
 
@@ -61,6 +65,18 @@ package final class LoadControl {
         }
         return writes.byteCount >= share.queuedByteCount(for: attachment, at: now)
             || writes.count >= backoff.writeCountMax(at: now)
+    }
+
+    /// Whether a write may have to wait for `wait(forWriteOf:)`.
+    var rationsWrites: Bool { budget.isSpent || scheduler.hasWaiting(.writeQueue) }
+
+    func wait(forWriteOf byteCount: Int, of connection: Connection) -> Wait? {
+        guard budget.isSpent || admittedWriter !== connection,
+            let rank = budget.rank(ofByteCount: connection.writes.byteCount + byteCount)
+        else { return nil }
+        connection.writes.rank = rank
+        if !budget.isSpent { scheduler.schedulePoll() }
+        return .writeQueue
     }
 
     /// Whether any request may have to wait for `wait(forSlow:)` or for its pages.
@@ -121,6 +137,7 @@ package final class LoadControl {
     func tick(at now: Int64) {
         scheduler.wake(.cleanup)
         herd.tick()
+        reviewBudget(at: now)
         if sample?.isValid == false { sample = nil }
         if priority.changesHands(at: now) || priority.isHeld { scheduler.wake(.priority) }
         scheduleStep()
@@ -135,6 +152,13 @@ package final class LoadControl {
             backoff.noteWrite(latency: end - sample.receivedAt, wasContended: sample.isContended, at: end)
         }
         if !engine.isDeliveryPaused { scheduler.wake(.delivery) }
+        if rationsWrites { reviewBudget(at: now) } else { budget.note(queuedByteCount: engine.unappliedByteCount) }
+    }
+
+    private func reviewBudget(at now: Int64) {
+        budget.note(queuedByteCount: engine.unappliedByteCount)
+        budget.review(appliedByteCount: engine.appliedByteCount, syncNanoseconds: engine.syncNanoseconds, at: now)
+        if isWriteDue { scheduler.schedulePoll() }
     }
 
     // MARK: Steps
@@ -147,10 +171,13 @@ package final class LoadControl {
 
     /// Requests a poll if a step is due. Call it when the scanner may have become idle.
     package func scheduleStep() {
-        if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue || isHerdDue { scheduler.schedulePoll() }
+        if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue || isHerdDue || isWriteDue {
+            scheduler.schedulePoll()
+        }
     }
 
     private var isHerdDue: Bool { !outputs.backlog.isEmpty || scheduler.hasWaiting(.herd) }
+    private var isWriteDue: Bool { scheduler.hasWaiting(.writeQueue) && !budget.isSpent }
     private var isScanDue: Bool { scheduler.hasWaiting(.scanner) && !isScannerBusy }
 
     func step(_ gateway: WireGateway) {
@@ -167,6 +194,14 @@ package final class LoadControl {
             }
         }
         admitted = nil
+        if isWriteDue, let connection = scheduler.popFirst(.writeQueue) {
+            (admittedWriter, budget.admittedRank) = (connection, max(budget.admittedRank, connection.writes.rank))
+            gateway.asOneTurn {
+                engine.catchUpForReads()
+                scheduler.wake(connection, from: .writeQueue)
+            }
+            admittedWriter = nil
+        }
         if isHerdDue {
             gateway.statistics.herdStepCount += 1
             gateway.asOneTurn {

@@ -35,6 +35,9 @@ package final class Scheduler {
         case .poll:
             ready.append(connection)
             schedulePoll()
+        case .writeQueue:
+            let last = waiting[wait]?.lastIndex { $0.writes.rank <= connection.writes.rank }
+            waiting[wait, default: []].insert(connection, at: last.map { $0 + 1 } ?? 0)
         default:
             if wait.isShared { waiting[wait, default: []].append(connection) }
             if wait == .herd { schedulePoll() }

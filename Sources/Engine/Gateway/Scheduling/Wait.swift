@@ -39,6 +39,8 @@ package enum Wait: String, CaseIterable, Sendable {
     case priority
     /// The connection has used its share during a pause of `Backoff`.
     case backoff
+    /// The next request is a write for which the `WriteBudget` has no room.
+    case writeQueue
 
     /// When a connection continues after its wake-up.
     enum Resumption { case atOnce, atTurnEnd, afterPoll }
@@ -46,7 +48,7 @@ package enum Wait: String, CaseIterable, Sendable {
     var resumption: Resumption {
         switch self {
         // The next delivery may pause again, so those that waited for this one must not wait any longer.
-        case .newInput, .turnEnd, .poll, .zxid, .session, .scanner, .herd, .delivery: .atOnce
+        case .newInput, .turnEnd, .poll, .zxid, .session, .scanner, .herd, .delivery, .writeQueue: .atOnce
         case .login, .replies, .throttle, .pages: .atTurnEnd
         case .reader, .largeRead, .cleanup, .priority, .backoff: .afterPoll
         }
@@ -55,7 +57,7 @@ package enum Wait: String, CaseIterable, Sendable {
     /// Whether the connections wait for one event together. Otherwise each is woken individually.
     var isShared: Bool {
         switch self {
-        case .zxid, .scanner, .herd, .delivery, .cleanup, .priority, .backoff: true
+        case .zxid, .scanner, .herd, .delivery, .cleanup, .priority, .backoff, .writeQueue: true
         case .newInput, .turnEnd, .poll, .session, .login, .replies, .reader, .throttle, .pages, .largeRead: false
         }
     }
@@ -66,7 +68,7 @@ package enum Wait: String, CaseIterable, Sendable {
     /// Whether the connection waits for the server's own work. Its pings wait too, so the server keeps its session alive.
     var isDelayByServer: Bool {
         switch self {
-        case .poll, .pages, .largeRead, .scanner, .herd, .delivery, .cleanup, .priority, .backoff: true
+        case .poll, .pages, .largeRead, .scanner, .herd, .delivery, .cleanup, .priority, .backoff, .writeQueue: true
         case .newInput, .turnEnd, .zxid, .session, .login, .replies, .reader, .throttle: false
         }
     }

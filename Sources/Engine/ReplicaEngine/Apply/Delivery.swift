@@ -20,11 +20,12 @@ final class Delivery {
     private let deferred: DeferredWork
     private let forwarder: Forwarder
     private let sessions: Sessions
+    private let readPoints: ReadPoints
 
     /// The positions of the next items in `output`.
     @safe @exclusivity(unchecked) private var next = (result: 0, event: 0, sessionEvent: 0)
     /// The last executed command of the slot.
-    @safe @exclusivity(unchecked) var lastCommandIndex: Int32 = 0
+    @safe @exclusivity(unchecked) var lastCommandIndex: Int32 = -1
     @safe @exclusivity(unchecked) private(set) var isPaused = false
     /// The events and notifications that may follow before the next pause.
     @safe @exclusivity(unchecked) private var budget = 0
@@ -32,17 +33,19 @@ final class Delivery {
 
     init(
         _ diagnostics: Diagnostics, _ output: ApplyOutput, _ cluster: ClusterView, _ gateways: Gateways,
-        _ acls: ACLChecks, _ deferred: DeferredWork, _ forwarder: Forwarder, _ sessions: Sessions
+        _ acls: ACLChecks, _ deferred: DeferredWork, _ forwarder: Forwarder, _ sessions: Sessions,
+        _ readPoints: ReadPoints
     ) {
         (self.diagnostics, self.output, self.cluster, self.gateways) = (diagnostics, output, cluster, gateways)
         (self.acls, self.deferred, self.forwarder, self.sessions) = (acls, deferred, forwarder, sessions)
+        self.readPoints = readPoints
     }
 
     /// Whether a read that a gateway has already accepted needs the quota count in progress.
     var isReadAwaitingQuota: Bool { deferred.isCountingQuota && gateways.all.contains { $0.hasReadAwaitingQuota } }
 
     /// Called when the output is cleared.
-    func reset() { (next, isPaused) = ((0, 0, 0), false) }
+    func reset() { (next, lastCommandIndex, isPaused) = ((0, 0, 0), -1, false) }
 
     func renewBudget(stepCost: Int, eventCountPerZnode: Int) {
         budget = min(stepCost, .max / eventCountPerZnode) * eventCountPerZnode
@@ -77,6 +80,7 @@ final class Delivery {
                 (attachment, gateway) = (result.attachment, gateways[result.attachment])
             }
             guard gateway != nil, !cluster.isClustered || forwarder.completes(result) else { continue }
+            if !readPoints.isEmpty { readPoints.remove(.init(attachment: attachment, sequence: result.sequence)) }
             gateway?.commandApplied(result, body: output.body(of: result))
         }
         return !hasEvents || sendEvents(through: lastCommandIndex, isBeforeResult: false)

@@ -46,6 +46,7 @@ final class MaintenanceScheduler {
 
     @safe @exclusivity(unchecked) private var checkpoint = JobState()
     private var others = (merge: JobState(), compaction: JobState(), snapshot: JobState(), scrub: JobState())
+    private var lastCheckpointMilliseconds: UInt64 = 0
     private var lastRunTick = Tick(rawValue: 0)
     /// The start of the current period without a new run and with few commands.
     private var lull = (since: Tick(rawValue: 0), commandCount: UInt64(0))
@@ -146,6 +147,7 @@ final class MaintenanceScheduler {
 
     func checkpointWritten(_ work: StoreWork, slot: Slot, now: Tick) {
         ended(.checkpoint, now: now)
+        lastCheckpointMilliseconds = now.rawValue - checkpoint.beganAt.rawValue
         checkpointSlot = slot
         hasCheckpoint = true
         isCompact = false
@@ -347,15 +349,24 @@ final class MaintenanceScheduler {
 
     // MARK: Writers
 
-    /// Whether writers must wait for the running checkpoint, which bounds memory use and the replay time of the next
-    /// start.
-    var mustWait: Bool {
-        guard checkpoint.isRunning else {
-            return load.deltaByteCount >= options.deltaByteCountMax
-                && (isCheckpointDeferred || checkpoint.lastFailure?.isCancellation == true)
-        }
-        return load.deltaByteCount >= throttle.limit(deltaByteCountMax: options.deltaByteCountMax)
-            || Double(load.activeReplayNanoseconds) >= Double(options.replayMillisecondsWaiting) * 1e6 * throttle.share
+    /// Whether writers must wait for the running checkpoint, which bounds memory use.
+    var mustWait: Bool { load.deltaByteCount >= writerByteCountMax }
+
+    /// Whether a follower should slow its leader down. The margin absorbs bursts.
+    var isAheadOfCheckpoint: Bool { load.deltaByteCount - options.deltaByteCountMax / 16 >= writerByteCountMax }
+
+    /// Whether a follower must stop applying. It has then slowed its leader down in vain.
+    var isOutOfMemory: Bool { load.deltaByteCount >= options.deltaByteCountMax / 2 * 3 }
+
+    /// The size of the deltas at which writers wait.
+    private var writerByteCountMax: Int {
+        if checkpoint.isRunning { return throttle.limit(deltaByteCountMax: options.deltaByteCountMax) }
+        return isCheckpointDeferred || checkpoint.lastFailure?.isCancellation == true ? options.deltaByteCountMax : .max
+    }
+
+    /// How long the last checkpoint took, or the running one if that is longer.
+    func checkpointMilliseconds(now: Tick) -> UInt64 {
+        max(lastCheckpointMilliseconds, checkpoint.isRunning ? now.rawValue - checkpoint.beganAt.rawValue : 0)
     }
 
     /// Whether checkpoints are failing and the deltas have reached their memory limit. No writes are accepted then.

@@ -203,7 +203,7 @@ final class Admission {
         // A voter counts as healthy only if the server that reports is the incarnation in the membership. A new data
         // directory with the same ID cannot vote in place of the lost one.
         let healthy = members.filter(\.isVoter).map(\.identity).filter { voter in
-            reports.health(of: voter.replica) == .current
+            reports.syncedHealth(of: voter.replica) == .current
                 && reports[voter.replica]?.incarnation ?? voter.incarnation == voter.incarnation
         }
         guard healthy.count(where: { wanted.voters.contains($0.replica) }) > wanted.voters.count / 2 else { return nil }

@@ -17,6 +17,24 @@ final class ProgressReports {
         var received: Tick
         /// The chosen slots that the replica had not synced and applied when the report arrived.
         var lagSlotCount: UInt64
+        var standstill = Standstill()
+        /// Nil for release 0.5 and earlier; see `PeerMessage.storePace`.
+        var checkpointMilliseconds: UInt64?
+    }
+
+    /// Times how long a synced position has not moved although later slots are chosen.
+    struct Standstill {
+        private var slot = Slot.none
+        private var since: Tick?
+
+        mutating func note(_ synced: Slot, chosen: Slot, now: Tick) {
+            if exchange(&slot, with: synced) != synced || synced >= chosen { since = nil }
+            if synced < chosen, since == nil { since = now }
+        }
+
+        func isLong(at now: Tick) -> Bool {
+            since.map { now >= $0.adding(milliseconds: ProgressReports.stallMilliseconds) } ?? false
+        }
     }
 
     private let time: DriverClock
@@ -27,6 +45,7 @@ final class ProgressReports {
     private let cluster: ClusterView
     private let records: RecordLog
     private let receiver: SnapshotReceiver
+    private let scheduler: MaintenanceScheduler
 
     private var freshness = Freshness()
     /// The last report of each connected peer.
@@ -37,19 +56,23 @@ final class ProgressReports {
     private var durableThrough = Slot.none
     /// A pending update: `durableThrough` advances to `slot` once the log is durable through `sequence`.
     private var mark: (slot: Slot, sequence: LogSequence)?
+    private var standstill = Standstill()
     private var sent = (durableThrough: Slot.none, isCurrent: false)
     private var dueTick = Tick(rawValue: 0)
 
+    /// Exceeds two of the slowest supported syncs and the period of the reports.
+    static let stallMilliseconds: UInt64 = 10_000
     private static let periodMilliseconds: UInt64 = 1_000
     /// Exceeds the longest pause of heartbeats that causes no election.
     private static let relapseMilliseconds: UInt64 = 2_000
 
     init(
         _ time: DriverClock, _ log: DurableLog, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots,
-        _ cluster: ClusterView, _ records: RecordLog, _ receiver: SnapshotReceiver
+        _ cluster: ClusterView, _ records: RecordLog, _ receiver: SnapshotReceiver, _ scheduler: MaintenanceScheduler
     ) {
         (self.time, self.log, self.links, self.consensus, self.slots) = (time, log, links, consensus, slots)
         (self.cluster, self.records, self.receiver) = (cluster, records, receiver)
+        self.scheduler = scheduler
     }
 
     subscript(replica: ReplicaID) -> Report? { others[replica] }
@@ -86,6 +109,14 @@ final class ProgressReports {
         return report.currentSince == nil ? .behind : .current
     }
 
+    /// Like `health`, for decisions that rely on the replica's vote. A replica whose disk hangs keeps applying what the others
+    /// choose, but can be part of no quorum.
+    func syncedHealth(of replica: ReplicaID) -> ReplicaHealth {
+        let health = health(of: replica)
+        let standstill = replica == cluster.own ? standstill : others[replica]?.standstill
+        return health == .current && standstill?.isLong(at: time.now) == true ? .behind : health
+    }
+
     /// Whether a peer is stale, or has caught up after `start` and soon become stale again. A peer with a flapping link
     /// is up to date whenever it can report.
     func isStaleOrFlapping(_ replica: ReplicaID, after start: Tick) -> Bool {
@@ -118,13 +149,19 @@ final class ProgressReports {
         if mark == nil, !records.lacksValue(through: slots.applied) {
             mark = (min(slots.applied, records.recordedChosenSlot), slots.appliedSequence)
         }
+        standstill.note(durableThrough, chosen: slots.chosen, now: time.now)
         let isCurrent = health(of: cluster.own) == .current
         let firstSlot = cluster.newestFirstSlot
         let reachesMembership = sent.durableThrough.next < firstSlot && firstSlot <= durableThrough.next
         guard time.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
         sent = (durableThrough, isCurrent)
         dueTick = time.now.adding(milliseconds: Self.periodMilliseconds)
-        links.connected.forEach(sendReport)
+        let pace = UInt32(clamping: scheduler.checkpointMilliseconds(now: time.now))
+        for replica in links.connected {
+            sendReport(to: replica)
+            guard links.versions[replica]?.messages ?? 0 >= PeerWire.versionWithStorePace else { continue }
+            links.send(.storePace(checkpointMilliseconds: pace), to: replica)
+        }
     }
 
     /// A stale replica repeats its report for each heartbeat. The outage that made it stale can also have lost the report, and
@@ -138,6 +175,10 @@ final class ProgressReports {
         links.send(.standing(durableThrough: sent.durableThrough, isCurrent: sent.isCurrent), to: replica)
     }
 
+    func receive(checkpointMilliseconds: UInt32, from peer: ReplicaID) {
+        others[peer]?.checkpointMilliseconds = UInt64(checkpointMilliseconds)
+    }
+
     func receive(durableThrough slot: Slot, isCurrent: Bool, from sender: ReplicaIdentity) {
         let previous = others[sender.replica]
         let since = previous?.currentSince ?? time.now
@@ -145,7 +186,9 @@ final class ProgressReports {
         others[sender.replica] = Report(
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
             briefRecovery: relapses ? since...max(since, time.now) : previous?.briefRecovery, received: time.now,
-            lagSlotCount: lag(of: slot))
+            lagSlotCount: lag(of: slot), standstill: previous?.standstill ?? Standstill(),
+            checkpointMilliseconds: previous?.checkpointMilliseconds)
+        others[sender.replica]?.standstill.note(slot, chosen: slots.chosen, now: time.now)
         lastReceived[sender.replica] = time.now
         if cluster.isCutOff(sender.replica) {
             links.report(.removed(asOf: slots.applied), to: sender.replica)

@@ -70,13 +70,14 @@ final class ReconfigurationPlanner {
         let healthy = next.servers.map(\.member.replica).filter { replica in
             // A removed server receives no slots, so it cannot catch up until it is added again. It counts as healthy
             // if it is merely connected.
-            cluster.isCutOff(replica) ? reports.health(of: replica) != .away : reports.health(of: replica) == .current
+            cluster.isCutOff(replica)
+                ? reports.health(of: replica) != .away : reports.syncedHealth(of: replica) == .current
         }
         let away = next.voters.filter { !healthy.contains($0) || stops.mayStop($0) }
         guard change.risksOutage || away.count * 2 < next.voters.count else {
             let states = next.voterIDs.filter { away.contains($0.replica) }
                 .map {
-                    "\($0) is \(stops.mayStop($0.replica) ? "about to stop" : reports.health(of: $0.replica).rawValue)"
+                    "\($0) is \(stops.mayStop($0.replica) ? "about to stop" : reports.syncedHealth(of: $0.replica).rawValue)"
                 }.joined(separator: ", ")
             var refusal = ServerChangeRefusal(
                 .newConfigNoQuorum,

@@ -6,7 +6,6 @@ internal import PeerWire
 /// Sends the messages of the consensus protocol. It attaches the proposal bytes, holds a message until the log records
 /// that it depends on are durable, and decides which messages may be delayed for batching.
 final class ConsensusSender {
-    private let options: EngineOptions
     private let time: DriverClock
     private let faults: Faults
     private let links: PeerLinks
@@ -15,41 +14,33 @@ final class ConsensusSender {
     private let cluster: ClusterView
     private let records: RecordLog
     private let hosts: SessionHosts
+    private let fetches: FetchResponder
 
     /// Messages that wait for log records to become durable, in the order in which those records were appended.
     private var deferred: Deque<DeferredEnvelope> = []
-    /// Until when acknowledgements wait for the store; nil while it keeps up.
-    private var holdEnd: Tick?
+    /// Until when acknowledgements wait for the apply; nil while it keeps up.
+    @safe @exclusivity(unchecked) private var holdEnd: Tick?
+    /// A chosen slot, and since when it has been waiting to be applied.
+    @safe @exclusivity(unchecked) private var backlog = (slot: Slot.none, since: Tick(rawValue: 0))
     /// Leader only: tracks which voters acknowledge proposals first.
     private(set) var quickest = QuickestPeers()
     /// Indexed by replica number: the approximate slot of the last batch that the replica forwarded, for which its
     /// clients are waiting. Reset once the replica is told that the slot is chosen.
     private var awaited = [Slot](repeating: .none, count: 256)
-    /// For each replica, the last fetch that was answered with a large value, and until when it may be in transit.
-    private var largeResponses: [ReplicaID: (slot: Slot, until: Tick)] = [:]
     private let noBytes = ByteBuilder()
 
-    /// A response of this size is not repeated before a link of `bytesPerMillisecond` could have carried it. The peer
-    /// repeats its fetch while this replica is still reading the value, and each copy would delay the next request.
-    private static let largeByteCountMin = 4 * 1_048_576
-    private static let bytesPerMillisecond = 32 * 1_024
-    /// Bytes of values in one response to a fetch. The first value is always sent.
-    private static let serveByteCountMax = 1_048_576
-    /// The CPU time limit for building one response to a fetch. It is short because clients wait meanwhile, and several
-    /// replicas may fetch in one event-loop iteration.
-    private static let serveNanosecondsMax: UInt64 = 5_000_000
-    /// The unapplied bytes from which a throttled store delays acknowledgements.
-    private static let holdByteCountMin = 4 * 1_048_576
+    /// A replica whose apply lags by this much delays its acknowledgements.
+    private static let lagMillisecondsMax: UInt64 = 250
     /// The longest delay, so that a store that hangs or is far behind does not stop its quorum.
     private static let holdMilliseconds: UInt64 = 1_000
 
     init(
-        _ options: EngineOptions, _ time: DriverClock, _ faults: Faults, _ links: PeerLinks,
-        _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, _ records: RecordLog,
-        _ hosts: SessionHosts
+        _ time: DriverClock, _ faults: Faults, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots,
+        _ cluster: ClusterView, _ records: RecordLog, _ hosts: SessionHosts, _ fetches: FetchResponder
     ) {
-        (self.options, self.time, self.faults, self.links, self.consensus) = (options, time, faults, links, consensus)
+        (self.time, self.faults, self.links, self.consensus) = (time, faults, links, consensus)
         (self.slots, self.cluster, self.records, self.hosts) = (slots, cluster, records, hosts)
+        self.fetches = fetches
     }
 
     var hasDeferred: Bool { !deferred.isEmpty }
@@ -62,7 +53,7 @@ final class ConsensusSender {
             deferred.append(envelope)
         }
         releaseDeferred()
-        for request in consensus.effects.serve { serve(request) }
+        for request in consensus.effects.serve { fetches.serve(request) }
     }
 
     /// Sends the messages whose records are durable now. No message may mention a record that is not on disk.
@@ -74,14 +65,14 @@ final class ConsensusSender {
         }
     }
 
-    /// Delays acknowledgements while chosen values pile up behind the store, so that the leader writes at the pace of a
-    /// quorum's stores. Otherwise all followers could become too stale to serve.
+    /// Delays acknowledgements while this replica is stale or about to be, so that the leader writes at the pace of a
+    /// quorum. Otherwise all followers could become too stale to serve.
     ///
-    /// - Parameter isThrottled: whether the apply waits for a checkpoint.
-    /// - Parameter isApplying: whether it has only yielded the event loop.
+    /// - Parameter isThrottled: whether the deltas grow faster than the checkpoint proceeds.
+    /// - Parameter isApplying: whether the apply has work left, and has only yielded the event loop.
     func paceLeader(isThrottled: Bool, isApplying: Bool) {
-        let hasBacklog = slots.applied < slots.chosen && slots.pending.byteCount >= Self.holdByteCountMin
-        let holds = hasBacklog && (isThrottled || holdEnd != nil && isApplying)
+        if slots.applied >= backlog.slot { backlog = (slots.chosen, time.now) }
+        let holds = isThrottled || isApplying && time.now >= backlog.since.adding(milliseconds: Self.lagMillisecondsMax)
         if let end = holdEnd, !holds || time.now >= end {
             holdEnd = nil
             releaseDeferred()
@@ -170,33 +161,5 @@ final class ConsensusSender {
             )
         default: break
         }
-    }
-
-    /// Answers a fetch with chosen values, in order. A peer that gets a value from no replica installs a snapshot instead.
-    private func serve(_ request: ServeRequest) {
-        let receiver = request.receiver
-        var slot = request.slots.first
-        guard !cluster.withholds(slot, from: receiver) else { return }
-        if let last = largeResponses[receiver], last.slot == slot, time.now < last.until { return }
-        var byteCount = 0
-        let deadline = options.applyClock() + Self.serveNanosecondsMax
-        var next = slots.chosenValue(in: slot)
-        if next == nil, slot <= slots.applied {
-            links.send(.consensus(.unavailable(firstSlot: slot.next)), to: receiver)
-        }
-        while let (value, ballot, batch) = next {
-            byteCount += Int(value.byteCount) + 64
-            let isAtEnd =
-                slot == request.slots.last || byteCount >= Self.serveByteCountMax
-                || options.applyClock() > deadline || cluster.withholds(slot.next, from: receiver)
-            next = isAtEnd ? nil : slots.chosenValue(in: slot.next)
-            let learn = ChosenValue(slot: slot, ballot: ballot, value: value, isLast: next == nil)
-            let bytes = batch?.bytes ?? noBytes
-            links.send(.consensus(.learn(learn)), payload: bytes.bytes, to: receiver)
-            slot = slot.next
-        }
-        guard byteCount >= Self.largeByteCountMin else { return }
-        let until = time.read().adding(milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
-        largeResponses[receiver] = (request.slots.first, until)
     }
 }

@@ -28,6 +28,7 @@ final class LeaderPolicy {
     private let handover: DeadlineHandover
     private let reports: ProgressReports
     private let admission: Admission
+    private let scheduler: MaintenanceScheduler
 
     private let comparison: LinkComparison
     /// Since when this leader has had a reason to step down.
@@ -72,12 +73,13 @@ final class LeaderPolicy {
         _ time: DriverClock, _ diagnostics: Diagnostics, _ log: DurableLog, _ links: PeerLinks,
         _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView, _ records: RecordLog,
         _ receiver: SnapshotReceiver, _ capacity: WriteCapacity, _ intake: CommandIntake, _ handover: DeadlineHandover,
-        _ reports: ProgressReports, _ admission: Admission
+        _ reports: ProgressReports, _ admission: Admission, _ scheduler: MaintenanceScheduler
     ) {
         (self.time, self.diagnostics, self.log, self.links, self.consensus) = (time, diagnostics, log, links, consensus)
         (self.slots, self.cluster, self.records, self.receiver) = (slots, cluster, records, receiver)
         (self.capacity, self.intake, self.handover, self.reports) = (capacity, intake, handover, reports)
         self.admission = admission
+        self.scheduler = scheduler
         comparison = LinkComparison(links)
     }
 
@@ -147,6 +149,7 @@ final class LeaderPolicy {
         case .slowLinks(let successor):
             comparison.drainEnd = comparison.drainEnd ?? now.adding(milliseconds: Self.queuedRequestMillisecondsMax)
             return .transferLeadership(to: successor)
+        case .checkpointBehind: return successorForStore().map(Action.transferLeadership)
         case .diskFull(let successor): return .transferLeadership(to: successor)
         case .preferred(let id):
             preferredAt = now
@@ -223,7 +226,8 @@ final class LeaderPolicy {
             return .slowDisk
         } else if let batch = intake.proposals.waiting.first, !capacity.hasRoom(for: batch) {
             let byteCount = batch.bytes.count
-            return log.hasRoom(forByteCount: byteCount, longest: byteCount) ? .checkpointBehind : .logFull
+            guard log.hasRoom(forByteCount: byteCount, longest: byteCount) else { return .logFull }
+            if successorForStore() != nil { return .checkpointBehind }
         }
         if consensus.state.isDamaged(slots.applied.next) { return .corruptValue }
         if admission.needsSuccessor { return .losesVote }
@@ -236,8 +240,18 @@ final class LeaderPolicy {
         return preferredLeader().map(TransferReason.preferred)
     }
 
+    /// The voter that should take over while writes wait for this leader's store; `none` for any. Nil if the store is only
+    /// slow, and no voter's is much faster. A voter that does not report its pace may be.
+    private func successorForStore() -> ReplicaID? {
+        guard scheduler.isCheckpointRunning, capacity.mustWait, !capacity.isStuck else { return ReplicaID.none }
+        func pace(of replica: ReplicaID) -> UInt64 { reports[replica]?.checkpointMilliseconds ?? 0 }
+        let own = scheduler.checkpointMilliseconds(now: time.now)
+        return cluster.voters.filter { $0 != cluster.own && isFitToLead($0) && 4 * pace(of: $0) <= own }
+            .min { pace(of: $0) < pace(of: $1) }
+    }
+
     private func isFitToLead(_ replica: ReplicaID) -> Bool {
-        reports.health(of: replica) == .current && !consensus.state.barredLeaders.contains(replica)
+        reports.syncedHealth(of: replica) == .current && !consensus.state.barredLeaders.contains(replica)
     }
 
     /// Needs evidence of an outage, because links that are only slow may be as slow for every other leader.
@@ -259,7 +273,7 @@ final class LeaderPolicy {
             !handover.isExpected()
         else { return nil }
         let eligible = cluster.voters.filter { replica in
-            guard reports.health(of: replica) == .current, let since = reports[replica]?.currentSince else {
+            guard reports.syncedHealth(of: replica) == .current, let since = reports[replica]?.currentSince else {
                 return false
             }
             return time.now >= since.adding(milliseconds: Self.probationMilliseconds)

@@ -61,6 +61,11 @@ final class PeerLinks {
         versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports
     }
 
+    /// Whether any batches that the peer forwards may share a slot.
+    func sharesSlots(_ replica: ReplicaID) -> Bool {
+        versions[replica]?.messages ?? 0 >= PeerWire.versionWithSharedSlots
+    }
+
     /// Sends the message `directory`, `removed`, `probes` or `admin`, if the peer understands it.
     func report(_ message: PeerMessage, to replica: ReplicaID) {
         if versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports { send(message, to: replica) }

@@ -138,7 +138,7 @@ package final class StopPermissions {
 
     /// Why a quorum cannot rely on a voter.
     private func impediment(of replica: ReplicaID) -> String? {
-        let health = reports.health(of: replica)
+        let health = reports.syncedHealth(of: replica)
         if health != .current { return "is \(health.rawValue)" }
         if mayStop(replica) { return "has permission to stop" }
         if cannotWrite(replica) { return "has a full disk" }

@@ -4,10 +4,12 @@ internal import ZnodeTree
 /// Collects commands into batches, and holds the batches until they are proposed or, in a cluster, applied.
 final class CommandIntake {
     private let consensus: ConsensusDriver
+    private let slots: Slots
     private let cluster: ClusterView
     private let gateways: Gateways
     private let records: RecordLog
     private let capacity: WriteCapacity
+    private let unsharedSlotCountMax: Int
 
     /// Commands that have no slot yet.
     @safe @exclusivity(unchecked) private(set) var proposals = ProposalQueue()
@@ -16,21 +18,35 @@ final class CommandIntake {
     @safe @exclusivity(unchecked) private var decisions = ProposalBatch()
     /// Cluster only: the closed batches of this replica's clients, which the `Forwarder` gets to the leader.
     @safe @exclusivity(unchecked) var outstanding = OutstandingBatches()
+    /// Standalone only: the number of the last batch that was applied.
+    @safe @exclusivity(unchecked) private var appliedNumber: UInt64 = 0
+    /// The total size of this replica's own commands that were applied.
+    @safe @exclusivity(unchecked) private(set) var appliedByteCount = 0
     private let scratch = ByteBuilder(capacity: 256)
 
     init(
-        _ consensus: ConsensusDriver, _ cluster: ClusterView, _ gateways: Gateways, _ records: RecordLog,
-        _ capacity: WriteCapacity
+        _ options: EngineOptions, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView,
+        _ gateways: Gateways, _ records: RecordLog, _ capacity: WriteCapacity
     ) {
         (self.consensus, self.cluster, self.gateways, self.records) = (consensus, cluster, gateways, records)
+        self.slots = slots
         self.capacity = capacity
+        unsharedSlotCountMax = options.unsharedSlotCountMax
     }
 
-    var batchNumber: UInt64 { inPlace(&proposals) { $0.batchNumber } }
     var hasDecisions: Bool { !decisions.isEmpty }
     /// Whether every command has a slot.
     var isEmpty: Bool { proposals.isEmpty && decisions.isEmpty }
     var refusesWrites: Bool { capacity.refusesWrites(behind: proposals.byteCount) }
+
+    /// The size of this replica's own commands that are not applied yet.
+    var unappliedByteCount: Int { proposals.byteCount + (cluster.isClustered ? 0 : slots.pending.byteCount) }
+
+    /// The number of the oldest batch of this replica's own commands that is not completely applied. The current batch
+    /// counts with the number that it will get.
+    var firstUnappliedNumber: UInt64 {
+        cluster.isClustered ? outstanding.firstAwaitedNumber ?? proposals.batchNumber + 1 : appliedNumber + 1
+    }
 
     /// See `WriteCapacity.refusal`.
     func refusal(ofByteCount byteCount: Int, leaving leftByteCount: Int = 0) -> SubmitResult {
@@ -86,8 +102,7 @@ final class CommandIntake {
     private func closeDecisions() {
         guard !decisions.isEmpty else { return }
         if consensus.isProposing {
-            proposals.waiting.append(decisions)
-            decisions = proposals.makeBatch()
+            enqueue(exchange(&decisions, with: proposals.makeBatch()))
         } else {
             decisions.removeAll()
         }
@@ -96,7 +111,7 @@ final class CommandIntake {
     func closeCurrent() {
         closeDecisions()
         guard let batch = proposals.closeCurrent() else { return }
-        if cluster.isClustered { outstanding.append(batch) } else { proposals.waiting.append(batch) }
+        if cluster.isClustered { outstanding.append(batch) } else { enqueue(batch) }
     }
 
     @inline(__always)
@@ -117,8 +132,28 @@ final class CommandIntake {
     /// Returns an empty batch.
     func makeBatch() -> ProposalBatch { proposals.makeBatch() }
 
-    /// Leader only: lets a closed batch wait for its slot.
-    func enqueue(_ batch: ProposalBatch) { proposals.waiting.append(batch) }
+    /// Leader only: lets a closed batch wait for its slot. Once slots are getting scarce, it shares that of the preceding batch.
+    func enqueue(_ batch: ProposalBatch) {
+        guard slots.pending.slotCount + proposals.waiting.count >= unsharedSlotCountMax,
+            let last = proposals.waiting.last, last.canShareSlot(with: batch)
+        else { return proposals.waiting.append(batch) }
+        proposals.waiting.removeLast()
+        // The forwarder may have to resend an outstanding batch as it is.
+        let shared = cluster.isClustered && last.number > 0 ? last.copy() : last
+        shared.absorb(batch)
+        if !cluster.isClustered { shared.number = batch.number }
+        proposals.waiting.append(shared)
+        recycle(batch)
+    }
+
+    /// Called when a slot with this batch has been applied.
+    func applied(_ batch: ProposalBatch) {
+        if !cluster.isClustered {
+            appliedNumber = max(appliedNumber, batch.number)
+            appliedByteCount += batch.commandByteCount
+        }
+        recycle(batch)
+    }
 
     /// Removes the first waiting batch, which has got its slot.
     func dequeue(_ batch: ProposalBatch) {
@@ -133,6 +168,7 @@ final class CommandIntake {
     func releaseCompleted() {
         while let batch = outstanding.popDone() {
             proposals.byteCount -= batch.commandByteCount
+            appliedByteCount += batch.commandByteCount
             // Do not reuse a batch that this replica proposed as the leader, because it may still be held as the value
             // of its slot.
             if !batch.isTaken { proposals.reuse(batch) }

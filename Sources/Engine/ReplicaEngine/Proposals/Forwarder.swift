@@ -93,7 +93,7 @@ final class Forwarder {
         else { return }
         let batch = intake.makeBatch()
         batch.append(commands: commands, count: count)
-        guard batch.isWellFormed else { return intake.recycle(batch) }
+        guard batch.examine(separatesAttachments: !links.sharesSlots(peer)) else { return intake.recycle(batch) }
         diagnostics.counters.forwardedBatches += 1
         intake.enqueue(batch)
         let slotCount = UInt64(slots.pending.slotCount + intake.proposals.waiting.count)
@@ -165,13 +165,19 @@ final class Forwarder {
 }
 
 extension ProposalBatch {
-    /// Whether its bytes are exactly the number of commands that it declares.
-    var isWellFormed: Bool {
+    /// Finds out with which batches a forwarded one may share a slot.
+    ///
+    /// - Returns: whether its bytes are exactly the number of commands that it declares.
+    fileprivate func examine(separatesAttachments: Bool) -> Bool {
         stamp(.zero)
         let bytes = bytes
         guard var reader = try? CommandReader(bytes.bytes) else { return false }
+        if separatesAttachments { separatedAttachments = [] }
         do {
-            while try reader.next() != nil {}
+            while let header = try reader.next()?.header {
+                if header.kind == InternalCommand.noOp.rawValue { isMarker = true }
+                if separatesAttachments { separatedAttachments?.insert(header.attachment) }
+            }
             return true
         } catch {
             return false

@@ -30,7 +30,7 @@ struct OutstandingBatches {
 
     mutating func append(_ batch: ProposalBatch) {
         batches.append(batch)
-        byteCount += batch.bytes.count
+        byteCount += batch.commandByteCount
     }
 
     /// Returns the next batch to send, skipping batches that are completely applied.
@@ -40,11 +40,11 @@ struct OutstandingBatches {
     mutating func nextUnsent(byteCountMax: Int = .max) -> ProposalBatch? {
         while sentCount < batches.count {
             let next = batches[sentCount]
-            guard sentByteCount == 0 || next.isDone || sentByteCount + next.bytes.count <= byteCountMax else {
+            guard sentByteCount == 0 || next.isDone || sentByteCount + next.commandByteCount <= byteCountMax else {
                 return nil
             }
             sentCount += 1
-            sentByteCount += next.bytes.count
+            sentByteCount += next.commandByteCount
             if !next.isDone { return next }
         }
         return nil
@@ -87,18 +87,12 @@ struct OutstandingBatches {
         batches.contains { $0.complete(attachment, sequence) }
     }
 
-    /// Whether the given command is outstanding in a batch after `number`, and its attachment has no outstanding
-    /// command in that batch or an earlier one.
-    func isNext(_ attachment: AttachmentID, _ sequence: UInt64, behind number: UInt64) -> Bool {
-        var isFound = false
+    /// Whether the given command is the attachment's first that is outstanding.
+    func isNext(_ attachment: AttachmentID, _ sequence: UInt64) -> Bool {
         for batch in batches {
-            if batch.number > number {
-                isFound = isFound || batch.awaits(attachment) { $0 == sequence }
-            } else if batch.awaits(attachment, { _ in true }) {
-                return false
-            }
+            if let first = batch.firstAwaitedSequence(of: attachment) { return first == sequence }
         }
-        return isFound
+        return false
     }
 
     /// Stops resending the command that opens or attaches a session (sequence number 0), after its client connection
@@ -112,10 +106,10 @@ struct OutstandingBatches {
     mutating func popDone() -> ProposalBatch? {
         guard let first = batches.first, first.isDone else { return nil }
         batches.removeFirst()
-        byteCount -= first.bytes.count
+        byteCount -= first.commandByteCount
         if sentCount > 0 {
             sentCount -= 1
-            sentByteCount -= first.bytes.count
+            sentByteCount -= first.commandByteCount
         }
         return first
     }

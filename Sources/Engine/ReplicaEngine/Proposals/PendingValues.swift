@@ -12,6 +12,8 @@ struct PendingValue {
     var batch: ProposalBatch?
     /// The value's position in the log; `none` until it is appended.
     var sequence = LogSequence.none
+    /// When this replica proposed the value; nil if it did not.
+    var proposedAt: Tick?
 }
 
 /// The accepted values of the slots after the applied ones.

@@ -8,7 +8,7 @@ internal import ZnodeTree
 /// batches for reuse.
 final class ProposalBatch {
     /// The proposal: header, then commands. Its time is stamped when it is proposed.
-    let bytes = ByteBuilder(capacity: 64 * 1024)
+    let bytes = ByteBuilder(capacity: 512)
     private(set) var commandCount = 0
     @safe @exclusivity(unchecked) private var trailerByteCount = 0
 
@@ -25,6 +25,15 @@ final class ProposalBatch {
     private(set) var isSealed = false
     /// Whether a server has submitted one of the commands without a lookahead.
     @safe @exclusivity(unchecked) var needsLookahead = false
+
+    /// Whether the batch needs a slot of its own, as the `Forwarder`'s markers do.
+    @safe @exclusivity(unchecked) var isMarker = false
+    /// The attachments of a batch from release 0.5 or earlier. That origin executes reads only between slots, so two
+    /// batches of one attachment must not share a slot.
+    @safe @exclusivity(unchecked) var separatedAttachments: Set<AttachmentID>?
+
+    /// A shared slot stays below the size from which values count as `BulkTraffic`.
+    private static let sharedByteCountMax = 96 << 10
 
     var isEmpty: Bool { commandCount == 0 }
 
@@ -46,6 +55,25 @@ final class ProposalBatch {
         commandCount += count
     }
 
+    /// Whether the commands of a later batch may follow these in one slot.
+    func canShareSlot(with later: ProposalBatch) -> Bool {
+        !isMarker && !later.isMarker && commandByteCount + later.commandByteCount <= Self.sharedByteCountMax
+            && commandCount + later.commandCount <= Limits.proposalCommandCountMax
+            && separatedAttachments?.isDisjoint(with: later.separatedAttachments ?? []) != false
+    }
+
+    /// Appends the commands of a later batch.
+    func absorb(_ later: ProposalBatch) {
+        invariant(!isSealed, "a proposal grows after it got its slot")
+        bytes.truncate(to: commandRange.upperBound)
+        trailerByteCount = 0
+        let added = later.bytes
+        append(commands: added.bytes.extracting(later.commandRange), count: later.commandCount)
+        needsLookahead = needsLookahead || later.needsLookahead
+        guard let attachments = later.separatedAttachments else { return }
+        if separatedAttachments?.formUnion(attachments) == nil { separatedAttachments = attachments }
+    }
+
     /// Replaces the contents with a complete proposal from a peer or the log.
     func replace(with proposal: RawSpan, commandCount: Int) {
         bytes.removeAll()
@@ -61,7 +89,7 @@ final class ProposalBatch {
                 && bytes.count + commandByteCount <= Limits.proposalByteCountSoftMax
     }
 
-    /// Stamps the header, and replaces the trailer. No command may be appended afterwards.
+    /// Stamps the header, and replaces the trailer. Only `absorb` may add commands afterwards.
     func stamp(
         _ time: WallClockTime, commandVersion: UInt16 = 1, enforcesQuotas: Bool = false, aclSetting: ACLSetting? = nil,
         trailer: ProposalTrailer? = nil
@@ -88,8 +116,7 @@ final class ProposalBatch {
     /// The description of the value that consensus uses.
     var descriptor: ValueDescriptor {
         let bytes = bytes
-        return ValueDescriptor(
-            byteCount: UInt32(bytes.count), checksum: UInt64(crc32c(bytes.bytes)), commandCount: UInt32(commandCount))
+        return ValueDescriptor(of: bytes.bytes, commandCount: UInt32(commandCount))
     }
 
     /// The same commands in a batch that may be proposed.
@@ -111,9 +138,9 @@ final class ProposalBatch {
 
     var awaitedAttachments: [AttachmentID] { outstanding[doneCount...].filter { !$0.isDone }.map(\.attachment) }
 
-    /// Whether the attachment has an outstanding command whose sequence number satisfies `isAskedFor`.
-    func awaits(_ attachment: AttachmentID, _ isAskedFor: (UInt64) -> Bool) -> Bool {
-        outstanding[doneCount...].contains { !$0.isDone && $0.attachment == attachment && isAskedFor($0.sequence) }
+    /// The sequence number of the attachment's first outstanding command.
+    func firstAwaitedSequence(of attachment: AttachmentID) -> UInt64? {
+        outstanding[doneCount...].first { !$0.isDone && $0.attachment == attachment }?.sequence
     }
 
     /// Marks a command as applied or abandoned.
@@ -138,9 +165,17 @@ final class ProposalBatch {
         isSealed = false
         needsLookahead = false
         isTaken = false
+        isMarker = false
+        separatedAttachments = nil
         doneCount = 0
         if !outstanding.isEmpty { outstanding.removeAll(keepingCapacity: true) }
         ProposalHeader(commandCount: 0, time: .zero).append(to: bytes)
+    }
+}
+
+extension ValueDescriptor {
+    init(of proposal: RawSpan, commandCount: UInt32) {
+        self.init(byteCount: UInt32(proposal.byteCount), checksum: UInt64(crc32c(proposal)), commandCount: commandCount)
     }
 }
 

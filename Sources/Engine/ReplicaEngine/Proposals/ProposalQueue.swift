@@ -29,9 +29,6 @@ struct ProposalQueue {
     /// The number that the batch with the most recent command has, or will have when it is closed.
     var lastNumber: UInt64 { current.isEmpty ? batchNumber : batchNumber + 1 }
 
-    /// The number of batches that wait for a slot, including the current one.
-    var slotCount: Int { waiting.count + (current.isEmpty ? 0 : 1) }
-
     /// Adds a command to the current batch. Returns false if the batch is full. An empty batch accepts a command of any
     /// size.
     mutating func hasTaken(_ header: CommandHeader, identities: RawSpan, body: RawSpan, byteCount count: Int) -> Bool {
@@ -86,6 +83,7 @@ struct WaitingBatches {
     var count: Int { batches.count }
     var isEmpty: Bool { batches.isEmpty }
     var first: ProposalBatch? { batches.first }
+    var last: ProposalBatch? { batches.last }
 
     /// Whether the leader accepts another forwarded batch. A follower resends a batch that was dropped.
     var hasRoomForForwarded: Bool {
@@ -96,6 +94,8 @@ struct WaitingBatches {
         batches.append(batch)
         byteCount += batch.commandByteCount
     }
+
+    mutating func removeLast() { byteCount -= batches.removeLast().commandByteCount }
 
     mutating func removeFirst() { byteCount -= batches.removeFirst().commandByteCount }
 

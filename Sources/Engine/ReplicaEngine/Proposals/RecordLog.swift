@@ -58,6 +58,8 @@ final class RecordLog {
         isMembershipRecorded && !queue.lacksValue(through: slots.applied)
     }
 
+    var firstLackingSlot: Slot? { queue.firstLackingSlot }
+
     func holds(_ batch: ProposalBatch) -> Bool { queue.holds(batch) }
     func lacksValue(through slot: Slot) -> Bool { queue.lacksValue(through: slot) }
     func takeDurable(through sequence: LogSequence) -> PersistToken? { queue.takeDurable(through: sequence) }

@@ -73,12 +73,13 @@ struct RecordQueue {
     /// Whether `batch` is the value of a record that is still waiting to be appended to the log.
     func holds(_ batch: ProposalBatch) -> Bool { refused.contains { $0.batch === batch } }
 
-    /// Whether a value of `slot` or an earlier slot is still waiting to be appended to the log.
-    func lacksValue(through slot: Slot) -> Bool {
-        refused.contains { held in
-            if case .accept(let accept) = held.record { accept.slot <= slot } else { false }
-        }
+    /// The lowest slot whose value is still waiting to be appended to the log.
+    var firstLackingSlot: Slot? {
+        refused.lazy.compactMap { if case .accept(let accept) = $0.record { accept.slot } else { nil } }.min()
     }
+
+    /// Whether a value of `slot` or an earlier slot is still waiting to be appended to the log.
+    func lacksValue(through slot: Slot) -> Bool { !refused.isEmpty && firstLackingSlot.map { $0 <= slot } == true }
 
     /// Updates `isDiskBehind` from the size of the unsynced backlog.
     mutating func note(waitingByteCount: Int, max: Int) {

@@ -1,8 +1,7 @@
 package import CoreTypes
-internal import Synchronization
 package import ZnodeTree
 
-/// Keeps slow reads off the driver: pages that are not in the page cache, and lists of many znodes. See the
+/// Keeps slow reads off the driver: pages that are not in the page cache, lists of many znodes, and the log for a peer. See the
 /// articles *ColdReads* and *ZooKeeperServer*.
 package final class BackgroundReads {
     private let time: DriverClock
@@ -17,6 +16,7 @@ package final class BackgroundReads {
     private let loaders: ReadPool
     /// Has one thread, so scans finish in order and use at most one CPU.
     private let scanner: ReadPool
+    private let logReader: ReadPool
     /// Whether requests should pass through a `Lookahead`. A small store is assumed to be in the page cache.
     @safe @exclusivity(unchecked) package private(set) var looksAhead = false
     @safe @exclusivity(unchecked) private var warmth = StoreWarmth()
@@ -41,16 +41,14 @@ package final class BackgroundReads {
         (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
         (self.receiver, self.intake, store, shared) = (receiver, intake, parts.store, parts.shared)
         let (runsThreads, onProgress) = (parts.options.runsMaintenanceThreads, parts.wake)
-        // Together, the loaders get about the CPU share of one thread at niceness 6.
         loaders = ReadPool(
-            name: "aviary-load", threadCountMax: runsThreads ? Self.loaderCount : 0, niceness: 19,
-            onProgress: onProgress)
-        scanner = ReadPool(
-            name: "aviary-scan", threadCountMax: runsThreads ? 1 : 0, niceness: 10, onProgress: onProgress)
+            name: "aviary-load", threadCountMax: runsThreads ? Self.loaderCount : 0, onProgress: onProgress)
+        scanner = ReadPool(name: "aviary-scan", threadCountMax: runsThreads ? 1 : 0, onProgress: onProgress)
+        logReader = ReadPool(name: "aviary-fetch", threadCountMax: runsThreads ? 1 : 0, onProgress: onProgress)
     }
 
-    /// Whether no thread uses the store.
-    package var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
+    /// Whether no thread uses the store or the log.
+    package var isIdle: Bool { loaders.count == 0 && scanner.count == 0 && logReader.count == 0 }
     package var isWarm: Bool { warmth.isWarm }
     /// Whether a lookahead for several clients would probably find all of its pages.
     package var expectsCachedPages: Bool { looksAhead && !warmth.hasRecentMiss(now: time.now) }
@@ -88,9 +86,12 @@ package final class BackgroundReads {
         _ job: @escaping @Sendable () -> Result, completion: @escaping (Result) -> Void
     ) {
         diagnostics.counters.largeReads += 1
-        let box = ResultBox<Result>()
-        let run: @Sendable () -> Void = { box.result.withLock { $0 = job() } }
-        scanner.perform(run) { if let result = box.result.withLock({ $0 }) { completion(result) } }
+        scanner.compute(job, completion: completion)
+    }
+
+    /// Runs a read of the log on another thread, and passes its result to `completion` on the driver.
+    func readLog<Result: Sendable>(_ job: @escaping @Sendable () -> Result, completion: @escaping (Result) -> Void) {
+        logReader.compute(job, completion: completion)
     }
 
     /// Requests the pages of newly accepted slots, so that the disk reads them in parallel, during the log's sync. A
@@ -119,27 +120,25 @@ package final class BackgroundReads {
         }
     }
 
-    /// Runs the waiting loads and one scan, for a driver without threads.
+    /// Runs the waiting loads, one scan and the reads of the log, for a driver without threads.
     ///
     /// - Returns: whether a job ran. If so, the caller must call `processCompletions`.
     package func step() -> Bool {
         var hasRun = scanner.step()
-        while loaders.step() { hasRun = true }
+        while loaders.step() || logReader.step() { hasRun = true }
         return hasRun
     }
 
     func runCompletions() {
         loaders.runCompletions()
         scanner.runCompletions()
+        logReader.runCompletions()
     }
 
     func stop() {
         loaders.stop()
         openBatch = nil
         scanner.stop()
+        logReader.stop()
     }
-}
-
-private final class ResultBox<Result: Sendable>: Sendable {
-    let result = Mutex<Result?>(nil)
 }

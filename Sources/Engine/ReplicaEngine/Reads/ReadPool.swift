@@ -3,7 +3,8 @@ internal import DequeModule
 internal import PosixIO
 internal import Synchronization
 
-/// Threads that read the store for the driver, so that it does not wait. They start on demand, and take jobs in order.
+/// Threads that read for the driver, so that it does not wait. They start on demand, and take jobs in order. A client or a peer
+/// waits for each job, so they get the usual share of the CPU.
 final class ReadPool {
     private typealias Job = (number: UInt64, run: @Sendable () -> Void)
 
@@ -31,7 +32,6 @@ final class ReadPool {
     private let queue = Queue()
     private let name: String
     private let threadCountMax: Int
-    private let niceness: Int32
     private let onProgress: @Sendable () -> Void
     private var threads: [DedicatedThread] = []
     private var completions: [UInt64: () -> Void] = [:]
@@ -44,10 +44,9 @@ final class ReadPool {
     /// - Parameters:
     ///   - threadCountMax: 0 if the driver runs the jobs with `step`.
     ///   - onProgress: called on the pool's threads after each job; wakes the driver.
-    init(name: String, threadCountMax: Int, niceness: Int32, onProgress: @escaping @Sendable () -> Void) {
+    init(name: String, threadCountMax: Int, onProgress: @escaping @Sendable () -> Void) {
         self.name = name
         self.threadCountMax = threadCountMax
-        self.niceness = niceness
         self.onProgress = onProgress
     }
 
@@ -63,13 +62,20 @@ final class ReadPool {
         if let idle { return idle.signal() }
         guard threads.count < threadCountMax else { return }
         threads.append(
-            DedicatedThread(name: name, niceness: niceness) { [queue, onProgress] in
+            DedicatedThread(name: name) { [queue, onProgress] in
                 let signal = WakeSignal()
                 while let number = queue.runNext(signal) {
                     queue.finished.withLock { $0.append(number) }
                     onProgress()
                 }
             })
+    }
+
+    /// Like `perform`, for a job with a result.
+    func compute<Result: Sendable>(_ job: @escaping @Sendable () -> Result, completion: @escaping (Result) -> Void) {
+        let box = ResultBox<Result>()
+        let run: @Sendable () -> Void = { box.result.withLock { $0 = job() } }
+        perform(run) { if let result = box.result.withLock({ $0 }) { completion(result) } }
     }
 
     /// Runs the oldest waiting job on this thread. Returns false if there is none.
@@ -98,4 +104,8 @@ final class ReadPool {
         for thread in exchange(&threads, with: []) { thread.join() }
         (isStopped, completions, count) = (true, [:], 0)
     }
+}
+
+private final class ResultBox<Result: Sendable>: Sendable {
+    let result = Mutex<Result?>(nil)
 }

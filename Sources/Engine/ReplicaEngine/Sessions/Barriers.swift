@@ -1,7 +1,6 @@
 internal import Consensus
 internal import CoreTypes
 internal import DequeModule
-internal import ZnodeTree
 
 /// Holds `sync` requests and linearizable reads until all writes acknowledged before them are applied on this replica.
 /// Each waiting request is called a barrier.
@@ -17,6 +16,8 @@ final class Barriers {
         var request: ReadToken?
         var attachment: AttachmentID
         var token: UInt64
+        /// The sequence number of the attachment's next command, whose reply must follow that of the barrier.
+        var nextSequence: UInt64?
         /// Whether the barrier may take its slot from a lease instead of asking the leader. A linearizable read may. A
         /// `sync` may not, because it must not depend on clocks.
         var mayUseLease = false
@@ -28,6 +29,7 @@ final class Barriers {
     private let gateways: Gateways
     private let intake: CommandIntake
     private let delivery: Delivery
+    private let isClustered: Bool
 
     @safe @exclusivity(unchecked) private var waiting: Deque<Barrier> = []
     /// The last token used for a read-index or lease request. Tokens include the run number, so they are unique across
@@ -44,24 +46,24 @@ final class Barriers {
 
     init(
         _ time: DriverClock, _ consensus: ConsensusDriver, _ slots: Slots, _ gateways: Gateways,
-        _ intake: CommandIntake, _ delivery: Delivery, runNumber: UInt64
+        _ intake: CommandIntake, _ delivery: Delivery, runNumber: UInt64, isClustered: Bool
     ) {
         (self.time, self.consensus, self.slots, self.gateways, self.intake) = (time, consensus, slots, gateways, intake)
         self.delivery = delivery
+        self.isClustered = isClustered
         lastToken = runNumber &<< 32
     }
 
-    /// Adds a barrier that has no slot yet. The slot will come from the leader or, if `mayUseLease` is set, from a
-    /// lease.
-    func add(_ attachment: AttachmentID, token: UInt64, afterBatch number: UInt64, mayUseLease: Bool) {
-        waiting.append(Barrier(batchNumber: number, attachment: attachment, token: token, mayUseLease: mayUseLease))
+    /// Adds a barrier. In a cluster, its slot will come from the leader or, if `mayUseLease` is set, from a lease.
+    func add(
+        _ attachment: AttachmentID, token: UInt64, afterBatch number: UInt64, nextSequence: UInt64?, mayUseLease: Bool
+    ) {
+        waiting.append(
+            Barrier(
+                slot: isClustered ? nil : Slot.none, batchNumber: number, attachment: attachment, token: token,
+                nextSequence: nextSequence, mayUseLease: mayUseLease))
         if mayUseLease { wantsLease = true }
         hasNew = true
-    }
-
-    /// Adds a barrier whose slot is known.
-    func add(_ attachment: AttachmentID, token: UInt64, afterSlot slot: Slot) {
-        waiting.append(Barrier(slot: slot, attachment: attachment, token: token))
     }
 
     func remove(of attachment: AttachmentID) { waiting.removeAll { $0.attachment == attachment } }
@@ -146,9 +148,7 @@ final class Barriers {
     /// Releases the barriers whose slot and preceding local commands have been applied, and notifies their gateways.
     func release() {
         guard !waiting.isEmpty, !delivery.isPaused, !delivery.isReadAwaitingQuota else { return }
-        // With no batch outstanding, use the number that the current batch will get. It holds this iteration's
-        // commands, which are not applied yet either.
-        let firstOutstanding = intake.outstanding.firstAwaitedNumber ?? intake.proposals.batchNumber + 1
+        let firstOutstanding = intake.firstUnappliedNumber
         let applied = slots.applied
         // Remove the reached barriers before notifying any gateway. A gateway may close the connection in its callback,
         // which modifies `waiting`.
@@ -161,25 +161,19 @@ final class Barriers {
         for barrier in reached { notify(barrier) }
     }
 
-    /// Called before `batch` is applied. Releases each barrier whose connection has a later command in that batch, so
-    /// that the responses keep their order, even if the barrier has no slot yet.
+    /// Called before a command is executed. Releases the barriers that precede it on its connection, so that the responses
+    /// keep their order, even if a barrier has no slot yet.
     ///
-    /// This is safe: every write acknowledged before the barrier was chosen before the later command was submitted. So
-    /// the write has an earlier slot than the batch, and is already applied.
-    func release(before batch: ProposalBatch) {
-        guard !waiting.isEmpty, !intake.outstanding.isEmpty else { return }
-        let bytes = batch.bytes
-        guard var reader = try? CommandReader(bytes.bytes) else { return }
-        let attachments = Set(waiting.lazy.map(\.attachment))
-        while let command = try? reader.next()?.header {
-            guard attachments.contains(command.attachment) else { continue }
-            while let index = waiting.firstIndex(where: {
-                $0.attachment == command.attachment
-                    && intake.outstanding.isNext(command.attachment, command.sequence, behind: $0.batchNumber)
-            }) {
-                notify(waiting.remove(at: index))
-            }
+    /// This is safe: every write acknowledged before the barrier was chosen before the command was submitted. So the write has
+    /// an earlier slot than the command, and is already applied.
+    func release(before command: ReadPoints.Command) {
+        func firstIndex() -> Int? {
+            waiting.firstIndex { $0.attachment == command.attachment && $0.nextSequence == command.sequence }
         }
+        // If an earlier command was lost, this one will be rejected as a gap.
+        guard firstIndex() != nil, !isClustered || intake.outstanding.isNext(command.attachment, command.sequence)
+        else { return }
+        while let index = firstIndex() { notify(waiting.remove(at: index)) }
     }
 
     private func notify(_ barrier: Barrier) {

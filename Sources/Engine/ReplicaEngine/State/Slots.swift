@@ -49,15 +49,6 @@ final class Slots {
 
     // MARK: Reading values
 
-    /// The value of a chosen slot, from memory or the log; nil if it cannot be read.
-    func chosenValue(in slot: Slot) -> (ValueDescriptor, Ballot, ProposalBatch?)? {
-        if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
-            return (held.value, held.ballot, held.batch)
-        }
-        guard let (entry, batch) = readChosen(slot) else { return nil }
-        return entry.byteCount == 0 ? (.noOp, entry.ballot, nil) : (batch.descriptor, entry.ballot, batch)
-    }
-
     /// The bytes of a value that was accepted in a slot; nil if they are neither in memory nor readable in the log.
     func bytes(of value: ValueDescriptor, in slot: Slot) -> ProposalBatch? {
         if let held = pending[slot], held.value == value, let batch = held.batch { return batch }

@@ -166,6 +166,9 @@ extension EngineStatus {
             .counter("log_segments_recycled", log.recycledSegmentCount, "Transaction log segments reused."),
             .counter("log_segments_created", log.createdSegmentCount, "Transaction log segments created."),
             .gauge("log_waiting_bytes", log.pendingByteCount, "Bytes that wait to be written to the transaction log."),
+            .gauge(
+                "log_sync_age_ms", log.syncAgeMilliseconds,
+                "Age of the running fsync of the transaction log; 0 if none."),
             .flag("disk_behind", isDiskBehind, "1 while the disk is too far behind to accept more from other servers."),
             .gauge(
                 "state_age_ms", unconfirmedMilliseconds,

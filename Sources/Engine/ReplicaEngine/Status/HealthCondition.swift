@@ -22,6 +22,7 @@ package struct HealthCondition: Equatable, Sendable, CustomStringConvertible {
         case diskFilling = "disk_filling"
         case historyShortened = "history_shortened"
         case writesRefused = "writes_refused"
+        case syncStalled = "sync_stalled"
         case checkpointFailing = "checkpoint_failing"
         case mergeFailing = "merge_failing"
         case compactionFailing = "compaction_failing"
@@ -92,7 +93,7 @@ extension HealthCondition.Kind {
             .critical
         case .notMember, .installingSnapshot, .lagging, .awaitingVote, .compactionFailing, .snapshotFailing,
             .scrubFailing, .archiveFailing, .installationFailing, .aclsSkipped, .aclMismatch, .cacheProbeFailing,
-            .upgradeHeld, .draining, .diskFilling, .historyShortened:
+            .upgradeHeld, .draining, .diskFilling, .historyShortened, .syncStalled:
             .warning
         }
     }

@@ -44,6 +44,12 @@ extension ReplicaEngine {
             add(condition)
         }
         add(spaceCondition)
+        if log.syncAgeMilliseconds >= ProgressReports.stallMilliseconds {
+            add(
+                HealthCondition(
+                    .syncStalled, cause: "an fsync of the transaction log in \(directory.logPath) does not return",
+                    remedy: "check the volume and the kernel log, and stop no other server meanwhile"))
+        }
         func error(of job: Job) -> String? {
             scheduler[job].lastFailure.flatMap { $0.isCancellation ? nil : $0.message }
         }

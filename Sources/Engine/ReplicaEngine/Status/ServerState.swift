@@ -6,7 +6,7 @@ internal import PeerWire
 package enum ReplicaHealth: String, Sendable {
     /// Up to date with a leader.
     case current
-    /// Catching up, or without a known leader.
+    /// Catching up, without a known leader, or with a disk that has stopped syncing.
     case behind
     /// Disconnected or unresponsive.
     case away
@@ -90,7 +90,7 @@ extension ReplicaEngine {
                 case (let isObserver?, false): isObserver ? .observer : .learner
                 }
             var state = ServerState(
-                id: id, entry: list?[replica], role: role, health: health(of: replica),
+                id: id, entry: list?[replica], role: role, health: reports.syncedHealth(of: replica),
                 acceptsClients: acceptsClients(replica), release: profiles.releases[replica])
             state.silentMilliseconds = reports.lastReceived[replica].map { time.now.rawValue - $0.rawValue }
             if replica == options.replica {

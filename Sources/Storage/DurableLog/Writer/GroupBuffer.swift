@@ -7,7 +7,7 @@ internal import PosixIO
 /// threads may read them under the lock. Only the writer accesses the data that `close` adds.
 final class GroupBuffer {
     // The methods call no outside code, so accesses never overlap and run-time exclusivity checks are unnecessary.
-    let memory: AlignedBuffer
+    @safe @exclusivity(unchecked) private(set) var memory: AlignedBuffer
     @safe @exclusivity(unchecked) private(set) var entries: [RecordEntry] = []
     /// CRC-32C of each entry's payload, once the group is closed. Only the writer looks at them.
     @safe @exclusivity(unchecked) private(set) var checksums: [UInt32] = []
@@ -38,8 +38,17 @@ final class GroupBuffer {
 
     var payloadByteCount: Int { payloadEnd - Layout.groupHeaderByteCount }
 
-    func fits(_ byteCount: Int) -> Bool {
-        payloadEnd + byteCount + (entries.count + 1) * Layout.recordEntryByteCount <= memory.byteCount
+    /// The memory that the group needs with one more record.
+    func byteCount(withRecordOf byteCount: Int) -> Int {
+        payloadEnd + byteCount + (entries.count + 1) * Layout.recordEntryByteCount
+    }
+
+    func fits(_ byteCount: Int) -> Bool { self.byteCount(withRecordOf: byteCount) <= memory.byteCount }
+
+    /// Moves the records of a group that the writer has not taken into a larger buffer.
+    func enlarge(toByteCount byteCount: Int) {
+        let former = exchange(&memory, with: AlignedBuffer(byteCount: byteCount))
+        memory.copy(former.bytes(0..<payloadEnd), at: 0)
     }
 
     /// Copies a record into the group. The caller must have checked that it fits.

@@ -43,6 +43,10 @@ package struct GroupCommitController: Sendable, Equatable {
     /// - Parameter fixedNanoseconds: a fixed time that each group waits for more records, instead of the adaptive wait.
     package init(fixedNanoseconds: UInt64? = nil) { self.fixedNanoseconds = fixedNanoseconds }
 
+    /// How many times the usual size a group may have: about what a disk of 64 MB/s writes during a sync. On a disk whose time
+    /// depends on the bytes, larger groups gain nothing, and delay their first records.
+    var groupSizeFactor: Int { min(Int(syncNanoseconds / 16_000_000), 16) }
+
     /// Records the duration of a sync.
     package mutating func noteSync(nanoseconds: UInt64) {
         syncNanoseconds = Self.average(syncNanoseconds, nanoseconds)

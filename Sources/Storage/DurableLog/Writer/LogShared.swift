@@ -24,6 +24,8 @@ final class LogShared: @unchecked Sendable {
 
     /// All records up to this sequence number are durable. Only the log writer updates it.
     let durableSequence = Atomic<UInt64>(0)
+    /// When the running sync began, in nanoseconds of the monotonic clock; 0 if there is none.
+    let syncStart = Atomic<UInt64>(0)
     /// Whether the log has failed permanently. Set once, after `failure` has been stored.
     let hasFailed = Atomic<Bool>(false)
     /// Whether `shortage` is set. Atomic, so that the check for each command does not contend with the writer for the
@@ -156,7 +158,7 @@ final class LogShared: @unchecked Sendable {
 extension LogShared {
     /// The group that the next record goes into.
     func openGroup(for byteCount: Int) -> GroupBuffer {
-        if let last = pending.last, last.fits(byteCount) { return last }
+        if let last = pending.last, last.fits(byteCount) || grow(last, by: byteCount) { return last }
         let overhead = Layout.groupHeaderByteCount + Layout.recordEntryByteCount
         let usual = min(options.groupByteCountMax, segmentSize.byteCount - 4 * Layout.blockByteCount)
         let group: GroupBuffer
@@ -173,6 +175,22 @@ extension LogShared {
         group.chosenThrough = chosenThrough
         pending.append(group)
         return group
+    }
+
+    /// Makes room for a record in the last group, if the disk is so slow that another sync would cost more than a longer one.
+    private func grow(_ group: GroupBuffer, by byteCount: Int) -> Bool {
+        let factor = controller.groupSizeFactor
+        guard factor > 1, shortage == nil, group.segmentByteCountMin == 0 else { return false }
+        let size = segmentSize
+        var limit = min(factor * options.groupByteCountMax, (size.recordByteCountMax - size.reservedByteCount) / 2)
+        // A group that outgrew the active segment would leave the rest of it unused.
+        let left = Int(activeByteCountLeft) - reservedByteCount - (pendingByteCount - group.byteCount)
+        if left >= group.byteCount { limit = min(limit, left) }
+        limit -= limit % Layout.blockByteCount
+        let needed = group.byteCount(withRecordOf: byteCount)
+        guard needed <= limit else { return false }
+        group.enlarge(toByteCount: min(max(2 * group.memory.byteCount, needed), limit))
+        return true
     }
 
     /// Whether the oldest pending group has a submitted record.

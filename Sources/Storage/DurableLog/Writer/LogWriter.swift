@@ -212,6 +212,8 @@ final class LogWriter: @unchecked Sendable {
         let chain = group.close(&header)
 
         let start = MonotonicClock.nanoseconds
+        shared.syncStart.store(start, ordering: .relaxed)
+        defer { shared.syncStart.store(0, ordering: .relaxed) }
         try put(group, in: segment)
         lastWriteNanoseconds = MonotonicClock.nanoseconds
 

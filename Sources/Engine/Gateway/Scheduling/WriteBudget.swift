@@ -1,0 +1,46 @@
+/// Bounds the writes that a server has in flight by the time that they take, so that no other write waits for more than a few
+/// commits. Times are in nanoseconds.
+///
+/// The budget is what was applied in the last period, which is half a second or three syncs. It therefore grows while writes take
+/// less than a period, and shrinks while they take more. Beyond it, the heaviest writers wait longest, and light ones do not wait.
+struct WriteBudget {
+    private let byteCountMin: Int
+    private let adapts: Bool
+    private var byteCountMax: Int
+    private var queuedByteCount = 0
+    /// The start of the current period, and the total size of the commands that were applied before it.
+    private var period = (start: Int64(0), appliedByteCount: 0)
+    /// The rank of the last connection whose wait has ended.
+    var admittedRank = 0
+
+    private static let periodMin: Int64 = 500_000_000
+    /// A commit takes up to two syncs, and the budget can grow only if the period is longer.
+    private static let syncsPerPeriod: Int64 = 3
+
+    init(byteCountMin: Int, adapts: Bool) {
+        (self.byteCountMin, self.adapts) = (byteCountMin, adapts)
+        byteCountMax = byteCountMin
+    }
+
+    var isSpent: Bool { queuedByteCount >= byteCountMax }
+
+    mutating func add(byteCount: Int) { queuedByteCount += byteCount }
+
+    /// Called after results were delivered.
+    mutating func note(queuedByteCount: Int) { self.queuedByteCount = queuedByteCount }
+
+    /// Called at each tick, and whenever the budget is spent.
+    mutating func review(appliedByteCount: Int, syncNanoseconds: UInt64, at now: Int64) {
+        guard adapts else { return }
+        let (applied, elapsed) = (appliedByteCount - period.appliedByteCount, now - period.start)
+        let length = max(Self.periodMin, Self.syncsPerPeriod * Int64(syncNanoseconds))
+        guard elapsed >= length else { return byteCountMax = max(byteCountMax, applied) }
+        byteCountMax = max(byteCountMin, Int(Double(applied) * Double(length) / Double(elapsed)))
+        period = (now, appliedByteCount)
+    }
+
+    /// The position of a connection among those that wait, as in fair queuing; nil if it is too light to wait.
+    ///
+    /// - Parameter byteCount: the size of its next write, and of those that it has in flight.
+    func rank(ofByteCount byteCount: Int) -> Int? { byteCount > byteCountMin / 1_024 ? admittedRank + byteCount : nil }
+}
