@@ -80,6 +80,7 @@ def test_small_writes_on_the_slow_disk_of_a_standalone_server_build_no_queue(tmp
 
 def test_bulk_writers_on_slow_disks_delay_a_bystander_by_few_syncs(cluster):
     leader, follower = cluster.start().leader(), cluster.followers()[0]
+    write_megabytes(leader, 130)  # The first segments of a log are small, and each takes several syncs to prepare.
     changes = leader_changes(cluster)
     with open_session(leader) as bystander, bulk_writers(cluster) as load:
         cluster.disks.set_sync_time(SYNC_TIME)

@@ -36,14 +36,14 @@ import Testing
     /// `MUTANT_SEEDS=1000` to search from `FIRST_SEED` and print new seeds, and `MUTANT=name` to search for one mutant
     /// only.
     static let findings: [(mutant: Mutant, seed: UInt64)] = [
-        (.answerBeforePersist, 2), (.ownVoteBeforePersist, 2), (.forgetPromise, 26), (.forgetAccepted, 6),
-        (.resurrectOldValue, 15), (.faultyAsNo, 123), (.unknownAsNo, 860), (.promiseWithoutReport, 2),
-        (.promiseWithWrongBallots, 275), (.countVoteTwice, 2), (.wipedKeepsIdentity, 8), (.learnAnyBallot, 22),
-        (.localReadIndex, 89), (.reuseReadIndex, 1), (.acknowledgeGaps, 1),
-        (.changeTooEarly, 2), (.forgetOlderMembers, 1073), (.learnerVotes, 1), (.removedGoesOn, 17),
-        (.quorumsApart, 44),
-        (.fastClock, 9), (.leaseByLastTick, 2), (.leaseWithoutFloor, 1), (.forgetHolders, 2), (.leaseFromOldTick, 5),
-        (.forgetOlderLeases, 31),
+        (.answerBeforePersist, 2), (.ownVoteBeforePersist, 2), (.forgetPromise, 13), (.forgetAccepted, 6),
+        (.resurrectOldValue, 15), (.faultyAsNo, 487), (.unknownAsNo, 123), (.promiseWithoutReport, 2),
+        (.promiseWithWrongBallots, 42), (.countVoteTwice, 2), (.wipedKeepsIdentity, 82), (.learnAnyBallot, 15),
+        (.localReadIndex, 41), (.reuseReadIndex, 1), (.acknowledgeGaps, 1),
+        (.changeTooEarly, 4), (.forgetOlderMembers, 24), (.learnerVotes, 1), (.removedGoesOn, 1),
+        (.quorumsApart, 68),
+        (.fastClock, 2), (.leaseByLastTick, 9), (.leaseWithoutFloor, 2), (.forgetHolders, 2), (.leaseFromOldTick, 5),
+        (.forgetOlderLeases, 73),
     ]
 
     @Test("every seeded bug is caught", arguments: findings.filter { kinds.contains($0.mutant.kind) })

@@ -33,6 +33,26 @@ struct DurableLogTests {
         #expect(try again.bytes(0) == nil)
     }
 
+    @Test("on a slow disk, one sync carries several times the usual group size")
+    func largerGroups() throws {
+        func groupCount(syncMilliseconds: UInt64) throws -> UInt64 {
+            var fixture = try LogFixture()
+            (fixture.options.segmentByteCount, fixture.options.groupByteCountMax) = (1 << 20, 16_384)
+            fixture.options.steppedSyncMilliseconds = syncMilliseconds
+            let (log, _) = try fixture.open()
+            let before = log.status.groupCount
+            for slot in 1...40 as ClosedRange<UInt64> { try log.accept(slot, count: 5_000) }
+            log.flush()
+            let (again, _) = try LogFixture(fixture.fileSystem.image.crashed { _ in .lost }).open()
+            for slot in 1...40 as ClosedRange<UInt64> {
+                #expect(try again.bytes(slot)?.bytes == payload(slot, count: 5_000))
+            }
+            return UInt64(log.status.groupCount - before)
+        }
+        #expect(try groupCount(syncMilliseconds: 1) == 14)
+        #expect(try groupCount(syncMilliseconds: 700) == 1)
+    }
+
     @Test("a record is durable when its group is, and not before; sequences count records")
     func sequences() throws {
         let fixture = try LogFixture()

@@ -5,6 +5,17 @@ import Testing
 
 @Suite("The group commit controller")
 struct GroupCommitControllerTests {
+    @Test("groups grow if a sync takes long, but not if only its bytes do")
+    func groupSize() {
+        var (slow, narrow) = (GroupCommitController(), GroupCommitController())
+        for _ in 0..<2 {
+            slow.noteGroup(ofByteCount: max(1, slow.groupSizeFactor) << 20, nanoseconds: 700_000_000)
+            let byteCount = max(1, narrow.groupSizeFactor) << 20
+            narrow.noteGroup(ofByteCount: byteCount, nanoseconds: UInt64(byteCount) * 100)
+        }
+        #expect(slow.groupSizeFactor == 16 && narrow.groupSizeFactor <= 1)
+    }
+
     /// Returns a controller that has seen its clients return once, and has just released them again at time 0.
     private func controller(sync: UInt64, turnaround: UInt64, writers: Int = 64) -> GroupCommitController {
         var controller = GroupCommitController()

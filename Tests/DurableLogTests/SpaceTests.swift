@@ -256,6 +256,33 @@ struct SpaceTests {
         #expect(try fixture.inspect().accepted.count { $0.state == .whole } == 60)
     }
 
+    @Test("a backlog on a slow disk gets segments of the grown size at once, and survives a restart")
+    func backlog() throws {
+        var fixture = try LogFixture()
+        (fixture.options.segmentDoublingCount, fixture.options.steppedSyncMilliseconds) = (4, 700)
+        let (log, _) = try fixture.open()
+        for slot in 1...200 as ClosedRange<UInt64> {
+            try log.accept(slot, count: 5_000)
+            guard slot.isMultiple(of: 20) else { continue }
+            repeat {
+                log.flush()
+                while log.stepPreparer() {}
+            } while log.waitingByteCount > 0
+        }
+        #expect(log.status.segmentCount <= 5)
+        var restarted = try LogFixture(fixture.fileSystem.image.crashed { _ in .lost })
+        restarted.options = fixture.options
+        let (again, _) = try restarted.open()
+        for slot in 201...260 as ClosedRange<UInt64> {
+            try again.accept(slot, count: 5_000)
+            again.flush()
+            while again.stepPreparer() {}
+        }
+        for slot in 1...260 as ClosedRange<UInt64> {
+            #expect(try again.bytes(slot)?.bytes == payload(slot, count: 5_000))
+        }
+    }
+
     @Test("the limits grow with the segments, and a long log gets large segments")
     func growth() throws {
         var fixture = try LogFixture()

@@ -15,6 +15,16 @@ struct KeptRequestsTests {
         #expect(!kept.isFull(countMax: 64))
     }
 
+    @Test("holds more requests if their replies are small")
+    func smallReplies() {
+        var kept = KeptRequests()
+        while !kept.isFull(countMax: 64) { kept.append(RawSpan(), of: .getData, hasSmallReply: true) }
+        #expect(kept.count == 1_024)
+        while kept.count > 0 { #expect(kept.popFirst(of: .getData).isEmpty) }
+        while !kept.isFull(countMax: 64) { kept.append(RawSpan(), of: .getData) }
+        #expect(kept.count == 64)
+    }
+
     @Test("bodies come out in order, and a removed body stays intact", arguments: 1...8 as ClosedRange<UInt64>)
     func likeAQueue(seed: UInt64) {
         var generator = SplitMix64(seed: seed)

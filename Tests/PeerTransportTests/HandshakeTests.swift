@@ -173,7 +173,7 @@ struct HandshakeTests {
         let identity = "02" + "0100000000000000" + "0200000000000000"
         let cluster = "01" + "0000000000000000" + "0700000000000000"
         // The offer names the highest versions of frames, messages and commands.
-        let expected = head + nonce + "01" + identity + cluster + "03010203" + "0600" + "020005000100"
+        let expected = head + nonce + "01" + identity + cluster + "03010203" + "0600" + "020006000100"
         let actual = greeting(2, to: 1).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         #expect(actual == expected)
         let proof = Proof.code(of: .dialler, greetings: [1, 2, 3], secret: secret)

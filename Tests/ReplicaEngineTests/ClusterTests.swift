@@ -246,8 +246,6 @@ struct ClusterTests {
         }
         follower.create("/before")
         follower.sync(1)
-        // Put the connection's next command into another slot, as the server does.
-        follower.engine?.endBatch()
         follower.create("/behind")
         cluster.pass(milliseconds: 100)
         #expect(follower.replies == ["executed 0", "sync 1", "executed 0"])

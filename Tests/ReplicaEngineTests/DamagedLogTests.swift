@@ -74,6 +74,7 @@ struct DamagedLogTests {
         let fetch = ByteBuilder()
         PeerWire.append(.consensus(.fetch(first: slot, last: slot)), payload: RawSpan(), to: fetch)
         try former.engine?.receive(fetch.bytes, from: leader.identity)
+        former.work()
         let answers = former.outbox.compactMap { try? PeerWire.decode($0.body.span.bytes).message }
         #expect(answers.contains(.consensus(.unavailable(firstSlot: slot.next))), "\(answers)")
     }

@@ -34,7 +34,7 @@ struct MaintenanceSchedulerTests {
     private let options = EngineOptions()
     private let failure = MaintenanceFailure("failed")
 
-    @Test("the estimated replay time triggers a checkpoint, and writers wait when as much again accumulates")
+    @Test("the estimated replay time triggers a checkpoint, but only memory makes writers wait for it")
     func replayTime() {
         let scheduler = MaintenanceScheduler()
         scheduler.apply(nanoseconds: 90_000_000)
@@ -42,8 +42,10 @@ struct MaintenanceSchedulerTests {
         scheduler.apply(nanoseconds: 20_000_000)
         #expect(scheduler.isCheckpointDue(now: tick(1)) && !scheduler.mustWait)
         scheduler.checkpointBegan(now: tick(1), isNew: true)
-        scheduler.apply(nanoseconds: 101_000_000)
-        #expect(scheduler.mustWait)
+        scheduler.apply(nanoseconds: 10_000_000_000)
+        #expect(!scheduler.mustWait)
+        scheduler.apply(delta: options.deltaByteCountMax)
+        #expect(scheduler.mustWait && !scheduler.isOutOfMemory)
         scheduler.finishCheckpoint()
         #expect(!scheduler.mustWait && scheduler.isCheckpointDue(now: tick(2)))
     }
@@ -100,8 +102,8 @@ struct MaintenanceSchedulerTests {
         #expect(!scheduler.isStuck && scheduler.isCheckpointDue(now: tick(2_002)))
     }
 
-    @Test("writers advance with the steps before a checkpoint, and with the checkpoint", arguments: [false, true])
-    func throttle(bySize: Bool) {
+    @Test("writers advance with the steps before a checkpoint, and with the checkpoint")
+    func throttle() {
         let scheduler = MaintenanceScheduler()
         let frozen = options.deltaByteCountCheckpoint
         scheduler.apply(delta: frozen)
@@ -112,7 +114,7 @@ struct MaintenanceSchedulerTests {
             while !scheduler.mustWait {
                 percent += 1
                 let byteCount = frozen + options.deltaByteCountMax / 2 * percent / 100
-                scheduler.apply(delta: bySize ? byteCount : frozen, nanoseconds: bySize ? 0 : 1_000_000)
+                scheduler.apply(delta: byteCount)
             }
             return percent
         }

@@ -75,6 +75,24 @@ struct StopPermissionTests {
         #expect(ask(cluster[ids[0].rawValue], in: cluster) == .granted)
     }
 
+    @Test("a voter whose disk hangs is behind, although it applies every write")
+    func hungDisk() throws {
+        let cluster = try connected()
+        let followers = cluster.replicas.filter { $0 !== cluster.leader }
+        followers[1].writesLeft = 0
+        cluster.leader?.create("/a")
+        cluster.pass(milliseconds: 8_000)
+        #expect(ask(followers[0], in: cluster) == .granted)
+        followers[0].engine?.stops.cancel()
+        cluster.pass(milliseconds: 4_000)
+        #expect(followers[1].has("/a"))
+        let id = followers[1].identity.replica.rawValue
+        #expect(ask(followers[0], in: cluster) == .refused("server \(id) is behind"))
+        followers[1].writesLeft = nil
+        cluster.pass(milliseconds: 2_500)
+        #expect(ask(followers[0], in: cluster) == .granted)
+    }
+
     @Test("a missing voter is noticed, also among peers of release 0.4", arguments: [4, 5] as [UInt16])
     func missingVoter(version: UInt16) throws {
         let cluster = try connected(messageVersion: version)

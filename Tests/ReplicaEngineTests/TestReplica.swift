@@ -36,6 +36,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
     private(set) var stopReason: String?
     private(set) var servingChanges: [Bool] = []
     private var sequence: UInt64 = 0
+    private var followsSync = false
     private let membership: Membership
     private let digestPeriodSlotCount: UInt64
 
@@ -215,6 +216,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         writeLog(engine)
         guard takesStep else { return }
         engine.processCompletions()
+        while !areReadsHeld, engine.reads.step() { engine.processCompletions() }
         while takesStep, !isMaintenanceHeld, engine.stepMaintenance() {
             guard takesStep else { return }
             engine.processCompletions()
@@ -239,6 +241,8 @@ final class TestReplica: ClientGateway, PeerOutbox {
 
     /// Pauses checkpoints, snapshots and transfers.
     var isMaintenanceHeld = false
+    /// Pauses the threads that read the store and the log.
+    var areReadsHeld = false
 
     /// The log writes no more groups than this until it is set again; nil for any number.
     var writesLeft: Int?
@@ -280,7 +284,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         fill(body)
         let result = engine?.submit(
             kind: operation.rawValue, session: session, attachment: attachment, sequence: sequence + 1,
-            identities: RawSpan(), body: body.bytes)
+            identities: RawSpan(), body: body.bytes, followsRead: exchange(&followsSync, with: false))
         if result == .accepted { sequence += 1 }
     }
 
@@ -295,7 +299,10 @@ final class TestReplica: ClientGateway, PeerOutbox {
     /// Limits the disk's capacity, to fill it or to free space again.
     func limitDisk(toByteCount count: UInt64) { disk.limit(toByteCount: count) }
 
-    func sync(_ token: UInt64) { engine?.barrier(attachment, token: token) }
+    func sync(_ token: UInt64) {
+        followsSync = true
+        engine?.barrier(attachment, token: token, nextSequence: sequence + 1)
+    }
 
     func has(_ path: String) -> Bool {
         let bytes = Array(path.utf8)

@@ -1,3 +1,4 @@
+import Consensus
 import CoreTypes
 import DurableLog
 import Testing
@@ -6,27 +7,47 @@ import Testing
 
 @Suite("Stores that throttle a cluster's writes")
 struct ThrottledStoreTests {
+    private static let deltaByteCountMax = 4 << 20
+
+    /// A cluster whose deltas are at the size at which a throttle stops writers. No checkpoint ends.
+    private func cluster() throws -> TestCluster {
+        let cluster = try TestCluster.serving { options in
+            options.log.segmentByteCount = 16 << 20
+            options.deltaByteCountMax = Self.deltaByteCountMax
+            options.replayMillisecondsCheckpoint = 1 << 40
+        }
+        for replica in cluster.replicas {
+            replica.isMaintenanceHeld = true
+            for other in cluster.replicas where other !== replica {
+                replica.engine?.peerConnected(other.identity.replica)
+            }
+        }
+        cluster.leader?.create("/large", data: [UInt8](repeating: 1, count: Self.deltaByteCountMax / 4))
+        cluster.pass(milliseconds: 500)
+        return cluster
+    }
+
     /// Makes the replica wait for a checkpoint until its throttle is opened.
     private func throttle(_ replica: TestReplica, now: Tick) {
         replica.engine?.scheduler.began(.checkpoint, now: now)
         replica.engine?.scheduler.throttle = WriteThrottle(frozenByteCount: 1, share: 0)
     }
 
-    @Test("followers with a backlog slow the leader only if its quorum needs them, and never stop it")
+    @Test("throttled followers keep applying, slow the leader only if its quorum needs them, and never stop it")
     func throttledFollowers() throws {
-        let cluster = try TestCluster.serving { $0.log.segmentByteCount = 16 << 20 }
+        let cluster = try cluster()
         let leader = try #require(cluster.leader)
         let followers = cluster.replicas.filter { $0 !== leader }
         for follower in followers { throttle(follower, now: cluster.now) }
-        for number in 0..<5 {
-            leader.create("/\(number)", data: [UInt8](repeating: 1, count: 900_000))
-            cluster.pass(milliseconds: 10)
-        }
-        #expect(leader.has("/3"))
+        cluster.pass(milliseconds: 10)
         leader.create("/delayed")
         cluster.pass(milliseconds: 500)
         #expect(!leader.has("/delayed"))
-        cluster.wait("the delayed write", milliseconds: 2_000) { leader.has("/delayed") }
+        cluster.wait("the delayed write", milliseconds: 2_000) { followers.allSatisfy { $0.has("/delayed") } }
+        leader.create("/light")
+        cluster.wait("a write after little growth", milliseconds: 200) { leader.has("/light") }
+        leader.create("/growth", data: [UInt8](repeating: 1, count: 300_000))
+        cluster.pass(milliseconds: 100)
         followers[0].engine?.scheduler.throttle = .open
         leader.create("/prompt")
         cluster.wait("a write with one able follower", milliseconds: 200) { leader.has("/prompt") }
@@ -34,7 +55,7 @@ struct ThrottledStoreTests {
 
     @Test("a leader steps down for a checkpoint that stalls, but not for one that admits writes")
     func throttledLeader() throws {
-        let cluster = try TestCluster.serving()
+        let cluster = try cluster()
         let leader = try #require(cluster.leader)
         for number in 0..<8 {
             leader.engine?.scheduler.throttle = .open
@@ -46,5 +67,16 @@ struct ThrottledStoreTests {
             #expect(leader.isServing && !leader.has("/\(number)"))
         }
         cluster.wait("another leader", milliseconds: 10_000) { !leader.isServing }
+    }
+
+    @Test("a leader keeps its role if the other stores are as slow")
+    func equallySlow() throws {
+        let cluster = try cluster()
+        let leader = try #require(cluster.leader)
+        for replica in cluster.replicas { throttle(replica, now: cluster.now) }
+        leader.create("/waiting")
+        let ballot = leader.engine?.consensus.state.promised
+        cluster.pass(milliseconds: 20_000)
+        #expect(leader.isServing && leader.engine?.consensus.state.promised == ballot && !leader.has("/waiting"))
     }
 }

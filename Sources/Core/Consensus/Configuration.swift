@@ -38,7 +38,9 @@ package struct Configuration: Hashable, Sendable {
     /// A membership chosen in slot s becomes active in slot s plus this delay. The delay must be the same on every
     /// replica, and must never change.
     package var membershipDelaySlotCount = Limits.windowSlotCountMax
-    /// The maximum number of unacknowledged slots in flight to a peer that is too far behind to accept them.
+    /// The number of slots beyond its chosen prefix that a peer can keep until it accepts them.
+    package var earlySlotCountMax = Limits.earlySlotCountMax
+    /// The maximum number of unacknowledged slots in flight to a peer that is further behind.
     package var peerSlotCountMax = Limits.windowSlotCountMax
     /// The maximum number of unacknowledged bytes in flight to one peer. A single proposal always fits. The peer must
     /// fetch any slot that is chosen before it could be sent.

@@ -32,6 +32,7 @@ extension ConsensusReplica {
     /// Whether an entry holds the chosen value. It does if it is marked as chosen, or if it was accepted under the same
     /// ballot whose leader announced the slot. A value accepted under another ballot may be a different one that was
     /// never chosen.
+    @inline(__always)
     func isLearned(_ entry: SlotEntry, _ slot: Slot) -> Bool {
         entry.isChosen
             || entry.state == .accepted && slot <= catchUp.announcedThrough && entry.ballot == catchUp.announcedBallot

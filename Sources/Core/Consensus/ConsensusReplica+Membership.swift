@@ -18,10 +18,8 @@ extension ConsensusReplica {
     }
 
     /// The last slot in which this acceptor accepts a value.
-    var lastAcceptableSlot: Slot { lastAcceptableSlot(after: chosenThrough) }
-
-    func lastAcceptableSlot(after chosen: Slot) -> Slot {
-        Slot(rawValue: chosen.rawValue + 3 * UInt64(configuration.membershipDelaySlotCount))
+    package var lastAcceptableSlot: Slot {
+        Slot(rawValue: chosenThrough.rawValue + 3 * UInt64(configuration.membershipDelaySlotCount))
     }
 
     /// The last slot whose membership is known for certain.

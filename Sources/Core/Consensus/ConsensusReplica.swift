@@ -229,7 +229,9 @@ package struct ConsensusReplica: Hashable, Sendable {
         case .heartbeatReply(let ballot, let round, let tick):
             receiveHeartbeatReply(ballot, round: round, tick: tick, index: index, into: &effects)
         case .fetch(let first, let last):
-            peers[index].isFarBehind = role == .leader && lastAcceptableSlot(after: first) < leadership.nextSlot
+            peers[index].isFarBehind =
+                role == .leader
+                && first.rawValue + UInt64(configuration.earlySlotCountMax) < leadership.nextSlot.rawValue
             receiveFetch(first: first, last: last, from: sender, into: &effects)
         case .learn(let value): receiveLearn(value, from: sender, into: &effects)
         case .unavailable(let slot): receiveUnavailable(slot, from: sender, into: &effects)

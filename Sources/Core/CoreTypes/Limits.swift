@@ -81,8 +81,7 @@ package enum Limits {
     package static let membershipByteCountMax = 2_048
     /// Maximum size of an encoded server list, in a command and in the tree: 256 bytes for each of 64 servers.
     package static let serverListByteCountMax = 16_384
-    /// Size above which a group of the transaction log is closed on a fast disk. The remaining records go into the next
-    /// group.
+    /// Size above which a group of the transaction log is closed. The remaining records go into the next group.
     package static let groupByteCountSoftMax = 1_048_576
 
     // MARK: Peers
@@ -116,6 +115,8 @@ package enum Limits {
     /// Maximum number of slots that are accepted but not applied, each of which takes about a KiB of memory. Above it, a
     /// replica accepts no more values.
     package static let pendingSlotCountMax = unappliedByteCountMax / 1_024
+    /// Maximum number of proposals that a lagging replica keeps until it has caught up enough to accept them.
+    package static let earlySlotCountMax = 32_768
     /// Maximum number of command batches that wait at the leader to be proposed. Above it, the leader drops batches
     /// that other replicas forward, and they resend them.
     package static let waitingBatchCountMax = 16_384

@@ -56,8 +56,8 @@ package struct ConnectionStateMachine {
     /// How the caller must handle a request.
     package enum RequestAction: Equatable {
         /// Submit the request as the command with this sequence number. If `followsWaiting` is true, an earlier request
-        /// of this connection, such as a read, is still queued and must not see this write. That request executes
-        /// between slots, so this command must go into a later slot than the commands that precede that request.
+        /// of this connection, such as a read, is still queued and must not see this write. The engine must
+        /// let that request execute before this command.
         case submit(sequence: UInt64, followsWaiting: Bool)
         /// The request is a `sync` or a linearizable read, which must wait until this replica has caught up. Keep its
         /// body for the reply, and ask the engine for a barrier: a notification, identified by `token`, that it has

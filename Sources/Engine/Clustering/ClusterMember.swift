@@ -397,7 +397,7 @@ package final class ClusterMember {
 
     // MARK: The server list
 
-    /// Adopts the cluster's current server list. Call it at the end of each event-loop iteration.
+    /// Adopts the cluster's current server list. Call it at each flush of the outbox.
     ///
     /// Addresses are only added, not removed, until this replica has caught up and the change of voters is complete.
     /// Before that, it may be replaying old lists, and departing servers are still needed.
@@ -459,7 +459,7 @@ package final class ClusterMember {
             """)
     }
 
-    /// Writes the engine's notices to the log. Call it at the end of each event-loop iteration.
+    /// Writes the engine's notices to the log. Call it at each flush of the outbox.
     package func logNotices() {
         guard let engine else { return }
         logger.log(engine.takeNotices())

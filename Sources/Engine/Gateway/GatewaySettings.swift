@@ -35,7 +35,7 @@ package struct GatewaySettings: Sendable {
     package var outputByteCountPause = 2 << 20
     /// The output buffer that every connection may keep.
     package var keptOutputByteCountMax = 1 << 16
-    /// The requests of a connection that may wait for its earlier writes.
+    /// The requests of a connection that may wait for its earlier writes; 16 times as many if their replies are small.
     package var keptRequestCountMax = 64
     /// The least size of the `WriteBudget`, and whether it can grow.
     package var writeBudget = (byteCountMin: 4 << 20, adapts: true)

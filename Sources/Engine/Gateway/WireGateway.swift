@@ -87,6 +87,26 @@ package final class WireGateway {
     /// Call this after passing anything to the engine from outside, such as a peer's message.
     package func noteInput() { scheduler.scheduleTurnEnd() }
 
+    /// Like `noteInput`, once a peer's socket has been read. With one slot in flight there is nothing to batch, so the turn ends
+    /// at once, unless a client's input waits for the other peers' messages.
+    package func peerInputEnded() {
+        if scheduler.isTurnEndScheduled || engine.hasManySlotsInFlight { return noteInput() }
+        scheduler.isTurnEndScheduled = true
+        endTurn()
+    }
+
+    /// Runs `body`, which passes a socket's input to its connection. The single write of a standalone server's only active
+    /// client ends the turn at once, because a task for that costs as much as applying the write.
+    @inline(__always)
+    package func takeInput(_ body: () -> Void) {
+        guard !scheduler.isTurnEndScheduled, !engine.isClustered else { return body() }
+        scheduler.isCallerEndingTurn = true
+        body()
+        scheduler.isCallerEndingTurn = false
+        guard scheduler.isTurnEndScheduled else { return }
+        if traffic.isQuiet(at: now, outstandingCount: outstandingCount) { endTurn() } else { host.scheduleTurnEnd() }
+    }
+
     /// Whether input waits for the end of the turn.
     ///
     /// A cluster member takes requests only after the peer messages of the same turn, to avoid a stale read. A client may
@@ -120,9 +140,11 @@ package final class WireGateway {
         let writesLog = mayWriteLog
         if writesLog { outputs.write() }
         takenByteCount = 0
+        outputs.isWriteImminent = true
         // The sync may stall for longer than a session's lease.
         DriverTurn(input: writesLog ? .forThisThread : .forLogThread).run(
             on: engine, afterInput: { if $0 { noteTime() } })
+        outputs.isWriteImminent = false
         outputs.write()
         engine.reads.loadPending()
     }
@@ -262,7 +284,7 @@ package final class WireGateway {
             if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined() }
             outstandingCount += 1
             takenByteCount += command.byteCount
-            load.budget.add(byteCount: command.byteCount)
+            load.budget.add(byteCount: command.byteCount, after: connection.writes.byteCount)
             connection.writes.add(byteCount: command.byteCount + queueShare(ofRemovals: operation, command))
             if isWriteQueueFull { congestion.wasSeen = true }
             return nil

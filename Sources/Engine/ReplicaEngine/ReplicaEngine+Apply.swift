@@ -116,7 +116,11 @@ extension ReplicaEngine {
         if hasWorked { for gateway in gateways.all { gateway.batchEnded() } }
     }
 
-    func paceLeader() { sender.paceLeader(isThrottled: scheduler.isAheadOfCheckpoint, isApplying: deferred.hasYielded) }
+    func paceLeader() {
+        sender.paceLeader(
+            throttledByteCount: scheduler.isAheadOfCheckpoint ? scheduler.load.deltaByteCount : nil,
+            isApplying: deferred.hasYielded)
+    }
 
     /// On the leader, tells the peers which slots are chosen before the leader responds to its own clients, if any peer
     /// may have clients. A client that has its response may at once read from another replica, or cause another client

@@ -201,6 +201,9 @@ extension ReplicaEngine {
     /// The approximate current duration of a sync, in nanoseconds; 0 before the first sync.
     package var syncNanoseconds: UInt64 { log.syncNanoseconds }
 
+    /// The same for a sync of a few bytes.
+    package var smallSyncNanoseconds: UInt64 { log.smallSyncNanoseconds }
+
     /// Closes the current batch, so that its results can be delivered before later commands are applied.
     package func endBatch() { intake.closeCurrent() }
 

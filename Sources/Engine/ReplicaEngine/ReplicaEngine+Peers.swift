@@ -9,6 +9,8 @@ extension ReplicaEngine {
     /// A peer's snapshot is being installed, and this replica serves no clients.
     package var isInstalling: Bool { receiver.isInstalling }
 
+    package var hasManySlotsInFlight: Bool { slots.pending.slotCount > 1 }
+
     package var roleState: RoleState { consensus.roleState }
 
     /// The current leader, as far as this replica knows.
@@ -68,7 +70,9 @@ extension ReplicaEngine {
         case .forward where cluster.isCutOff(peer), .fetchSnapshot where cluster.isCutOff(peer),
             .consensus(.askLease) where cluster.isCutOff(peer):
             break
-        case .consensus(let message): receive(message, payload, from: sender)
+        case .consensus(let message):
+            receive(message, payload, from: sender)
+            reviewEarlyAccepts(after: message, payload, from: sender)
         case .forward(let commandCount): forwarder.receive(payload, count: Int(commandCount), from: peer)
         case .touches: receiveTouches(payload, from: peer)
         case .sessions(let message): receive(message, payload, from: sender)
@@ -193,6 +197,18 @@ extension ReplicaEngine {
         barriers.release()
         guard let (slot, batch) = records.arrived.take() else { return }
         if slots.pending[slot]?.batch !== batch { intake.recycle(batch) }
+    }
+
+    private func reviewEarlyAccepts(after message: Message, _ payload: RawSpan, from peer: ReplicaIdentity) {
+        if case .accept(let accept) = message, accept.slot > consensus.lastAcceptableSlot {
+            earlyAccepts.append(.init(accept: accept, payload: [UInt8](copying: payload), sender: peer))
+        }
+        while !earlyAccepts.isEmpty, stopReason == nil,
+            let early = earlyAccepts.popFirst(through: consensus.lastAcceptableSlot)
+        {
+            let bytes = early.payload
+            unsafe receive(.accept(early.accept), bytes.span.bytes, from: early.sender)
+        }
     }
 
     /// Handles a peer's `touches` message, a list of 64-bit numbers. Each is either the ID of a session whose client

@@ -8,7 +8,7 @@ extension ReplicaEngine {
     /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
         while consensus.isProposing, let batch = intake.proposals.waiting.first, capacity.hasRoom(for: batch),
-            !consensus.state.isBacklogged, !leaderPolicy.isDraining,
+            !consensus.isBacklogged, !leaderPolicy.isDraining,
             intake.proposals.waiting.count > 1 || pacer.admits(slots, time)
         {
             guard propose(batch) else { break }

@@ -19,6 +19,7 @@ extension ReplicaEngine {
     /// commands that it submits are proposed at the next `endOfInput`.
     package func tick(now: Tick) {
         let elapsed = time.advance(to: now)
+        links.isFlushDue = true
         guard stopReason == nil else { return }
         prepareElections(elapsed: elapsed)
         step { $0.tick(time.now, into: &$1) }

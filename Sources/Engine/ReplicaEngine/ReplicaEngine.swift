@@ -102,6 +102,7 @@ package final class ReplicaEngine {
     let planner: ReconfigurationPlanner
     let healthMonitor: HealthMonitor
     @safe @exclusivity(unchecked) var pacer: SlotPacer
+    @safe @exclusivity(unchecked) var earlyAccepts = EarlyAccepts()
 
     init(_ parts: EngineParts) {
         (options, isClustered, replay) = (parts.options, parts.options.cluster != nil, parts.replay)
@@ -145,18 +146,14 @@ package final class ReplicaEngine {
         activity = ActivityReports(time, links, consensus, cluster, runNumber: parts.runNumber)
         expiry = SessionExpiry(options, time, shared, links, consensus, cluster, intake, activity)
         revocations = Revocations(time, shared, consensus, cluster, suspects, intake, forwarder)
-        sessions = Sessions(
-            diagnostics, shared, cluster, gateways, intake, hosts, expiry, revocations,
-            nextNumber: parts.nextSessionNumber,
-            derivesPasswords: options.derivesSessionPasswords)
+        sessions = Sessions(diagnostics, shared, cluster, gateways, intake, hosts, expiry, revocations, parts: parts)
         handover = DeadlineHandover(time, shared, links, consensus, cluster, expiry)
         clock = ClusterClock(
             time, diagnostics, shared, links, consensus, slots, cluster, versions, lastStamp: parts.lastStamp,
             wallClock: parts.wallClock)
         reaper = Reaper(time, diagnostics, shared, slots, cluster, versions, intake, clock)
         delivery = Delivery(diagnostics, output, cluster, gateways, acls, deferred, forwarder, sessions, readPoints)
-        barriers = Barriers(
-            time, consensus, slots, gateways, intake, delivery, runNumber: parts.runNumber, isClustered: isClustered)
+        barriers = Barriers(time, consensus, slots, gateways, intake, delivery, parts: parts)
         directories = KnownDirectories(diagnostics, links, consensus, cluster)
         positions = SyncedPositions(replay, diagnostics, faults, directory, log, links, consensus, cluster)
         peerMemory = PeerMemory(

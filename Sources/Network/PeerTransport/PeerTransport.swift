@@ -39,7 +39,7 @@ package final class PeerTransport {
     /// The incoming connections that have not authenticated yet, oldest first.
     var unauthenticated: [PeerConnection] = []
     /// Connections with output since the last flush.
-    private var marked: [PeerConnection] = []
+    @exclusivity(unchecked) private var marked: [PeerConnection] = []
     /// True while the engine is calling `send` or `flush`. The transport must not call the engine back during that
     /// time.
     private var isInCall = false

@@ -89,7 +89,7 @@ final class ServerOpening {
             clientLoops: clientLoops, pollSignal: pollSignal, logger: logger)
         server.reload = reload
         waker.connect(to: server.gateway)
-        peers?.connect { [unowned server] in server.peerMessagesReceived() }
+        peers?.connect { [unowned server] in server.peerInput($0) }
         self.server = server
         return NIOLoopBound(server, eventLoop: eventLoop)
     }

@@ -85,10 +85,10 @@ package final class ZooKeeperServer {
     var stopReason: String? { gateway.stopReason }
     var isStopping: Bool { drained != nil || stopReason != nil }
 
-    /// Called after messages from peers were received.
-    func peerMessagesReceived() {
+    func peerInput(_ input: ClusterPeers.Input) {
+        let gateway = gateway
         gateway.noteTime()
-        gateway.noteInput()
+        if input == .messages { gateway.peerInputEnded() } else { gateway.noteInput() }
     }
 
     /// Advances the timers. Called many times a second.

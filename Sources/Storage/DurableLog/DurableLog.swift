@@ -222,6 +222,9 @@ package final class DurableLog: @unchecked Sendable {
     /// The average duration of a durable write, in nanoseconds; 0 before the first write. Thread-safe.
     package var syncNanoseconds: UInt64 { shared.locked { shared.controller.syncNanoseconds } }
 
+    /// The same for a small write. Thread-safe.
+    package var smallSyncNanoseconds: UInt64 { shared.locked { shared.controller.smallSyncNanoseconds } }
+
     /// See `LogStatus.syncAgeMilliseconds`. Thread-safe.
     package var syncAgeMilliseconds: UInt64 {
         let start = shared.syncStart.load(ordering: .relaxed)

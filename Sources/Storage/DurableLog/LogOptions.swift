@@ -34,10 +34,12 @@ package struct LogOptions: Sendable {
     package var markDelayMilliseconds: UInt64 = 50
     /// A fixed time that each group waits for more records. Overrides `GroupCommitController`, for comparison with it.
     package var groupWaitMicroseconds: UInt64?
-    /// The size at which a group is closed, unless syncs are slow. A longer record gets its own group.
+    /// The size at which a group is closed. A longer record gets its own group, and a slow disk merges groups.
     package var groupByteCountMax = Limits.groupByteCountSoftMax
     /// Whether the log has threads of its own; if not, `stepWriter` and `stepPreparer` do their work.
     package var runsOwnThreads = true
+    /// The time of a sync by which a log without threads sizes its groups, so that no clock affects a simulation.
+    package var steppedSyncMilliseconds: UInt64 = 0
     /// The seed for the log's random values, for tests and simulation: the identity of a new log, and each segment's
     /// generation (a random number that distinguishes its groups from stale data in a recycled file). Nil uses the
     /// system's random generator.

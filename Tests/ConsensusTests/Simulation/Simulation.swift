@@ -73,6 +73,7 @@ struct Simulation {
         configuration.windowSlotCountMax = delaySlotCount
         configuration.mayGainPeers = true
         configuration.windowByteCountMax = 60
+        configuration.earlySlotCountMax = 3 * delaySlotCount
         configuration.peerSlotCountMax = 5
         configuration.peerByteCountMax = 40
         configuration.fetchSlotCountMax = 4

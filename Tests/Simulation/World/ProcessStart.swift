@@ -160,6 +160,9 @@ final class ProcessStart {
         if world.options.hasSmallSteps, replica.place > 0 || world.replicas.count == 1 {
             (options.znodeCountPerStep, options.eventCountPerZnode) = (1, 1)
         }
+        if world.options.mergesGroups {
+            (options.log.groupByteCountMax, options.log.steppedSyncMilliseconds) = (4_096, 700)
+        }
         if world.options.sharesSlotsEarly { options.unsharedSlotCountMax = 2 }
         options.enforcesQuotas = world.origin.hasTenant
         options.commandsPerCheckpointMax = plan.commandsPerCheckpoint

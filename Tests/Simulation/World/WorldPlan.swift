@@ -149,6 +149,8 @@ package struct WorldOptions: Hashable, Sendable {
 
     /// Whether the few batches of ordinary clients share slots, as those of many clients do on a slow disk.
     var sharesSlotsEarly: Bool { seed % 7 < 3 && mutant == nil && !isLoaded }
+    /// Whether log groups are so small that the writer merges several.
+    var mergesGroups: Bool { seed % 11 < 3 && mutant == nil && situation == nil && !isSlow }
     var hasSmallWriteBudget: Bool { mutant == nil ? seed % 2 == 0 : mutant == .lostWriteQueueWakeUp }
     var hasRateLimits: Bool { seed % 9 == 0 }
     var hasReadOnlyMode: Bool { seed % 5 < 2 }

@@ -105,7 +105,7 @@ package struct CommandReader: ~Escapable {
     /// - Parameter count: the number of commands from `start` onwards. The proposal's header is not read, because it
     ///   may not be filled in yet.
     @_lifetime(copy proposal)
-    init(_ proposal: RawSpan, from start: Int, count: UInt32) throws(CommandError) {
+    package init(_ proposal: RawSpan, from start: Int, count: UInt32) throws(CommandError) {
         header = ProposalHeader(commandCount: count, time: .zero)
         reader = ByteReader(proposal)
         remaining = count
@@ -117,7 +117,7 @@ package struct CommandReader: ~Escapable {
     }
 
     /// The offset of the next command.
-    var offset: Int { reader.offset }
+    package var offset: Int { reader.offset }
 
     /// A command's header and the positions of its parts in the proposal.
     package struct Command: Sendable {

@@ -250,9 +250,9 @@ package final class Connection {
                 header.operation, body, sequence: sequence, followsRead: followsWaiting, from: self)
             if let error, phase != .closed { act(machine.submitRefused(with: error), on: header, body: body) }
         case .execute: reads.execute(header.operation, xid: header.xid, body: body, receivedAt: gateway.now, on: self)
-        case .keep: kept.append(body, of: header.operation)
+        case .keep: keep(body, of: header.operation)
         case .barrier(let token, let followsCommands):
-            kept.append(body, of: header.operation)
+            keep(body, of: header.operation)
             gateway.scheduler.scheduleTurnEnd()
             engine.barrier(
                 attachment, token: token, followsCommands: followsCommands, nextSequence: machine.nextSequence,
@@ -260,6 +260,14 @@ package final class Connection {
         case .fail(let error): fail(header.operation, xid: header.xid, error: error, receivedAt: gateway.now)
         case .wait, .ignore: break
         }
+    }
+
+    private func keep(_ body: RawSpan, of operation: OpCode) {
+        // The lookup pays off only if the queue may fill.
+        let isSmall =
+            2 * kept.count >= gateway.settings.keptRequestCountMax
+            && reads.hasSmallReply(operation, body, after: writes)
+        kept.append(body, of: operation, hasSmallReply: isSmall)
     }
 
     // MARK: Results

@@ -40,11 +40,16 @@ struct WritesInFlight {
     private(set) var count = 0
     /// Their approximate size.
     private(set) var byteCount = 0
+    /// The size of the largest since none was in flight.
+    private(set) var largestByteCount = 0
     /// The position in the queue of `Wait.writeQueue`; see `WriteBudget.rank`.
     var rank = 0
     var priority = PriorityPause()
 
-    mutating func add(byteCount added: Int) { (count, byteCount) = (count + 1, byteCount + added) }
+    mutating func add(byteCount added: Int) {
+        largestByteCount = count == 0 ? added : max(largestByteCount, added)
+        (count, byteCount) = (count + 1, byteCount + added)
+    }
 
     mutating func removeFirst() { (count, byteCount) = (count - 1, byteCount - byteCount / max(count, 1)) }
 }

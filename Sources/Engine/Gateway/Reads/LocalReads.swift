@@ -319,6 +319,17 @@ final class LocalReads {
         operation == .changePage || cost(of: operation, body) > gateway.settings.smallReadCostMax
     }
 
+    /// Whether the reply to a request will be small after these writes, unless another client enlarges its znode meanwhile.
+    func hasSmallReply(_ operation: OpCode, _ body: RawSpan, after writes: WritesInFlight) -> Bool {
+        if operation == .exists || operation == .sync || operation == .ping { return true }
+        var reader = JuteReader(body)
+        guard operation == .getData, writes.largestByteCount <= KeptRequests.smallByteCountMax,
+            let path = try? reader.requiredString()
+        else { return false }
+        let length = tree.withLock { (try? $0.znode(at: path))?.stat.dataLength }
+        return Int(length ?? 0) <= KeptRequests.smallByteCountMax
+    }
+
     /// Whether a read must wait for the clean-up after a session with very many ephemerals.
     func awaitsCleanup(_ operation: OpCode, _ body: RawSpan) -> Bool {
         let list: ListAccess

@@ -102,7 +102,7 @@ package final class LoadControl {
         if reads.awaitsCleanup(operation, body) { return .cleanup }
         let isQueued = isScannerBusy || scheduler.hasWaiting(.scanner) && admitted !== connection
         // A read that has waited for an earlier request must take its view at once, and so cannot queue any more.
-        let followsRequest = connection.outstandingCount > 0 && operation != .changePage
+        let followsRequest = connection.outstandingCount > 0
         let needsBarrier = inPlace(&connection.machine) { $0.readsAreLinearizable }
         guard isQueued || followsRequest || needsBarrier, reads.isLarge(operation, body) else { return nil }
         if followsRequest { return .replies }
@@ -157,7 +157,7 @@ package final class LoadControl {
 
     private func reviewBudget(at now: Int64) {
         budget.note(queuedByteCount: engine.unappliedByteCount)
-        budget.review(appliedByteCount: engine.appliedByteCount, syncNanoseconds: engine.syncNanoseconds, at: now)
+        budget.review(appliedByteCount: engine.appliedByteCount, syncNanoseconds: engine.smallSyncNanoseconds, at: now)
         if isWriteDue { scheduler.schedulePoll() }
     }
 

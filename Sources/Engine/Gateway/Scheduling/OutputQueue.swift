@@ -14,6 +14,8 @@ final class OutputQueue {
     private let keptByteCountMax: Int
     /// The connections to flush at the end of this turn.
     @safe @exclusivity(unchecked) private(set) var marked: [Connection] = []
+    /// Set while a turn is ending, so that its own replies do not ask for another one.
+    @safe @exclusivity(unchecked) var isWriteImminent = false
     private(set) var backlog: Deque<Connection> = []
     /// The outboxes that keep a large buffer, because allocating one costs more than filling it.
     private var largeBuffers: [Outbox] = []
@@ -29,7 +31,7 @@ final class OutputQueue {
     func mark(_ connection: Connection) {
         guard !exchange(&connection.outbox.isMarked, with: true) else { return }
         marked.append(connection)
-        scheduler.scheduleTurnEnd()
+        if !isWriteImminent { scheduler.scheduleTurnEnd() }
     }
 
     func markForEvent(_ connection: Connection) {

@@ -11,8 +11,10 @@ package final class Scheduler {
     @safe @exclusivity(unchecked) private(set) var due: [Connection] = []
     /// The connections that continue one at a time, with a poll of all sockets in between.
     private var ready: Deque<Connection> = []
-    private var waiting: [Wait: Deque<Connection>] = [:]
+    @safe @exclusivity(unchecked) private var waiting: [Wait: Deque<Connection>] = [:]
     @safe @exclusivity(unchecked) var isTurnEndScheduled = false
+    /// Set while `WireGateway.takeInput` runs, which then decides how the turn ends.
+    @safe @exclusivity(unchecked) var isCallerEndingTurn = false
     private(set) var isPollScheduled = false
     /// The simulator's mutants: the wake-ups of this wait are lost, and no request waits for a paused delivery.
     package var lostWakeUp: Wait?
@@ -96,7 +98,7 @@ package final class Scheduler {
 
     @inline(__always)
     func scheduleTurnEnd() {
-        if !exchange(&isTurnEndScheduled, with: true) { host.scheduleTurnEnd() }
+        if !exchange(&isTurnEndScheduled, with: true), !isCallerEndingTurn { host.scheduleTurnEnd() }
     }
 
     /// Wakes the connections that continue at the end of this turn, and calls `afterEach` after each.

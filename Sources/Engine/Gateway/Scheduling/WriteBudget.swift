@@ -12,6 +12,8 @@ struct WriteBudget {
     private var period = (start: Int64(0), appliedByteCount: 0)
     /// The rank of the last connection whose wait has ended.
     var admittedRank = 0
+    /// Light writers alone can spend the budget, so each period without a heavy write entitles one to exceed it.
+    private var heavyWrite = (isSeen: false, isOwed: false)
 
     private static let periodMin: Int64 = 500_000_000
     /// A commit takes up to two syncs, and the budget can grow only if the period is longer.
@@ -22,9 +24,13 @@ struct WriteBudget {
         byteCountMax = byteCountMin
     }
 
-    var isSpent: Bool { queuedByteCount >= byteCountMax }
+    var isSpent: Bool { queuedByteCount >= byteCountMax && !heavyWrite.isOwed }
 
-    mutating func add(byteCount: Int) { queuedByteCount += byteCount }
+    /// - Parameter earlierByteCount: the size of the writes that the connection has in flight.
+    mutating func add(byteCount: Int, after earlierByteCount: Int = 0) {
+        queuedByteCount += byteCount
+        if isHeavy(earlierByteCount + byteCount) { heavyWrite = (isSeen: true, isOwed: false) }
+    }
 
     /// Called after results were delivered.
     mutating func note(queuedByteCount: Int) { self.queuedByteCount = queuedByteCount }
@@ -37,10 +43,13 @@ struct WriteBudget {
         guard elapsed >= length else { return byteCountMax = max(byteCountMax, applied) }
         byteCountMax = max(byteCountMin, Int(Double(applied) * Double(length) / Double(elapsed)))
         period = (now, appliedByteCount)
+        heavyWrite = (isSeen: false, isOwed: !heavyWrite.isSeen && applied > 0)
     }
 
     /// The position of a connection among those that wait, as in fair queuing; nil if it is too light to wait.
     ///
     /// - Parameter byteCount: the size of its next write, and of those that it has in flight.
-    func rank(ofByteCount byteCount: Int) -> Int? { byteCount > byteCountMin / 1_024 ? admittedRank + byteCount : nil }
+    func rank(ofByteCount byteCount: Int) -> Int? { isHeavy(byteCount) ? admittedRank + byteCount : nil }
+
+    private func isHeavy(_ byteCount: Int) -> Bool { byteCount > byteCountMin / 1_024 }
 }

@@ -48,7 +48,7 @@ package final class UsageTable {
     private static var entryCount: Int { 512 }
     private static var setLength: Int { 8 }
 
-    private var entries = [Entry](repeating: Entry(), count: entryCount)
+    @safe @exclusivity(unchecked) private var entries = [Entry](repeating: Entry(), count: entryCount)
     private var names = [UInt8](repeating: 0, count: entryCount * nameByteCountMax)
 
     /// Does not allocate.

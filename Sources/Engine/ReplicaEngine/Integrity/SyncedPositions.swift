@@ -21,7 +21,7 @@ final class SyncedPositions {
     private let cluster: ClusterView
 
     /// By replica.
-    private var positions = [SyncedPosition?](repeating: nil, count: 256)
+    @safe @exclusivity(unchecked) private var positions = [SyncedPosition?](repeating: nil, count: 256)
 
     /// The position of a directory after which another one has connected with the same server ID.
     struct Earlier: Equatable {

@@ -147,7 +147,7 @@ final class MaintenanceScheduler {
 
     func checkpointWritten(_ work: StoreWork, slot: Slot, now: Tick) {
         ended(.checkpoint, now: now)
-        lastCheckpointMilliseconds = now.rawValue - checkpoint.beganAt.rawValue
+        lastCheckpointMilliseconds = now.rawValue - min(checkpoint.beganAt, now).rawValue
         checkpointSlot = slot
         hasCheckpoint = true
         isCompact = false
@@ -366,7 +366,8 @@ final class MaintenanceScheduler {
 
     /// How long the last checkpoint took, or the running one if that is longer.
     func checkpointMilliseconds(now: Tick) -> UInt64 {
-        max(lastCheckpointMilliseconds, checkpoint.isRunning ? now.rawValue - checkpoint.beganAt.rawValue : 0)
+        let start = checkpoint.isRunning ? min(checkpoint.beganAt, now) : now
+        return max(lastCheckpointMilliseconds, now.rawValue - start.rawValue)
     }
 
     /// Whether checkpoints are failing and the deltas have reached their memory limit. No writes are accepted then.

@@ -26,7 +26,7 @@ final class Admission {
     private(set) var needsSuccessor = false
     /// Leader only: when each member was last heard from. Messages from a different incarnation than the voter's in the
     /// membership do not count.
-    private(set) var lastContacts: [ReplicaID: Tick] = [:]
+    @safe @exclusivity(unchecked) private(set) var lastContacts = [Tick?](repeating: nil, count: 256)
     /// Leader only: the learners that have reported that they have caught up.
     private var caughtUp: [ReplicaID: (incarnation: Incarnation, at: Tick)] = [:]
     private var requestTick = Tick(rawValue: 0)
@@ -100,7 +100,8 @@ final class Admission {
     // MARK: Granting a vote
 
     func noteContact(with sender: ReplicaIdentity) {
-        if consensus.isLeading, !replacesVoter(sender) { lastContacts[sender.replica] = time.now }
+        guard consensus.isLeading, !replacesVoter(sender) else { return }
+        lastContacts[Int(sender.replica.rawValue)] = time.now
     }
 
     /// Handles a peer's request to become a voter. The request takes effect only if this replica is the leader and no
@@ -113,7 +114,7 @@ final class Admission {
             return proposeNextStep()
         }
         guard mayChange(), let changed = cluster.newestMembership.readmitting(sender) else { return }
-        let contact = max(lastContacts[sender.replica] ?? consensus.leadingSince, consensus.leadingSince)
+        let contact = max(lastContacts[Int(sender.replica.rawValue)] ?? consensus.leadingSince, consensus.leadingSince)
         guard time.now < contact.adding(milliseconds: consensus.state.electionTimeoutMilliseconds) else {
             return propose(changed)
         }

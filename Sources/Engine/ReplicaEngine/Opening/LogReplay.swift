@@ -33,7 +33,9 @@ struct LogReplay {
                     + "restore them")
         }
         // Only a rebuild replays more than the deltas of one process can hold.
-        var byteCountMax = options.deltaByteCountMax + options.deltaByteCountCheckpoint / 3
+        var byteCountMax =
+            (isShared ? options.deltaByteCountMax / 2 * 3 : options.deltaByteCountMax) + options
+            .deltaByteCountCheckpoint / 3
         var lookahead = store.byteCount > Limits.auditedAtOpenByteCountMax ? Lookahead() : nil
         for entry in recovered.accepted where entry.slot > tree.appliedSlot {
             if isShared, entry.slot > recovered.chosenThrough || recovered.mayMissRecords { break }

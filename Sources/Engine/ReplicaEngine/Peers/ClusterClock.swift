@@ -17,7 +17,7 @@ final class ClusterClock {
 
     private let wallClock: @Sendable () -> WallClockTime
     @safe @exclusivity(unchecked) private var lastStamp: WallClockTime
-    private var peers = PeerClocks()
+    @safe @exclusivity(unchecked) private var peers = PeerClocks()
     /// The term in which this replica last led.
     @safe @exclusivity(unchecked) private var term = Term(firstSlot: .none, ballot: .none)
     /// When the last proposal of that term was stamped; nil before the first.

@@ -17,22 +17,25 @@ final class ConsensusSender {
     private let fetches: FetchResponder
 
     /// Messages that wait for log records to become durable, in the order in which those records were appended.
-    private var deferred: Deque<DeferredEnvelope> = []
+    @safe @exclusivity(unchecked) private var deferred: Deque<DeferredEnvelope> = []
     /// Until when acknowledgements wait for the apply; nil while it keeps up.
     @safe @exclusivity(unchecked) private var holdEnd: Tick?
+    /// The size of the deltas at which the next hold begins, so that a light load is rarely delayed.
+    @safe @exclusivity(unchecked) private var unheldByteCountMax = 0
     /// A chosen slot, and since when it has been waiting to be applied.
     @safe @exclusivity(unchecked) private var backlog = (slot: Slot.none, since: Tick(rawValue: 0))
     /// Leader only: tracks which voters acknowledge proposals first.
-    private(set) var quickest = QuickestPeers()
+    @safe @exclusivity(unchecked) private(set) var quickest = QuickestPeers()
     /// Indexed by replica number: the approximate slot of the last batch that the replica forwarded, for which its
     /// clients are waiting. Reset once the replica is told that the slot is chosen.
-    private var awaited = [Slot](repeating: .none, count: 256)
+    @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
     private let noBytes = ByteBuilder()
 
     /// A replica whose apply lags by this much delays its acknowledgements.
     private static let lagMillisecondsMax: UInt64 = 250
     /// The longest delay, so that a store that hangs or is far behind does not stop its quorum.
     private static let holdMilliseconds: UInt64 = 1_000
+    private static let growthByteCountPerHold = 256 << 10
 
     init(
         _ time: DriverClock, _ faults: Faults, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots,
@@ -68,16 +71,21 @@ final class ConsensusSender {
     /// Delays acknowledgements while this replica is stale or about to be, so that the leader writes at the pace of a
     /// quorum. Otherwise all followers could become too stale to serve.
     ///
-    /// - Parameter isThrottled: whether the deltas grow faster than the checkpoint proceeds.
+    /// - Parameter throttledByteCount: the size of the deltas, if they have grown faster than the checkpoint proceeds.
     /// - Parameter isApplying: whether the apply has work left, and has only yielded the event loop.
-    func paceLeader(isThrottled: Bool, isApplying: Bool) {
+    func paceLeader(throttledByteCount: Int?, isApplying: Bool) {
         if slots.applied >= backlog.slot { backlog = (slots.chosen, time.now) }
-        let holds = isThrottled || isApplying && time.now >= backlog.since.adding(milliseconds: Self.lagMillisecondsMax)
-        if let end = holdEnd, !holds || time.now >= end {
-            holdEnd = nil
-            releaseDeferred()
+        let isStale = isApplying && time.now >= backlog.since.adding(milliseconds: Self.lagMillisecondsMax)
+        let isGrowing = throttledByteCount.map { $0 >= unheldByteCountMax } ?? false
+        if throttledByteCount == nil { unheldByteCountMax = 0 }
+        guard let end = holdEnd else {
+            if isStale || isGrowing { holdEnd = time.now.adding(milliseconds: Self.holdMilliseconds) }
+            return
         }
-        if holds, holdEnd == nil { holdEnd = time.now.adding(milliseconds: Self.holdMilliseconds) }
+        guard time.now >= end || !isStale && !isGrowing else { return }
+        holdEnd = nil
+        if let throttledByteCount { unheldByteCountMax = throttledByteCount + Self.growthByteCountPerHold }
+        releaseDeferred()
     }
 
     /// Records that a replica's clients wait for a slot.

@@ -23,6 +23,8 @@ final class PeerLinks {
     /// The server ID with which each replica number was last connected or listed. It lets log and error messages
     /// identify servers that are no longer in the server list.
     private(set) var lastKnownIDs: [ReplicaID: ServerID] = [:]
+    /// Set by a message, and by each tick for the sake of the work that the outbox does at a flush.
+    @safe @exclusivity(unchecked) var isFlushDue = true
     /// A buffer in which a sender may build a payload.
     let scratch = ByteBuilder(capacity: 256)
     private let encoded = ByteBuilder()
@@ -75,6 +77,7 @@ final class PeerLinks {
 
     func send(_ message: PeerMessage, payload: RawSpan, to replica: ReplicaID, _ urgency: Urgency = .now) {
         guard let outbox else { return }
+        if urgency != .later { isFlushDue = true }
         let encoded = encoded
         encoded.removeAll()
         PeerWire.append(message, payload: payload, to: encoded)
@@ -85,5 +88,5 @@ final class PeerLinks {
         }
     }
 
-    func flush() { outbox?.flush() }
+    func flush() { if exchange(&isFlushDue, with: false) { outbox?.flush() } }
 }

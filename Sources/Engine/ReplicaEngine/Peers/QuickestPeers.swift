@@ -26,7 +26,7 @@ struct QuickestPeers: Equatable {
         }
         guard arriving.count < neededCount, !arriving.contains(replica) else { return }
         arriving.append(replica)
-        if arriving.count == neededCount { members = arriving }
+        if arriving.count == neededCount, members != arriving { members = arriving }
     }
 
     /// Whether enough other peers are known to be faster than `replica`.

@@ -152,6 +152,7 @@ final class CommandIntake {
             appliedNumber = max(appliedNumber, batch.number)
             appliedByteCount += batch.commandByteCount
         }
+        batch.isReleased = !records.holds(batch)
         recycle(batch)
     }
 
@@ -169,9 +170,7 @@ final class CommandIntake {
         while let batch = outstanding.popDone() {
             proposals.byteCount -= batch.commandByteCount
             appliedByteCount += batch.commandByteCount
-            // Do not reuse a batch that this replica proposed as the leader, because it may still be held as the value
-            // of its slot.
-            if !batch.isTaken { proposals.reuse(batch) }
+            if !batch.isTaken || batch.isReleased { proposals.reuse(batch) }
         }
         invariant(proposals.byteCount >= 0, "more bytes were completed than submitted")
         noteCongestion()

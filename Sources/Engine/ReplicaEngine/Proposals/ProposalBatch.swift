@@ -21,6 +21,8 @@ final class ProposalBatch {
     /// Whether this replica, as the leader, has queued the batch for proposal, and may still hold it for a slot.
     /// Proposing its commands again then requires a copy.
     var isTaken = false
+    /// Whether the slot that this batch got has been applied, and nothing holds it as that slot's value.
+    var isReleased = false
     /// The batch has a slot, so its bytes no longer change.
     private(set) var isSealed = false
     /// Whether a server has submitted one of the commands without a lookahead.
@@ -164,7 +166,7 @@ final class ProposalBatch {
         number = 0
         isSealed = false
         needsLookahead = false
-        isTaken = false
+        (isTaken, isReleased) = (false, false)
         isMarker = false
         separatedAttachments = nil
         doneCount = 0

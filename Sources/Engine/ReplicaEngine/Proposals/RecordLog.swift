@@ -20,7 +20,7 @@ final class RecordLog {
     /// The consensus records that are not yet durable.
     @safe @exclusivity(unchecked) private var queue = RecordQueue()
     /// The slot and batch carried by the peer message that is currently being handled; nil at other times.
-    var arrived: (slot: Slot, batch: ProposalBatch)?
+    @safe @exclusivity(unchecked) var arrived: (slot: Slot, batch: ProposalBatch)?
     /// The highest chosen slot that was recorded in the log.
     private(set) var recordedChosenSlot: Slot
     /// The encoded newest membership while it still has to be appended to the log; nil afterwards. `isSoleVoter` says

@@ -46,12 +46,12 @@ final class Barriers {
 
     init(
         _ time: DriverClock, _ consensus: ConsensusDriver, _ slots: Slots, _ gateways: Gateways,
-        _ intake: CommandIntake, _ delivery: Delivery, runNumber: UInt64, isClustered: Bool
+        _ intake: CommandIntake, _ delivery: Delivery, parts: EngineParts
     ) {
         (self.time, self.consensus, self.slots, self.gateways, self.intake) = (time, consensus, slots, gateways, intake)
         self.delivery = delivery
-        self.isClustered = isClustered
-        lastToken = runNumber &<< 32
+        isClustered = parts.options.cluster != nil
+        lastToken = parts.runNumber &<< 32
     }
 
     /// Adds a barrier. In a cluster, its slot will come from the leader or, if `mayUseLease` is set, from a lease.

@@ -7,7 +7,7 @@ final class SessionHosts {
     private let cluster: ClusterView
 
     /// A cache of `knownHosts`.
-    private var hosts: Set<ReplicaID>?
+    @safe @exclusivity(unchecked) private var hosts: [ReplicaID]?
 
     /// With more sessions than this, the session table is not scanned for the replicas that hold them, and every
     /// replica is assumed to have clients.
@@ -30,10 +30,11 @@ final class SessionHosts {
     }
 
     /// The replicas that hold at least one session; nil if there are too many sessions to scan.
-    private func knownHosts() -> Set<ReplicaID>? {
+    private func knownHosts() -> [ReplicaID]? {
         if let hosts { return hosts }
         hosts = shared.withLock { tree in
-            tree.sessionCount <= Self.hostSessionCountMax ? Set(tree.openSessions.map(\.attachment.replica)) : nil
+            guard tree.sessionCount <= Self.hostSessionCountMax else { return nil }
+            return Array(Set(tree.openSessions.map(\.attachment.replica)))
         }
         return hosts
     }

@@ -49,13 +49,12 @@ final class Sessions {
     init(
         _ diagnostics: Diagnostics, _ shared: SharedTree, _ cluster: ClusterView, _ gateways: Gateways,
         _ intake: CommandIntake, _ hosts: SessionHosts, _ expiry: SessionExpiry, _ revocations: Revocations,
-        nextNumber: UInt64,
-        derivesPasswords: Bool
+        parts: EngineParts
     ) {
         (self.diagnostics, self.shared, self.cluster, self.gateways) = (diagnostics, shared, cluster, gateways)
         (self.intake, self.hosts, self.expiry) = (intake, hosts, expiry)
         self.revocations = revocations
-        (self.nextNumber, self.derivesPasswords) = (nextNumber, derivesPasswords)
+        (nextNumber, derivesPasswords) = (parts.nextSessionNumber, parts.options.derivesSessionPasswords)
     }
 
     /// Called after a snapshot has replaced the tree. All clients were disconnected before.

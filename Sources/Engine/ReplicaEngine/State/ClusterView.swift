@@ -25,7 +25,7 @@ final class ClusterView {
     private(set) var isDisplaced = false
     /// Whether this process has seen that the configuration describes its cluster. Later lists are ordinary reconfigurations.
     var followsList = false
-    var removed = RemovedServers()
+    @safe @exclusivity(unchecked) var removed = RemovedServers()
     /// The peers' latest report that this replica is not a member after `slot`, and when it arrived.
     private var reportedRemoval: (slot: Slot, received: Tick)?
 

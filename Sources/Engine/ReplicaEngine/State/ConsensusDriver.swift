@@ -7,7 +7,7 @@ internal import CoreTypes
 final class ConsensusDriver {
     @safe @exclusivity(unchecked) var state: ConsensusReplica
     @safe @exclusivity(unchecked) private(set) var effects = Effects()
-    var bulk = BulkTraffic()
+    @safe @exclusivity(unchecked) var bulk = BulkTraffic()
     var electionTimeout: ElectionTimeout
     /// When this replica last began to serve as the leader.
     private(set) var leadingSince = Tick(rawValue: 0)
@@ -24,6 +24,8 @@ final class ConsensusDriver {
     var isLeading: Bool { inPlace(&state) { $0.isLeader } }
     /// Whether this replica leads and has finished recovering the slots of earlier leaders.
     var isProposing: Bool { inPlace(&state) { $0.isServing } }
+    var isBacklogged: Bool { inPlace(&state) { $0.isBacklogged } }
+    var lastAcceptableSlot: Slot { inPlace(&state) { $0.lastAcceptableSlot } }
     var roleState: RoleState { inPlace(&state) { $0.roleState } }
     var hasMessages: Bool { inPlace(&effects) { $0.hasMessages } }
 

@@ -22,7 +22,7 @@ extension ReplicaEngine {
             leadingMilliseconds: time.now.rawValue - min(consensus.leadingSince.rawValue, time.now.rawValue))
         for member in members {
             if member.isVoter { status.voterCount += 1 }
-            guard let heard = admission.lastContacts[member.identity.replica],
+            guard let heard = admission.lastContacts[Int(member.identity.replica.rawValue)],
                 time.now < heard.adding(milliseconds: Self.silenceMilliseconds)
             else { continue }
             if member.isVoter { status.followerCount += 1 } else { status.observerCount += 1 }

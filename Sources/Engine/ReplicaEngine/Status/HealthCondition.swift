@@ -89,11 +89,11 @@ extension HealthCondition.Kind {
     package var severity: HealthCondition.Severity {
         switch self {
         case .bootstrapping, .noQuorum, .undecidedSlot, .treeDisputed, .electing, .closingRoot, .storeCorrupt,
-            .fileCorrupt, .diskFull, .lowDiskSpace, .writesRefused, .checkpointFailing, .mergeFailing:
+            .fileCorrupt, .diskFull, .lowDiskSpace, .writesRefused, .syncStalled, .checkpointFailing, .mergeFailing:
             .critical
         case .notMember, .installingSnapshot, .lagging, .awaitingVote, .compactionFailing, .snapshotFailing,
             .scrubFailing, .archiveFailing, .installationFailing, .aclsSkipped, .aclMismatch, .cacheProbeFailing,
-            .upgradeHeld, .draining, .diskFilling, .historyShortened, .syncStalled:
+            .upgradeHeld, .draining, .diskFilling, .historyShortened:
             .warning
         }
     }

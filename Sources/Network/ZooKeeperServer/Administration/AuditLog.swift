@@ -18,6 +18,8 @@ final class AuditLog: ApplyObserver {
     let queue: (any QueuedLogHandler)?
     /// The lines of the executed commands that are not written yet. One command can have millions.
     private var pending: Deque<Lines> = []
+    /// Where the slot's next step continues: in the proposal, and among the output's results and events.
+    private var next = (offset: 0, result: 0, event: 0)
 
     private enum Lines {
         case one(Logger.Metadata)
@@ -63,12 +65,14 @@ final class AuditLog: ApplyObserver {
     func executed(_ commands: Range<Int32>, of proposal: RawSpan, output: ApplyOutput) {
         // Lines are left over only if a snapshot installation has interrupted their slot.
         pending.removeAll(keepingCapacity: true)
-        guard !commands.isEmpty, var reader = try? CommandReader(proposal) else { return }
-        var (result, event) = (0, 0)
-        for commandIndex in 0..<commands.upperBound {
+        var (offset, result, event) = commands.lowerBound > 0 ? next : (ProposalHeader.encodedByteCount, 0, 0)
+        defer { next = (offset, result, event) }
+        guard var reader = try? CommandReader(proposal, from: offset, count: UInt32(commands.count)) else { return }
+        for commandIndex in commands {
             guard let command = try? reader.next() else { return }
             let header = command.header
-            guard commands.contains(commandIndex), header.attachment.replica == replica else { continue }
+            offset = reader.offset
+            guard header.attachment.replica == replica else { continue }
             while result < output.results.count, output.results[result].commandIndex < commandIndex { result += 1 }
             while event < output.events.count, output.events[event].commandIndex < commandIndex { event += 1 }
             let firstEvent = event

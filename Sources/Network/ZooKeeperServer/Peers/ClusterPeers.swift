@@ -22,7 +22,7 @@ final class ClusterPeers {
     private var observerWait: Scheduled<Void>?
     /// Called after peer messages were received, so that the server schedules its work for the end of the event-loop
     /// iteration.
-    private var onInput: () -> Void = {}
+    private var onInput: (Input) -> Void = { _ in }
     private let opened: EventLoopPromise<NIOLoopBound<ReplicaEngine>>
 
     /// - Parameters:
@@ -107,8 +107,10 @@ final class ClusterPeers {
         opened.fail(CancellationError())
     }
 
-    /// Sets the closure to call after peer messages were received.
-    func connect(onInput: @escaping () -> Void) { self.onInput = onInput }
+    enum Input { case messages, connectionChange }
+
+    /// Sets the closure to call after the engine has received input from peers.
+    func connect(onInput: @escaping (Input) -> Void) { self.onInput = onInput }
 
     /// Reports the members of other clusters that dial this server, until its own cluster gains a second voter.
     func reportOtherClusters(to report: @escaping (PeerInfo) -> Void) {
@@ -188,7 +190,7 @@ extension ClusterPeers: PeerTransportDelegate {
         let refusal = member.peerConnected(
             facts.identity, serverID: facts.serverID, commandVersion: facts.versions.commands,
             messageVersion: facts.versions.messages.upperBound)
-        onInput()
+        onInput(.connectionChange)
         return refusal
     }
 
@@ -196,7 +198,7 @@ extension ClusterPeers: PeerTransportDelegate {
 
     func peerDisconnected(_ replica: ReplicaID) {
         member.peerDisconnected(replica)
-        onInput()
+        onInput(.connectionChange)
     }
 
     func peerReceived(_ body: RawSpan, from identity: ReplicaIdentity) throws(PeerWireError) {
@@ -207,7 +209,7 @@ extension ClusterPeers: PeerTransportDelegate {
         member.transferProgressed(direction, with: replica)
     }
 
-    func peerReadComplete() { onInput() }
+    func peerReadComplete() { onInput(.messages) }
 }
 
 extension ClusterPeers: PeerNetwork {

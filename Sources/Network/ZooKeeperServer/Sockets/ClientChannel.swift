@@ -86,6 +86,7 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
         var incoming = unwrapInboundIn(data)
         if descriptor != nil, !server.engine.isClustered { sockets.directReads.channelWasRead(at: gateway.now) }
         switch stage {
+        case .frames where descriptor != nil: gateway.takeInput { receive(incoming) }
         case .frames: receive(incoming)
         case .identifying:
             firstBytes.writeBuffer(&incoming)

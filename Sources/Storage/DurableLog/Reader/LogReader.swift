@@ -8,6 +8,7 @@ internal import SystemPackage
 /// Consecutive slots are read in large chunks.
 package final class LogReader {
     private static let pieceByteCount = 256 * 1024
+    private static let indexReprieveCount = 8
 
     private let shared: LogShared
     private var buffer = AlignedBuffer(byteCount: Layout.blockByteCount)
@@ -64,9 +65,7 @@ package final class LogReader {
     /// slot, because ballots only rise. Strictly, an accepted record does not supersede an earlier chosen one, but once
     /// a slot is chosen, every later proposal for it has the same value.
     private func read(_ slot: Slot, in group: GroupBuffer, into builder: ByteBuilder) -> AcceptedEntry? {
-        guard slot >= group.summary.lowestSlot, slot <= group.summary.highestSlot,
-            let entry = group.entries.last(where: { $0.slot == slot && $0.kind.isProposal })
-        else { return nil }
+        guard let entry = group.lastProposal(of: slot) else { return nil }
         let memory = group.memory
         builder.append(memory.bytes(entry.payloadRange))
         return AcceptedEntry(
@@ -87,6 +86,7 @@ package final class LogReader {
             var lostBallot = Ballot.none
             shared.locked {
                 for segment in shared.catalog.live.reversed() where segment.mayHold(slot) {
+                    segment.indexReprieveCount = Self.indexReprieveCount
                     guard let index = segment.index else {
                         unknown = segment
                         return

@@ -62,7 +62,11 @@ struct SegmentCatalog {
     /// Drops the indexes of segments that a checkpoint covers, because those segments are rarely read.
     mutating func dropIndexes(through slot: Slot) {
         for place in live.indices.dropLast() where live[place + 1].highestSlotBefore <= slot {
-            live[place].index = nil
+            if live[place].indexReprieveCount > 0 {
+                live[place].indexReprieveCount -= 1
+            } else {
+                live[place].index = nil
+            }
         }
     }
 }
@@ -87,6 +91,8 @@ final class LiveSegment: @unchecked Sendable {
     var highestSlot = Slot(rawValue: .max)
     /// The positions of the segment's proposals; nil if they are not in memory and must be read from the file.
     var index: SegmentIndex?
+    /// The checkpoints that the index outlasts. A peer that is catching up would otherwise cause a scan after each.
+    var indexReprieveCount = 0
 
     init(header: SegmentHeader, file: any File, highestSlotBefore: Slot, firstGroup: UInt64?, index: SegmentIndex?) {
         self.header = header

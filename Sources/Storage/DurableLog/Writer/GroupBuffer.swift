@@ -3,8 +3,8 @@ internal import PosixIO
 
 /// A group that is being filled. Each payload is copied once, directly into the write buffer.
 ///
-/// Appends hold `LogShared.lock`. Once the writer takes the group, its payloads and entries no longer change, so other
-/// threads may read them under the lock. Only the writer accesses the data that `close` adds.
+/// Payloads and entries change only under `LogShared.lock`, and not once the writer has closed the group, so other threads may
+/// read them under the lock. Only the writer accesses the data that `close` adds.
 final class GroupBuffer {
     // The methods call no outside code, so accesses never overlap and run-time exclusivity checks are unnecessary.
     @safe @exclusivity(unchecked) private(set) var memory: AlignedBuffer
@@ -12,6 +12,8 @@ final class GroupBuffer {
     /// CRC-32C of each entry's payload, once the group is closed. Only the writer looks at them.
     @safe @exclusivity(unchecked) private(set) var checksums: [UInt32] = []
     @safe @exclusivity(unchecked) private(set) var summary = GroupSummary()
+    /// Whether each entry has the slot after that of the previous one.
+    private var isConsecutive = true
     private var payloadEnd = Layout.groupHeaderByteCount
     /// The first and last sequence numbers that become durable with this group.
     private(set) var firstSequence = LogSequence.none
@@ -38,22 +40,30 @@ final class GroupBuffer {
 
     var payloadByteCount: Int { payloadEnd - Layout.groupHeaderByteCount }
 
-    /// The memory that the group needs with one more record.
-    func byteCount(withRecordOf byteCount: Int) -> Int {
-        payloadEnd + byteCount + (entries.count + 1) * Layout.recordEntryByteCount
+    func fits(_ byteCount: Int) -> Bool {
+        payloadEnd + byteCount + (entries.count + 1) * Layout.recordEntryByteCount <= memory.byteCount
     }
 
-    func fits(_ byteCount: Int) -> Bool { self.byteCount(withRecordOf: byteCount) <= memory.byteCount }
-
-    /// Moves the records of a group that the writer has not taken into a larger buffer.
-    func enlarge(toByteCount byteCount: Int) {
+    /// Appends the contents of the groups that follow this one.
+    ///
+    /// - Parameter byteCount: the sum of all groups' sizes.
+    func absorb(_ groups: ArraySlice<GroupBuffer>, byteCount: Int) {
         let former = exchange(&memory, with: AlignedBuffer(byteCount: byteCount))
         memory.copy(former.bytes(0..<payloadEnd), at: 0)
+        for group in groups {
+            let source = group.memory
+            for entry in group.entries {
+                append(entry.kind, entry.slot, entry.ballot, source.bytes(entry.payloadRange))
+            }
+            add(group.lastSequence, writerCount: group.writerCount)
+            chosenThrough = max(chosenThrough, group.chosenThrough)
+        }
     }
 
     /// Copies a record into the group. The caller must have checked that it fits.
     func append(_ kind: RecordKind, _ slot: Slot, _ ballot: Ballot, _ payload: RawSpan) {
         memory.copy(payload, at: payloadEnd)
+        isConsecutive = entries.last.map { isConsecutive && $0.slot.next == slot } ?? true
         entries.append(
             RecordEntry(
                 slot: slot, ballot: ballot, kind: kind, payloadOffset: UInt32(payloadEnd),
@@ -61,6 +71,13 @@ final class GroupBuffer {
         payloadEnd += payload.byteCount
         if kind.isProposal { summary.add(slot, ballot) } else { summary.holdsState = true }
         if kind == .base { baseSlot = max(baseSlot, slot) }
+    }
+
+    func lastProposal(of slot: Slot) -> RecordEntry? {
+        guard slot >= summary.lowestSlot, slot <= summary.highestSlot else { return nil }
+        let index = Int(clamping: slot.rawValue - summary.lowestSlot.rawValue)
+        if isConsecutive, !summary.holdsState { return entries[index] }
+        return entries.last { $0.slot == slot && $0.kind.isProposal }
     }
 
     /// Registers a sequence number that becomes durable with this group. It belongs to a record, or to a promise or

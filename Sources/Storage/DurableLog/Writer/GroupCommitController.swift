@@ -18,20 +18,29 @@
 ///
 /// It has no clock; the caller passes in all times, in nanoseconds.
 package struct GroupCommitController: Sendable, Equatable {
+    private struct Sample: Equatable {
+        var time: Double
+        var size: Double
+    }
+
     /// If syncs are faster than this, the writer never waits for more records, because the wait would cost more than it
     /// saves.
     package static let fastSyncNanoseconds: UInt64 = 200_000
     /// Once this many bytes are pending, the writer does not wait for more records, because a larger write would be
     /// slower.
     package static let fullByteCount = 256 * 1024
+    private static let smallSize = 128.0 * 1024
 
     /// The moving average of the sync time; 0 before the first sync.
     package private(set) var syncNanoseconds: UInt64 = 0
+    /// The estimated time of a small group. Where the time depends on the bytes, larger groups gain nothing and delay other writes.
+    package private(set) var smallSyncNanoseconds: UInt64 = 0
     /// The moving average of the time from the end of a sync until 90% of the clients that waited for that sync have
     /// sent their next write; 0 until it is known.
     package private(set) var turnaroundNanoseconds: UInt64 = 0
     /// The mean deviation of the turnaround time.
     private var deviationNanoseconds: UInt64 = 0
+    private var lastSync = Sample(time: 0, size: 0)
     private var releasedAt: UInt64 = 0
     /// How many more clients must send their next write until 90% of those that waited for the last sync have done so.
     private var missingCount = 0
@@ -43,13 +52,25 @@ package struct GroupCommitController: Sendable, Equatable {
     /// - Parameter fixedNanoseconds: a fixed time that each group waits for more records, instead of the adaptive wait.
     package init(fixedNanoseconds: UInt64? = nil) { self.fixedNanoseconds = fixedNanoseconds }
 
-    /// How many times the usual size a group may have: about what a disk of 64 MB/s writes during a sync. On a disk whose time
-    /// depends on the bytes, larger groups gain nothing, and delay their first records.
-    var groupSizeFactor: Int { min(Int(syncNanoseconds / 16_000_000), 16) }
+    /// How many times the usual size a group may have: about what a disk of 64 MB/s writes in the time of a small sync.
+    var groupSizeFactor: Int { min(Int(smallSyncNanoseconds / 16_000_000), 16) }
 
     /// Records the duration of a sync.
     package mutating func noteSync(nanoseconds: UInt64) {
         syncNanoseconds = Self.average(syncNanoseconds, nanoseconds)
+    }
+
+    /// Updates `smallSyncNanoseconds` after the sync of a group.
+    mutating func noteGroup(ofByteCount byteCount: Int, nanoseconds: UInt64) {
+        let (time, size) = (Double(nanoseconds), Double(byteCount))
+        var estimate = Double(smallSyncNanoseconds)
+        if max(size, lastSync.size) > 2 * min(size, lastSync.size) {
+            // Two groups of different sizes show which part of the time depends on the bytes.
+            estimate = time - size * max((time - lastSync.time) / (size - lastSync.size), 0)
+        }
+        // A small group would have taken no longer, and at least its share by size.
+        smallSyncNanoseconds = UInt64(min(max(estimate, time / max(size / Self.smallSize, 1)), time))
+        lastSync = Sample(time: time, size: size)
     }
 
     /// Records that a sync has ended, for which `count` clients were waiting. If fewer than 90% of the previous sync's

@@ -115,9 +115,13 @@ final class LogShared: @unchecked Sendable {
         leastSegmentByteCount.store(min(options.segmentByteCount(ordinal: activeOrdinal), next), ordering: .relaxed)
     }
 
-    /// Doubles the size of new segments if that is due, and the disk has room.
+    /// Raises the size of new segments if that is due, and the disk has room.
     func growSegments() {
         guard budget.allowsLargerSegments, shortage == nil else { return }
+        // Each segment costs several syncs, so small ones would limit the throughput of a slow disk.
+        if controller.groupSizeFactor > 4, pendingByteCount >= grownByteCount / 2 {
+            grownByteCount = options.segmentByteCount(ordinal: .max)
+        }
         grownByteCount = max(
             grownByteCount, min(2 * grownByteCount, options.segmentByteCount(ordinal: catalog.nextOrdinal)))
     }
@@ -158,7 +162,7 @@ final class LogShared: @unchecked Sendable {
 extension LogShared {
     /// The group that the next record goes into.
     func openGroup(for byteCount: Int) -> GroupBuffer {
-        if let last = pending.last, last.fits(byteCount) || grow(last, by: byteCount) { return last }
+        if let last = pending.last, last.fits(byteCount) { return last }
         let overhead = Layout.groupHeaderByteCount + Layout.recordEntryByteCount
         let usual = min(options.groupByteCountMax, segmentSize.byteCount - 4 * Layout.blockByteCount)
         let group: GroupBuffer
@@ -177,20 +181,22 @@ extension LogShared {
         return group
     }
 
-    /// Makes room for a record in the last group, if the disk is so slow that another sync would cost more than a longer one.
-    private func grow(_ group: GroupBuffer, by byteCount: Int) -> Bool {
-        let factor = controller.groupSizeFactor
-        guard factor > 1, shortage == nil, group.segmentByteCountMin == 0 else { return false }
-        let size = segmentSize
-        var limit = min(factor * options.groupByteCountMax, (size.recordByteCountMax - size.reservedByteCount) / 2)
-        // A group that outgrew the active segment would leave the rest of it unused.
-        let left = Int(activeByteCountLeft) - reservedByteCount - (pendingByteCount - group.byteCount)
-        if left >= group.byteCount { limit = min(limit, left) }
-        limit -= limit % Layout.blockByteCount
-        let needed = group.byteCount(withRecordOf: byteCount)
-        guard needed <= limit else { return false }
-        group.enlarge(toByteCount: min(max(2 * group.memory.byteCount, needed), limit))
-        return true
+    /// Moves the following groups into the one in flight, if the disk is so slow that another sync would cost more than a longer
+    /// one. The result fits into the active segment.
+    func extend(_ group: GroupBuffer) {
+        guard controller.groupSizeFactor > 1, shortage == nil, group.segmentByteCountMin == 0 else { return }
+        let limit = min(
+            controller.groupSizeFactor * options.groupByteCountMax,
+            Int(activeByteCountLeft) - segmentSize.reservedByteCount)
+        var (count, byteCount) = (0, group.byteCount)
+        for next in pending {
+            guard next.segmentByteCountMin == 0, byteCount + next.byteCount <= limit else { break }
+            (count, byteCount) = (count + 1, byteCount + next.byteCount)
+        }
+        guard count > 0 else { return }
+        group.absorb(pending[..<count], byteCount: byteCount)
+        for absorbed in pending[..<count] { recycle(absorbed) }
+        pending.removeFirst(count)
     }
 
     /// Whether the oldest pending group has a submitted record.

@@ -81,6 +81,7 @@ final class LogWriter: @unchecked Sendable {
                 _ = shared.locked { shared.putBackGroup() }
                 return .stalled
             }
+            shared.locked { if !shared.pending.isEmpty { shared.extend(group) } }
             try write(group, [])
         } catch {
             return note(error)
@@ -229,6 +230,9 @@ final class LogWriter: @unchecked Sendable {
         let took = lastWriteNanoseconds - start
         shared.locked {
             shared.controller.noteSync(nanoseconds: took)
+            shared.controller.noteGroup(
+                ofByteCount: group.byteCount,
+                nanoseconds: shared.options.runsOwnThreads ? took : shared.options.steppedSyncMilliseconds * 1_000_000)
             shared.counters.syncTime.add(nanoseconds: took)
             shared.activeByteCountLeft = position.byteCountLeft
             shared.activeOrdinal = segment.header.ordinal
