@@ -7,7 +7,7 @@ import pytest
 
 from support.cluster import Cluster, free_ports
 from support.control import aviaryctl, aviaryctl_json
-from support.server import CHECKOUT, wait_until
+from support.server import CHECKOUT, Aviary, wait_until
 from support.slow_disk import STALLED, SlowDisks
 from support.write_load import WriteLoad
 from test_health import metrics, wait_for_condition
@@ -75,6 +75,21 @@ def test_a_voter_with_a_hung_disk_is_behind(tmp_path):
             wait_until(lambda: "condition_sync_stalled" not in metrics(hung), 60, "the condition ends")
             aviaryctl("cluster", "ok-to-stop", other.data, "--wait", 60)
             load.finish()
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_hung_disks_that_stop_all_writes_are_an_outage(tmp_path, count):
+    with Cluster(tmp_path, count) if count > 1 else Aviary(tmp_path) as service:
+        servers = list(service) if count > 1 else [service]
+        disks = SlowDisks(tmp_path, servers)
+        service.start()
+        asked, hung = (service.leader(), service.followers()) if count > 1 else (service, servers)
+        with WriteLoad([asked], 10, connections=1):
+            disks.set_sync_time(STALLED, *hung)
+            wait_for_text("transaction log", "cluster", "health", asked.data, status=69)
+            aviaryctl("cluster", "ok-to-stop", asked.data, status=1)
+            disks.set_sync_time(0)
+            wait_for_health(asked)
 
 
 def test_the_manual_restarts_each_server_in_turn(tmp_path):

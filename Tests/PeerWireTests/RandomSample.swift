@@ -71,7 +71,11 @@ struct RandomSample {
         case .admission: return Sample(.admission)
         case .lowSpace: return Sample(.lowSpace)
         case .spaceAllowance: return Sample(.spaceAllowance(takesLargeWrites: flag()))
-        case .storePace: return Sample(.storePace(checkpointMilliseconds: UInt32(truncatingIfNeeded: number())))
+        case .diskState:
+            return Sample(
+                .diskState(
+                    checkpointMilliseconds: UInt32(truncatingIfNeeded: number()),
+                    isLogStalled: number().isMultiple(of: 2)))
         case .links: return Sample(.links(LinkReport(ballot(), number: number(), flag: flag())))
         case .stopVerdict:
             return Sample(
@@ -131,7 +135,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .lowSpace, .spaceAllowance, .links, .stopVerdict, .storePace, .profile, .finalize, .rebalance,
+            .lowSpace, .spaceAllowance, .links, .stopVerdict, .diskState, .profile, .finalize, .rebalance,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
             .probe, .probeReply, .probeRequest:
             return .readIndexReply(

@@ -145,7 +145,7 @@ extension Sample {
         ("admission", Sample(.admission)),
         ("lowSpace", Sample(.lowSpace)),
         ("spaceAllowance", Sample(.spaceAllowance(takesLargeWrites: true))),
-        ("storePace", Sample(.storePace(checkpointMilliseconds: 12_000))),
+        ("diskState", Sample(.diskState(checkpointMilliseconds: 12_000, isLogStalled: true))),
         (
             "profile",
             Sample(

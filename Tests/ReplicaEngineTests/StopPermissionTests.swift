@@ -93,6 +93,21 @@ struct StopPermissionTests {
         #expect(ask(followers[0], in: cluster) == .granted)
     }
 
+    @Test("the leader may not stop while the disks of both followers hang, although no slot is chosen")
+    func hungQuorum() throws {
+        let cluster = try connected(messageVersion: 6)
+        let leader = try #require(cluster.leader)
+        for follower in cluster.replicas where follower !== leader { follower.writesLeft = 0 }
+        leader.create("/a")
+        cluster.pass(milliseconds: 12_000)
+        #expect(cluster.replicas.allSatisfy { $0.engine?.isQuorumStalled == true })
+        #expect(leader.engine?.stalledServers.count == 2)
+        for replica in cluster.replicas { #expect(ask(replica, in: cluster) != .granted) }
+        for replica in cluster.replicas { replica.writesLeft = nil }
+        cluster.pass(milliseconds: 2_500)
+        #expect(ask(leader, in: cluster) == .granted)
+    }
+
     @Test("a missing voter is noticed, also among peers of release 0.4", arguments: [4, 5] as [UInt16])
     func missingVoter(version: UInt16) throws {
         let cluster = try connected(messageVersion: version)

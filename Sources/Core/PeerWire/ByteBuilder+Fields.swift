@@ -65,7 +65,10 @@ extension ByteBuilder {
         case .consensus(let message): append(fieldsOf: message)
         case .formation, .admission, .lowSpace: break
         case .spaceAllowance(let takesLargeWrites): append(takesLargeWrites)
-        case .forward(let count), .touches(let count), .storePace(let count): append(littleEndian: count)
+        case .forward(let count), .touches(let count): append(littleEndian: count)
+        case .diskState(let milliseconds, let isLogStalled):
+            append(littleEndian: milliseconds)
+            append(isLogStalled)
         case .sessions(.activity(let number, let count)), .sessions(.confirmation(let number, let count)),
             .probes(.probe(let number, let count)), .probes(.request(let number, let count)):
             append(littleEndian: number)

@@ -118,7 +118,7 @@ extension PeerFieldReader {
         case .admission: return .admission
         case .lowSpace: return .lowSpace
         case .spaceAllowance: return .spaceAllowance(takesLargeWrites: try flag())
-        case .storePace: return .storePace(checkpointMilliseconds: try integer())
+        case .diskState: return .diskState(checkpointMilliseconds: try integer(), isLogStalled: try flag())
         case .links: return .links(try linkReport())
         case .stopVerdict:
             return .stopVerdict(
@@ -195,7 +195,7 @@ extension PeerFieldReader {
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
-            .spaceAllowance, .synced, .links, .stopVerdict, .storePace,
+            .spaceAllowance, .synced, .links, .stopVerdict, .diskState,
             .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,
             .probeRequest, .profile, .finalize, .rebalance:
             invariantBroken("not a consensus message", #fileID, #line)

@@ -40,8 +40,9 @@ package enum PeerMessage: Hashable, Sendable {
     case lowSpace
     /// Replaces `lowSpace` while the sender has room for writes that hardly grow the tree.
     case spaceAllowance(takesLargeWrites: Bool)
-    /// How long the sender's last checkpoint took, or its running one if that is longer. It accompanies `standing`.
-    case storePace(checkpointMilliseconds: UInt32)
+    /// How long the sender's last checkpoint took, or its running one if that is longer. The log is stalled if
+    /// records have waited for ten seconds without a sync. This message accompanies `standing`.
+    case diskState(checkpointMilliseconds: UInt32, isLogStalled: Bool)
     /// What the sender has found out about a data directory.
     case directory(ReplicaIdentity, DirectoryFinding)
     /// Tells the receiver that it is not a member after `slot`, and that the sender withholds new slots from it.
@@ -90,7 +91,7 @@ extension PeerMessage {
         case .probes(.probe(_, let byteCount)): (Int(byteCount), true)
         case .digest, .fetchSnapshot, .admission, .standing, .lowSpace, .synced, .history, .directory, .removed,
             .sessions(.succession), .probes(.reply), .probes(.request), .admin, .spaceAllowance, .links, .stopVerdict,
-            .storePace:
+            .diskState:
             (0, true)
         case .forward: (Limits.proposalByteCountMax, false)
         case .snapshotPiece: (Limits.snapshotPieceByteCountMax, false)

@@ -54,7 +54,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case spaceAllowance = 89
     case links = 90
     case stopVerdict = 91
-    case storePace = 92
+    case diskState = 92
 }
 
 extension PeerMessageKind {
@@ -72,7 +72,7 @@ extension PeerMessageKind {
         case .spaceAllowance: self = .spaceAllowance
         case .links: self = .links
         case .stopVerdict: self = .stopVerdict
-        case .storePace: self = .storePace
+        case .diskState: self = .diskState
         case .directory: self = .directory
         case .removed: self = .removed
         case .standing: self = .standing

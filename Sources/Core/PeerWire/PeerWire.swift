@@ -24,8 +24,8 @@ package enum PeerWire {
     package static let versionWithSpaceAllowances: UInt16 = 5
     /// The version that added `PeerMessage.links` and `PeerMessage.stopVerdict`.
     package static let versionWithLinkReports: UInt16 = 5
-    /// The version that added `PeerMessage.storePace`.
-    package static let versionWithStorePace: UInt16 = 6
+    /// The version that added `PeerMessage.diskState`.
+    package static let versionWithDiskState: UInt16 = 6
     /// From this version on, a replica executes reads within a slot, so any of its forwarded batches may share one.
     package static let versionWithSharedSlots: UInt16 = 6
 
@@ -81,7 +81,7 @@ package enum PeerWire {
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
             .readIndexReply, .askLease, .lease, .touches, .standing, .lowSpace, .synced, .activity, .confirmation,
-            .succession, .spaceAllowance, .links, .stopVerdict, .storePace,
+            .succession, .spaceAllowance, .links, .stopVerdict, .diskState,
             .probeReply, .probeRequest, .profile, .finalize, .rebalance:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,

@@ -96,7 +96,8 @@ extension ReplicaEngine {
         case .standing(let durable, let isCurrent):
             reports.receive(durableThrough: durable, isCurrent: isCurrent, from: sender)
             step { $0.peerReportedChosen(through: durable, from: peer, into: &$1) }
-        case .storePace(let milliseconds): reports.receive(checkpointMilliseconds: milliseconds, from: peer)
+        case .diskState(let milliseconds, let isLogStalled):
+            reports.receive(checkpointMilliseconds: milliseconds, isLogStalled: isLogStalled, from: peer)
         case .synced(let position): positions.check(position, from: peer)
         }
     }

@@ -40,6 +40,7 @@ struct ClusterView {
             "servers \($0[0]) and \($0[1]) do not reach each other; check DNS and the network between them"
         }
             + answer.values("disk_full").map { "server \($0) has a full disk" }
+            + answer.values("log_stalled").map { "the transaction log of server \($0) does not sync; check its disk" }
             + answer.values("displaced").map { _ in Self.displacement }
     }
 

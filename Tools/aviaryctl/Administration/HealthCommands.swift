@@ -32,12 +32,17 @@ struct HealthCommand: AsyncParsableCommand {
     private func check() async throws -> (ExitCode, [String]) {
         let link = try await target.connectToResponsive(anyOfList: true)
         let status = try await link.ask(ControlMessage(("command", "status")))
-        if status["server_state"] == "standalone" {
-            return status["ready"] == "0" ? (.unavailable, [status["not_ready_detail"] ?? "not ready"]) : (.success, [])
-        }
+        if status["server_state"] == "standalone" { return Self.health(ofStandalone: status) }
         let view = try await ClusterView(link)
         if let cause = view.unavailability { return (.unavailable, [cause] + view.problems.filter { $0 != cause }) }
         return (view.problems.isEmpty ? .success : .failure, view.problems)
+    }
+
+    private static func health(ofStandalone status: ControlMessage) -> (ExitCode, [String]) {
+        if status["ready"] == "0" { return (.unavailable, [status["not_ready_detail"] ?? "not ready"]) }
+        let names = (status["health_conditions"] ?? "").split(separator: ",")
+        let problems = names.compactMap { status["condition_\($0)"] }.filter { $0.hasPrefix("critical") }
+        return (names.contains("sync_stalled") ? .unavailable : problems.isEmpty ? .success : .failure, problems)
     }
 }
 

@@ -18,8 +18,9 @@ final class ProgressReports {
         /// The chosen slots that the replica had not synced and applied when the report arrived.
         var lagSlotCount: UInt64
         var standstill = Standstill()
-        /// Nil for release 0.5 and earlier; see `PeerMessage.storePace`.
+        /// Nil for release 0.5 and earlier; see `PeerMessage.diskState`.
         var checkpointMilliseconds: UInt64?
+        var isLogStalled = false
     }
 
     /// Times how long a synced position has not moved although later slots are chosen.
@@ -57,6 +58,8 @@ final class ProgressReports {
     /// A pending update: `durableThrough` advances to `slot` once the log is durable through `sequence`.
     private var mark: (slot: Slot, sequence: LogSequence)?
     private var standstill = Standstill()
+    /// The last durable record, and since when later ones have been waiting.
+    private var logWait: (durable: LogSequence, since: Tick)?
     private var sent = (durableThrough: Slot.none, isCurrent: false)
     private var dueTick = Tick(rawValue: 0)
 
@@ -114,7 +117,15 @@ final class ProgressReports {
     func syncedHealth(of replica: ReplicaID) -> ReplicaHealth {
         let health = health(of: replica)
         let standstill = replica == cluster.own ? standstill : others[replica]?.standstill
-        return health == .current && standstill?.isLong(at: time.now) == true ? .behind : health
+        let isStalled = standstill?.isLong(at: time.now) == true || isLogStalled(of: replica)
+        return health == .current && isStalled ? .behind : health
+    }
+
+    /// Whether a replica's log has stopped syncing. If that stops the quorum, no slot is chosen, so no `Standstill` shows it.
+    func isLogStalled(of replica: ReplicaID) -> Bool {
+        guard replica == cluster.own else { return others[replica]?.isLogStalled == true }
+        return logWait.map { time.now >= $0.since.adding(milliseconds: Self.stallMilliseconds) } == true
+            || log.syncAgeMilliseconds >= Self.stallMilliseconds
     }
 
     /// Whether a peer is stale, or has caught up after `start` and soon become stale again. A peer with a flapping link
@@ -149,6 +160,11 @@ final class ProgressReports {
         if mark == nil, !records.lacksValue(through: slots.applied) {
             mark = (min(slots.applied, records.recordedChosenSlot), slots.appliedSequence)
         }
+        if log.waitingByteCount == 0 {
+            logWait = nil
+        } else if logWait?.durable != log.durableSequence {
+            logWait = (log.durableSequence, time.now)
+        }
         standstill.note(durableThrough, chosen: slots.chosen, now: time.now)
         let isCurrent = health(of: cluster.own) == .current
         let firstSlot = cluster.newestFirstSlot
@@ -156,11 +172,13 @@ final class ProgressReports {
         guard time.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
         sent = (durableThrough, isCurrent)
         dueTick = time.now.adding(milliseconds: Self.periodMilliseconds)
-        let pace = UInt32(clamping: scheduler.checkpointMilliseconds(now: time.now))
+        let diskState = PeerMessage.diskState(
+            checkpointMilliseconds: UInt32(clamping: scheduler.checkpointMilliseconds(now: time.now)),
+            isLogStalled: isLogStalled(of: cluster.own))
         for replica in links.connected {
             sendReport(to: replica)
-            guard links.versions[replica]?.messages ?? 0 >= PeerWire.versionWithStorePace else { continue }
-            links.send(.storePace(checkpointMilliseconds: pace), to: replica)
+            guard links.versions[replica]?.messages ?? 0 >= PeerWire.versionWithDiskState else { continue }
+            links.send(diskState, to: replica)
         }
     }
 
@@ -175,7 +193,8 @@ final class ProgressReports {
         links.send(.standing(durableThrough: sent.durableThrough, isCurrent: sent.isCurrent), to: replica)
     }
 
-    func receive(checkpointMilliseconds: UInt32, from peer: ReplicaID) {
+    func receive(checkpointMilliseconds: UInt32, isLogStalled: Bool, from peer: ReplicaID) {
+        others[peer]?.isLogStalled = isLogStalled
         others[peer]?.checkpointMilliseconds = UInt64(checkpointMilliseconds)
     }
 
@@ -187,7 +206,7 @@ final class ProgressReports {
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
             briefRecovery: relapses ? since...max(since, time.now) : previous?.briefRecovery, received: time.now,
             lagSlotCount: lag(of: slot), standstill: previous?.standstill ?? Standstill(),
-            checkpointMilliseconds: previous?.checkpointMilliseconds)
+            checkpointMilliseconds: previous?.checkpointMilliseconds, isLogStalled: previous?.isLogStalled == true)
         others[sender.replica]?.standstill.note(slot, chosen: slots.chosen, now: time.now)
         lastReceived[sender.replica] = time.now
         if cluster.isCutOff(sender.replica) {

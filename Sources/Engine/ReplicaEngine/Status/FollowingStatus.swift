@@ -15,6 +15,17 @@ extension ReplicaEngine {
     /// A member without contact for this long is not counted. Members send messages several times a second.
     private static let silenceMilliseconds: UInt64 = 2_000
 
+    /// The members whose transaction logs have stopped syncing.
+    package var stalledServers: [ServerID] {
+        members.map(\.identity.replica).filter(reports.isLogStalled).map(serverID)
+    }
+
+    /// Whether the voters that are reachable and still sync are too few because of such a member.
+    package var isQuorumStalled: Bool {
+        let working = voters.count { !reports.isLogStalled(of: $0) && reports.health(of: $0) != .away }
+        return working * 2 <= voters.count && voters.contains(where: reports.isLogStalled)
+    }
+
     /// Nil unless this replica is the leader of a cluster.
     package var following: FollowingStatus? {
         guard isClustered, consensus.isProposing else { return nil }
@@ -23,7 +34,8 @@ extension ReplicaEngine {
         for member in members {
             if member.isVoter { status.voterCount += 1 }
             guard let heard = admission.lastContacts[Int(member.identity.replica.rawValue)],
-                time.now < heard.adding(milliseconds: Self.silenceMilliseconds)
+                time.now < heard.adding(milliseconds: Self.silenceMilliseconds),
+                !reports.isLogStalled(of: member.identity.replica)
             else { continue }
             if member.isVoter { status.followerCount += 1 } else { status.observerCount += 1 }
         }

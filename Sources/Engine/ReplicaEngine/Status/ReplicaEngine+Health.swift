@@ -48,7 +48,8 @@ extension ReplicaEngine {
             add(
                 HealthCondition(
                     .syncStalled, cause: "an fsync of the transaction log in \(directory.logPath) does not return",
-                    remedy: "check the volume and the kernel log, and stop no other server meanwhile"))
+                    remedy: "check the volume and the kernel log"
+                        + (isClustered ? ", and stop no other server meanwhile" : "")))
         }
         func error(of job: Job) -> String? {
             scheduler[job].lastFailure.flatMap { $0.isCancellation ? nil : $0.message }

@@ -128,6 +128,10 @@ extension ZooKeeperServer {
         if engine.mode == .leader, engine.refusesWrites, clusterOutage == nil {
             fields.append(("outage", "the leader refuses writes: \(engine.writeRefusal.message)"))
         }
+        if engine.isQuorumStalled, clusterOutage == nil {
+            fields.append(("outage", "no quorum of voters can sync the transaction log"))
+        }
+        fields += engine.stalledServers.map { ("log_stalled", "\($0)") }
         let health = engine.checkHealth()
         if let notReady = health.notReady { fields.append(("not_ready", "\(notReady)")) }
         for condition in health.conditions {
