@@ -28,13 +28,16 @@ struct WriteBudgetTests {
         #expect(size(of: budget) == 30)
         budget.review(appliedByteCount: 60 * megabyte, syncNanoseconds: 1_000, at: 2 * second)
         #expect(size(of: budget) == 4)
+        budget.review(
+            appliedByteCount: 60 * megabyte, syncNanoseconds: 1_000, segmentByteCount: 8 * megabyte, at: 3 * second)
+        #expect(size(of: budget) == 1)
     }
 
-    @Test("covers three syncs of a slow disk")
+    @Test("is limited on a slow disk")
     func slowDisk() {
         var budget = WriteBudget(byteCountMin: 4 * megabyte, adapts: true)
         budget.review(appliedByteCount: 20 * megabyte, syncNanoseconds: UInt64(second), at: 6 * second)
-        #expect(size(of: budget) == 10)
+        #expect(size(of: budget) == 4)
     }
 
     @Test("admits one heavy write per period if light writers have spent it, but none while nothing is applied")

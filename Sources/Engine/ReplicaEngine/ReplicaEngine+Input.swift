@@ -204,6 +204,8 @@ extension ReplicaEngine {
     /// The same for a sync of a few bytes.
     package var smallSyncNanoseconds: UInt64 { log.smallSyncNanoseconds }
 
+    package var leastSegmentByteCount: Int { log.leastSegmentByteCount }
+
     /// Closes the current batch, so that its results can be delivered before later commands are applied.
     package func endBatch() { intake.closeCurrent() }
 

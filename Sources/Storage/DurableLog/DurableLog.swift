@@ -330,6 +330,9 @@ package final class DurableLog: @unchecked Sendable {
         }
     }
 
+    /// No segment from the active one on is smaller. Thread-safe.
+    package var leastSegmentByteCount: Int { shared.segmentSize.byteCount }
+
     /// The size of the next segment. Thread-safe.
     package var segmentByteCount: Int { shared.locked { shared.usualSegmentByteCount } }
 

@@ -157,7 +157,9 @@ package final class LoadControl {
 
     private func reviewBudget(at now: Int64) {
         budget.note(queuedByteCount: engine.unappliedByteCount)
-        budget.review(appliedByteCount: engine.appliedByteCount, syncNanoseconds: engine.smallSyncNanoseconds, at: now)
+        budget.review(
+            appliedByteCount: engine.appliedByteCount, syncNanoseconds: engine.smallSyncNanoseconds,
+            segmentByteCount: engine.leastSegmentByteCount, at: now)
         if isWriteDue { scheduler.schedulePoll() }
     }
 

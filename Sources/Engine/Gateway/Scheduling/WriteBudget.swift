@@ -36,12 +36,17 @@ struct WriteBudget {
     mutating func note(queuedByteCount: Int) { self.queuedByteCount = queuedByteCount }
 
     /// Called at each tick, and whenever the budget is spent.
-    mutating func review(appliedByteCount: Int, syncNanoseconds: UInt64, at now: Int64) {
+    ///
+    /// - Parameter segmentByteCount: that of the log. A sync carries at most one segment, and those of a new log are small.
+    mutating func review(appliedByteCount: Int, syncNanoseconds: UInt64, segmentByteCount: Int = .max, at now: Int64) {
         guard adapts else { return }
         let (applied, elapsed) = (appliedByteCount - period.appliedByteCount, now - period.start)
         let length = max(Self.periodMin, Self.syncsPerPeriod * Int64(syncNanoseconds))
+        // Each segment costs several syncs, so on a slow disk a larger budget would only build a queue at the next one.
+        defer { if length > Self.periodMin { byteCountMax = min(byteCountMax, byteCountMin) } }
         guard elapsed >= length else { return byteCountMax = max(byteCountMax, applied) }
-        byteCountMax = max(byteCountMin, Int(Double(applied) * Double(length) / Double(elapsed)))
+        byteCountMax = max(
+            min(byteCountMin, segmentByteCount / 8), Int(Double(applied) * Double(length) / Double(elapsed)))
         period = (now, appliedByteCount)
         heavyWrite = (isSeen: false, isOwed: !heavyWrite.isSeen && applied > 0)
     }

@@ -263,7 +263,11 @@ final class SegmentPreparer: @unchecked Sendable {
         do {
             let file = try shared.fileSystem.open(path, [.write, .create])
             try file.allocate(byteCount: UInt64(byteCount))
-            if !zeroFill.fillsSegments, try file.byteCount() == UInt64(byteCount) { return }
+            // On a slow disk, the syncs between the pieces of zeros would let the writer run out of segments.
+            let isUrgent = shared.locked {
+                shared.isSlowWithRoom && shared.pendingByteCount >= GroupCommitController.fullByteCount
+            }
+            if !zeroFill.fillsSegments || isUrgent, try file.byteCount() == UInt64(byteCount) { return }
         }
         try write(path) { (file, isDirect) throws(FileError) in
             var zeros = AlignedBuffer(byteCount: min(Self.pieceByteCounts.min, byteCount))

@@ -115,11 +115,15 @@ final class LogShared: @unchecked Sendable {
         leastSegmentByteCount.store(min(options.segmentByteCount(ordinal: activeOrdinal), next), ordering: .relaxed)
     }
 
+    /// Whether time is scarcer than space. Preparing a segment takes several syncs.
+    var isSlowWithRoom: Bool {
+        controller.groupSizeFactor > 4 && budget.allowsLargerSegments && shortage == nil
+    }
+
     /// Raises the size of new segments if that is due, and the disk has room.
     func growSegments() {
         guard budget.allowsLargerSegments, shortage == nil else { return }
-        // Each segment costs several syncs, so small ones would limit the throughput of a slow disk.
-        if controller.groupSizeFactor > 4, pendingByteCount >= grownByteCount / 2 {
+        if isSlowWithRoom, pendingByteCount >= grownByteCount / 8 {
             grownByteCount = options.segmentByteCount(ordinal: .max)
         }
         grownByteCount = max(
@@ -299,8 +303,11 @@ extension LogShared {
     /// Takes the next prepared segment, or returns nil if none is available. The last one is reserved for promises and
     /// chosen slots (`mayTakeReserve`). Other records may take it only when no further segment can be prepared. Such
     /// records were appended before the shortage was known, and would otherwise block the promises queued after them.
+    /// On a slow disk with ample free space, the writer does not wait for a new reserve either.
     func takePrepared(_ mayTakeReserve: Bool) -> PreparedSegment? {
-        guard catalog.prepared.count > (mayTakeReserve || preparerShortage != nil ? 0 : 1) else { return nil }
+        guard catalog.prepared.count > (mayTakeReserve || preparerShortage != nil || isSlowWithRoom ? 0 : 1) else {
+            return nil
+        }
         return takeNextPrepared()
     }
 }
