@@ -37,9 +37,11 @@ struct RemovalWatch {
             \.identity)
     }
 
-    /// Records the last slot that may still be sent to these servers.
-    mutating func endGrace(of identities: [ReplicaIdentity], at slot: Slot) {
-        for index in removals.indices where identities.contains(removals[index].identity) {
+    /// Records the last slot that may still be sent to these servers. The turn may have added and removed one again, which
+    /// starts a new grace period.
+    mutating func endGrace(of identities: [ReplicaIdentity], at slot: Slot, now: Tick) {
+        for (index, removal) in removals.enumerated()
+        where identities.contains(removal.identity) && now >= removal.deadline {
             removals[index].lastSlot = slot
         }
     }

@@ -201,7 +201,7 @@ extension World {
             logEvent("\(replica) logs: \(notice)")
             situations.logged(notice)
         }
-        replica.removals.endGrace(of: removed, at: engine.appliedSlot)
+        replica.removals.endGrace(of: removed, at: engine.appliedSlot, now: replica.face.tick)
         noteReadmission(of: replica)
         noteStoreRecovery(of: replica, engine)
         if !replica.detaching.isEmpty { scheduleIterationEnd(replica) }
