@@ -97,6 +97,8 @@ struct StopPermissionTests {
     func hungQuorum() throws {
         let cluster = try connected(messageVersion: 6)
         let leader = try #require(cluster.leader)
+        leader.create("/before")
+        cluster.pass(milliseconds: 500)
         for follower in cluster.replicas where follower !== leader { follower.writesLeft = 0 }
         leader.create("/a")
         cluster.pass(milliseconds: 12_000)
