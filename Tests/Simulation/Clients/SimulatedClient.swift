@@ -22,6 +22,8 @@ struct SimulatedClient {
     /// The highest zxid seen in a reply header.
     var lastZxid = Zxid.zero
     var watches: [KeptWatch] = []
+    /// The paths whose second `nodeDeleted` event is still to come after their watches were restored.
+    var deletedTwice: Set<PathID> = []
     var connectedAt = SimulatedTime.zero
     var lastSentAt = SimulatedTime.zero
     var lastHeardAt = SimulatedTime.zero

@@ -280,9 +280,11 @@ extension World {
     private func receiveEvent(_ index: Int, _ path: PathID, _ type: WatchEventType, _ zxid: Zxid) {
         // If a znode was deleted while the client was disconnected, the server sends one event for the data watch and
         // one for the child watch, both without a zxid. As in ZooKeeper, the first event consumes both watches, so the
-        // second is ignored.
-        let isFired = clients[index].watches.contains { $0.path == path && $0.isFired(by: type) }
-        if zxid == .zero && !isFired { return }
+        // second is ignored. It has a zxid if the znode was deleted between two steps that restored the watches.
+        let firedCount = clients[index].watches.count { $0.path == path && $0.isFired(by: type) }
+        let isSecond = type == .nodeDeleted && clients[index].deletedTwice.remove(path) != nil
+        if firedCount == 0, zxid == .zero || isSecond { return }
+        if firedCount == 2, zxid == .zero { clients[index].deletedTwice.insert(path) }
         counters.events += 1
         clients[index].recipe?.reconsider()
         history.note(

@@ -123,7 +123,11 @@ final class HistoryKeeper {
     /// - Returns: whether history has yielded space.
     func trim(_ shortage: RetentionPolicy.Shortage, volumeByteCount: Int?) -> Bool {
         self.volumeByteCount = volumeByteCount
-        guard scheduler.snapshotSlot > .none else { return false }
+        guard scheduler.snapshotSlot > .none else {
+            // Later, the driver would have to scan the first segment for it.
+            _ = readOrigin()
+            return false
+        }
         if !isLossRecorded, isShortened {
             isLossRecorded = lossRecord.write(delay: lossEnd.rawValue - time.now.rawValue, at: wallClock())
         }
