@@ -49,7 +49,10 @@ struct SpaceDemand {
         }
         guard now >= notBefore else { return 0 }
         var demand = activity.awaitedByteCount > 0 ? max(activity.awaitedByteCount - free, 1) : 0
-        if unpaidByteCount >= max(Self.toleratedByteCount, min(free, deficit) / Self.amplification) {
+        // Refused writes cannot raise their debt any further, and they wait for the job that lacks the space.
+        let isBlocked = activity.isJobFailing && activity.hasRefused
+        let creditByteCount = isBlocked ? 0 : min(free, deficit) / Self.amplification
+        if unpaidByteCount >= max(Self.toleratedByteCount, creditByteCount) {
             demand = max(demand, min(Self.amplification * exchange(&unpaidByteCount, with: 0), deficit))
         }
         if activity.hasJobFailed, let firstWrite, now >= firstWrite.adding(milliseconds: Self.patienceMilliseconds) {
