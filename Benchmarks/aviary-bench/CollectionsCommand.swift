@@ -15,11 +15,18 @@ struct CollectionsCommand: AsyncParsableCommand {
             synchronous=FULL). Then measures lookups through the index and single inserts, in alternating rounds. \
             After that, it migrates all records beside a writer, and verifies them.
 
-            Finally, the tasks of one Swift client increment separate znodes in transactions, through the client \
+            Next, the tasks of one Swift client increment separate znodes in transactions, through the client \
             port of an embedded store.
+
+            Finally, the query table gives the time per operation of lookups, ranges, pages, counts, updates, \
+            inserts, plain values and opening a store. It compares Aviary with ordinary columns in SQLite, and with \
+            binary records in raw LMDB. A ratio above 1 means that Aviary is faster than SQLite.
+
+            Example:
+              aviary-bench collections --only "page of 50" --sizes 1
             """)
 
-    @Option(help: "Number of records; 0 skips the comparison with SQLite.")
+    @Option(help: "Number of records; 0 skips the comparison with SQLite and the query table.")
     var records = 1_000_000
     @Option(help: "Number of concurrent tasks.")
     var tasks = 64
@@ -27,6 +34,7 @@ struct CollectionsCommand: AsyncParsableCommand {
     var rounds = 3
     @Option(help: "Seconds for each part of a round.")
     var seconds = 2.0
+    @OptionGroup var queries: QueryOptions
     @OptionGroup var common: CommonOptions
 
     private var nanoseconds: UInt64 { UInt64(seconds * 1e9) }
@@ -36,14 +44,28 @@ struct CollectionsCommand: AsyncParsableCommand {
         try check(tasks, in: 2...10_000, "--tasks")
         try check(rounds, in: 1...10_000, "--rounds")
         try check(seconds, in: 0.001...86_400, "--seconds")
+        guard records > 0 || !queries.skipsOtherParts else {
+            throw ValidationError("--records 0 skips the query table, so it excludes --queries-only and --only")
+        }
     }
 
     func run() async throws {
         let directory = try common.prepareDirectory()
         var findings = Findings()
-        if records > 0 { try await compare(in: directory, &findings) }
-        try await measureClient(in: directory, &findings)
-        try common.show("collections", findings)
+        if !queries.skipsOtherParts {
+            if records > 0 { try await compare(in: directory, &findings) }
+            try await measureClient(in: directory, &findings)
+        }
+        let machine = MachineDescription(directory: try ScratchDirectory.absolute(common.directory))
+        common.print(machine.lines + [""] + findings.lines)
+        for recordCount in queries.recordCounts(records: records) where records > 0 {
+            let table = try await QueryTable(
+                recordCount: recordCount, filter: queries.only,
+                rounds: QueryRounds(count: rounds, duration: .seconds(seconds)), directory: "\(directory)/queries")
+            common.print([table.text, ""])
+            findings.add(table.findings)
+        }
+        try common.publish("collections", findings, machine)
     }
 
     private func compare(in directory: String, _ findings: inout Findings) async throws {

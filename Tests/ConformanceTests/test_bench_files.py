@@ -27,7 +27,7 @@ def wait_for_the_server(process):
 @pytest.mark.parametrize("line", [
     CHECK,
     f"server --servers aviaryd,floor --keys 16 --workloads set/1x1 {BRIEF}",
-    "collections --records 500 --rounds 1 --seconds 0.02",
+    "collections --records 500 --sizes 1 --rounds 1 --seconds 0.02",
 ])
 def test_other_files_in_the_directory_are_kept(tmp_path, line):
     data = tmp_path / "data"

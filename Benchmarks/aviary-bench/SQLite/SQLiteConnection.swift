@@ -26,6 +26,11 @@ final class SQLiteConnection: @unchecked Sendable {
         return prepared.count - 1
     }
 
+    func statement(_ text: String) throws -> SQLiteStatement {
+        let index = try prepare(text)
+        return SQLiteStatement(handle: prepared[index])
+    }
+
     func close() throws {
         for statement in prepared { sqlite3_finalize(statement) }
         try check(sqlite3_close(connection))

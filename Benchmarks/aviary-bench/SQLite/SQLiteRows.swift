@@ -1,16 +1,18 @@
 /// A SQLite table of keys and values.
-struct SQLiteRows: RowStore {
+struct SQLiteRows: PagedRowStore {
     private let database: SQLiteConnection
     private let statements: (insert: Int, update: Int, select: Int)
+    private let selectPage: SQLiteStatement
 
     init(path: String) throws {
         database = try SQLiteConnection(
-            path: path, schema: "CREATE TABLE rows (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID")
+            path: path, schema: "CREATE TABLE IF NOT EXISTS rows (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID")
         statements = try (
             database.prepare("INSERT INTO rows VALUES (?1, ?2)"),
             database.prepare("UPDATE rows SET value = ?2 WHERE key = ?1"),
             database.prepare("SELECT value FROM rows WHERE key = ?1")
         )
+        selectPage = try database.statement("SELECT key, value FROM rows WHERE key > ? ORDER BY key LIMIT ?")
     }
 
     func insert(_ keys: ArraySlice<String>, _ value: [UInt8]) throws {
@@ -22,6 +24,12 @@ struct SQLiteRows: RowStore {
     }
 
     func get(_ key: String) throws -> [UInt8] { try database.locked { try database.run(statements.select, key) } }
+
+    func page(after name: String, limit: Int) throws -> PageSummary {
+        try database.locked {
+            PageSummary(try selectPage.rows(.text("/rows/" + name), .integer(limit)) { ($0.text(0), $0.bytes(1)) })
+        }
+    }
 
     func transfer(from source: String, to target: String) throws {
         try database.transaction {
