@@ -34,7 +34,7 @@ def test_the_page_is_current_and_short(checkout: Path) -> None:
     generate(checkout)
     for name in OUTPUTS:
         assert (checkout / name).read_text() == (CHECKOUT / name).read_text(), "run Tools/results --recorded"
-    assert len((checkout / PAGE).read_text().split()) < 1600
+    assert len((checkout / PAGE).read_text().split()) < 2200
 
 
 def test_the_headline_repeats_the_page() -> None:
@@ -45,11 +45,13 @@ def test_the_headline_repeats_the_page() -> None:
     assert set(rows) <= set(re.sub(r"/s \(.*?\)", "/s", (CHECKOUT / PAGE).read_text()).splitlines())
 
 
-def test_all_parts_come_from_one_commit() -> None:
+def test_all_parts_except_the_queries_come_from_one_commit() -> None:
     runs = json.loads((CHECKOUT / OUTPUTS[2]).read_text())
-    assert list(runs) == re.findall(r"^[a-z]\S*", (CHECKOUT / "Tools/performance/parts.txt").read_text(), re.MULTILINE)
-    (label,) = {run["label"] for run in runs.values()}
-    assert re.fullmatch(r"[0-9a-f]{8,}", label)
+    assert all(re.fullmatch(r"[0-9a-f]{8,}", run["label"]) for run in runs.values())
+    runs.pop("queries", None)
+    parts = re.findall(r"^[a-z]\S*", (CHECKOUT / "Tools/performance/parts.txt").read_text(), re.MULTILINE)
+    assert [*runs, "queries"] == parts
+    assert len({run["label"] for run in runs.values()}) == 1
 
 
 def write_history(checkout: Path, omitted: str = "") -> None:
@@ -93,6 +95,22 @@ def test_parts_of_two_commits_are_not_mixed(checkout: Path) -> None:
     assert not (checkout / PAGE).exists()
 
 
+def test_the_queries_replace_only_their_tables(checkout: Path) -> None:
+    figures = [
+        {"subject": subject, "server": store, "name": "time", "rounds": [time]}
+        for subject in ("Count of 1,000, 3000 records", "Open, 6000 values", "Open, 60000 values")
+        for store, time in {"aviary": 8000, "sqlite": 2000, "lmdb": 500}.items()
+    ]
+    record = {"arguments": ["collections"], "label": "new queries", "findings": {"figures": figures, "notes": []}}
+    (checkout / "history").write_text(json.dumps(record))
+    generate(checkout, "--queries", "history")
+    section = re.compile(r"## Embedded queries.*?\n## ", re.DOTALL)
+    page = (checkout / PAGE).read_text()
+    assert section.sub("", page) == section.sub("", (CHECKOUT / PAGE).read_text())
+    assert "| Count of 1,000 | 8 µs | 2 µs | 0.5 µs | 0.25 |\n| Open | 8 µs |" in page
+    assert "| 3,000 records or 6,000 values |" in page and "| 30,000 records or 60,000 values |" in page
+
+
 @pytest.mark.parametrize("text", ["", "not JSON", "[]", '{"title": "results"}'])
 def test_an_unusable_history_changes_nothing(checkout: Path, text: str) -> None:
     (checkout / "history").write_text(text)
@@ -109,6 +127,9 @@ def test_an_unusable_history_changes_nothing(checkout: Path, text: str) -> None:
         (["--history=mine"], 0, "mine"),
         (["--page", "elsewhere.md"], 0, None),
         ([], 64, None),
+        (["--part", "queries"], 0, "--queries"),
+        (["--part", "queries"], 1, None),
+        (["--part", "queries", "--only", "count"], 0, None),
     ],
 )
 def test_only_a_successful_run_updates_the_manual(

@@ -1,8 +1,10 @@
 """Writes the manual's performance page and its chart from the medians in results.json.
 
     page.py [HISTORY]
+    page.py --queries HISTORY
 
 HISTORY is the history of `Tools/results`. The parts of its last commit, which must be complete, replace results.json.
+The part "queries" is independent: a commit may lack it, and --queries replaces only that part.
 Times are in nanoseconds, and sizes in bytes.
 """
 
@@ -23,6 +25,7 @@ RECORD = HERE / "results.json"
 PAGE = HERE.parents[1] / "docs" / "concepts" / "performance.md"
 CHART = PAGE.with_suffix(".svg")
 ABSENT = "n/a"
+QUERIES = "queries"
 
 Run = dict[str, Any]
 
@@ -267,6 +270,23 @@ def volumes(runs: dict[str, Run]) -> dict[str, str]:
     }
 
 
+def queries(run: Run | None) -> str:
+    """The tables of `aviary-bench collections --queries-only`, one for each size."""
+    if run is None:
+        return "Run `Tools/results --part queries` to measure these tables."
+    sizes: dict[int, list[list[str]]] = {}
+    for case in dict.fromkeys(key.rpartition(" | ")[0] for key in run["medians"]):
+        title, _, size = case.rpartition(", ")
+        count, unit = size.split()
+        times = [run["medians"][f"{case} | {store}"]["time"] for store in ("aviary", "sqlite", "lmdb")]
+        row = [title, *(number(time, " µs", 1e3) for time in times), number(times[1] / times[0], "")]
+        sizes.setdefault(int(count) // (2 if unit == "values" else 1), []).append(row)
+    columns = ["Aviary", "SQLite", "Raw LMDB", "Ratio"]
+    return "\n\n".join(
+        table([f"{count:,} records or {2 * count:,} values", *columns], rows) for count, rows in sizes.items()
+    )
+
+
 def doubts(runs: dict[str, Run]) -> str:
     found = ["Other load disturbed some rounds."] if any(run.get("noisy") for run in runs.values()) else []
     unsteady = sorted({name for run in runs.values() for name in run.get("unsteady", [])})
@@ -328,6 +348,7 @@ def page(runs: dict[str, Run]) -> str:
     values["slower_operations"] = slower_operations(runs["operations"])
     values["coordination"] = coordination(runs["coordination"], "one server")
     values["cluster_coordination"] = coordination(runs["coordination"], "three servers")
+    values["queries"] = queries(runs.get(QUERIES))
     values["doubts"] = doubts(runs)
     lines = template.substitute(values).splitlines()
 
@@ -342,30 +363,36 @@ def parts() -> list[str]:
     return re.findall(r"^[a-z]\S*", (HERE / "parts.txt").read_text(encoding="utf-8"), re.MULTILINE)
 
 
-def last_commit(history: Path) -> dict[str, Run]:
-    """Summarizes all parts of the commit that was measured last."""
+def last_commit(history: Path, required: Sequence[str]) -> dict[str, Run]:
+    """Summarizes the required parts of the commit that was measured last, and its queries if it has them."""
     records = [dict(json.loads(line)) for line in history.read_text(encoding="utf-8").splitlines() if line.strip()]
     labels = [record.get("label") or "" for record in records]
     commit, _, part = "".join(labels[-1:]).rpartition(" ")
     if not commit or part not in parts():
         raise ValueError("its last run is not a part of Tools/results")
     labeled = dict(zip(labels, records, strict=True))
-    if missing := [name for name in parts() if f"{commit} {name}" not in labeled]:
+    if missing := [name for name in required if f"{commit} {name}" not in labeled]:
         raise ValueError(f"{commit} lacks the parts {', '.join(missing)}")
-    return {name: summary(name, labeled[f"{commit} {name}"]) for name in parts()}
+    found = [name for name in [*required, QUERIES] if f"{commit} {name}" in labeled]
+    return {name: summary(name, labeled[f"{commit} {name}"]) for name in found}
 
 
 def main(arguments: list[str]) -> int:
+    required = [name for name in parts() if name != QUERIES]
+    if len(arguments) == 2 and arguments[0] == "--queries":
+        required = [QUERIES]
+        arguments = arguments[1:]
     if len(arguments) > 1:
         print("usage: Tools/results --recorded [HISTORY]", file=sys.stderr)
         return 64
     runs = json.loads(RECORD.read_text(encoding="utf-8"))
     for history in arguments:
         try:
-            runs = last_commit(Path(history))
+            runs |= last_commit(Path(history), required)
         except (OSError, ValueError, LookupError, TypeError) as error:
             print(f"cannot use {history}: {error}; run Tools/results to measure what is missing", file=sys.stderr)
             return 1
+    runs = {name: runs[name] for name in parts() if name in runs}
     for path, text in {RECORD: serialized(runs), PAGE: page(runs), CHART: chart(runs["results"])}.items():
         path.write_text(text, encoding="utf-8")
     print(f"wrote {PAGE.relative_to(HERE.parents[1])}", file=sys.stderr)
