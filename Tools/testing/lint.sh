@@ -4,8 +4,8 @@
 # new_files SUFFIX INTERPRETER: the files with that suffix or shebang, except those that predate their linter.
 new_files() {
     {
-        find .ci Benchmarks Sources Tests Tools -type f -name "*.$1"
-        find .ci Benchmarks Sources Tests Tools -type f ! -name '*.*' \
+        find .ci Benchmarks Sources Tests Tools -name .build -prune -o -type f -name "*.$1" -print
+        find .ci Benchmarks Sources Tests Tools -name .build -prune -o -type f ! -name '*.*' \
             -exec awk "/^#!.*$2/ { print FILENAME } { nextfile }" {} +
     } | grep -vxFf Tools/testing/lint-exempt.txt | sort
 }

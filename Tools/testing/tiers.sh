@@ -91,7 +91,8 @@ source_checksum() {
         swift --version 2>&1
         echo "${PYTEST_ADDOPTS:-} ${EXPLORE:-}"
         find Package.swift README.md .ci .ruff.toml .swift-format Benchmarks Sources Tests Tools docs \
-            -name __pycache__ -prune -o -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
+            \( -name __pycache__ -o -name .build -o -name Package.resolved \) -prune \
+            -o -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
     } | sha256sum | cut -c1-16
 }
 
