@@ -1,0 +1,1 @@
+../../../../Tools/ToolOutput/ProgressReporter.swift

@@ -1,0 +1,1 @@
+../../../BenchmarkSupport/Statistics/Spread.swift

@@ -1,0 +1,1 @@
+../../../../Tools/ToolOutput/StandardError.swift

@@ -1,0 +1,1 @@
+../../../BenchmarkSupport/Output/TextTable.swift
