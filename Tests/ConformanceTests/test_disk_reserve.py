@@ -137,7 +137,6 @@ def test_an_upgrade_to_the_reserve_stops_only_growth(server, disk):
     use_the_allowance(server, "/0")
 
 
-@pytest.mark.alone
 def test_overwrites_on_a_full_volume_leave_the_way_out(server):
     generator = random.Random(1)
     paths = fill_with_znodes(server, generator)

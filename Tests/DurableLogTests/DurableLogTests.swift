@@ -37,7 +37,8 @@ struct DurableLogTests {
     func largerGroups() throws {
         func groupCount(syncMilliseconds: UInt64) throws -> UInt64 {
             var fixture = try LogFixture()
-            (fixture.options.segmentByteCount, fixture.options.groupByteCountMax) = (1 << 20, 16_384)
+            fixture.options.segmentByteCount = 1 << 20
+            fixture.options.groupByteCountMax = 16_384
             fixture.options.steppedSyncMilliseconds = syncMilliseconds
             let (log, _) = try fixture.open()
             let before = log.status.groupCount

@@ -7,7 +7,8 @@ import Testing
 struct GroupCommitControllerTests {
     @Test("groups grow if a sync takes long, but not if only its bytes do")
     func groupSize() {
-        var (slow, narrow) = (GroupCommitController(), GroupCommitController())
+        var slow = GroupCommitController()
+        var narrow = GroupCommitController()
         for _ in 0..<2 {
             slow.noteGroup(ofByteCount: max(1, slow.groupSizeFactor) << 20, nanoseconds: 700_000_000)
             let byteCount = max(1, narrow.groupSizeFactor) << 20

@@ -259,7 +259,8 @@ struct SpaceTests {
     @Test("a backlog on a slow disk gets segments of the grown size at once, and survives a restart")
     func backlog() throws {
         var fixture = try LogFixture()
-        (fixture.options.segmentDoublingCount, fixture.options.steppedSyncMilliseconds) = (4, 700)
+        fixture.options.segmentDoublingCount = 4
+        fixture.options.steppedSyncMilliseconds = 700
         let (log, _) = try fixture.open()
         for slot in 1...200 as ClosedRange<UInt64> {
             try log.accept(slot, count: 5_000)

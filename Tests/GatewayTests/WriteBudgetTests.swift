@@ -9,7 +9,8 @@ struct WriteBudgetTests {
 
     /// The number of megabytes that the budget admits.
     private func size(of budget: WriteBudget) -> Int {
-        var (budget, count) = (budget, 0)
+        var budget = budget
+        var count = 0
         budget.note(queuedByteCount: 0)
         while !budget.isSpent {
             budget.add(byteCount: megabyte)

@@ -61,14 +61,18 @@ struct DamagedLogTests {
         leader.create("/chosen")
         cluster.isolated = []
         cluster.wait("the chosen value") { former.has("/chosen") }
-        // The log drops its index of a full segment once a checkpoint covers it.
+        // The log drops its index of a full segment once checkpoints have covered it for a while.
         for number in 0..<60 {
             leader.submit(.create) { $0.append(createRequest: "/n\(number)", data: Array(repeating: 7, count: 8_000)) }
             cluster.settle()
         }
         cluster.wait("the last one") { former.has("/n59") }
-        former.engine?.requestCheckpoint()
-        cluster.settle()
+        for number in 0..<10 {
+            leader.create("/checkpoint\(number)")
+            cluster.wait("the znode") { former.has("/checkpoint\(number)") }
+            former.engine?.requestCheckpoint()
+            cluster.settle()
+        }
         #expect(former.damageGroup(of: "/chosen"))
         former.outbox.removeAll()
         let fetch = ByteBuilder()

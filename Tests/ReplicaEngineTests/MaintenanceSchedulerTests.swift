@@ -255,6 +255,23 @@ struct MaintenanceSchedulerTests {
         )
     }
 
+    @Test("overwrites do not take the space of the segments that the log has postponed")
+    func overdueSegments() {
+        var space = DiskSpace(
+            freeByteCount: 126 << 20, segmentByteCount: 16 << 20, copyByteCount: 110 << 20,
+            newestSnapshotByteCount: 98 << 20)
+        #expect(space.room(for: .overwrite) > 0)
+        space.overdueLogByteCount = 32 << 20
+        #expect(space.room(for: .overwrite) < 0 && space.room(for: .small) > 0)
+    }
+
+    @Test("a file that a job has just removed does not count twice", arguments: [(0, 94), (94, 0)])
+    func removedFile(temporary: Int, history: Int) {
+        var space = DiskSpace(freeByteCount: 120, historyByteCount: history)
+        space.add(temporaryByteCount: temporary, availableByteCountMax: 125)
+        #expect(space.freeByteCount + space.historyByteCount == 125)
+    }
+
     @Test("the scrub's record has the golden bytes, and an invalid one is ignored")
     func scrubRecord() throws {
         let (scratch, now) = (try ScratchDirectory("scrub-record"), WallClockTime(rawValue: 1_767_225_600_000))

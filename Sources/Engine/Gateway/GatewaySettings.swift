@@ -37,7 +37,7 @@ package struct GatewaySettings: Sendable {
     package var keptOutputByteCountMax = 1 << 16
     /// The requests of a connection that may wait for its earlier writes; 16 times as many if their replies are small.
     package var keptRequestCountMax = 64
-    /// The least size of the `WriteBudget`, and whether it can grow.
+    /// The initial size of the `WriteBudget`, which is also its limit on a slow disk, and whether it adapts.
     package var writeBudget = (byteCountMin: 4 << 20, adapts: true)
     /// A read that costs more is encoded on another thread.
     package var smallReadCostMax = ScanCost.smallMax

@@ -42,6 +42,8 @@ package final class WireGateway {
     /// The monotonic clock, read once per batch of input or results, in nanoseconds.
     @safe @exclusivity(unchecked) package private(set) var now: Int64
     @safe @exclusivity(unchecked) private(set) var turnNumber: UInt64 = 0
+    /// After a failed write, SwiftNIO delivers the socket's remaining input within that write. Turns must not nest then.
+    @safe @exclusivity(unchecked) private var isInTurn = false
     /// The number of submitted commands that have not been answered, over all connections.
     @safe @exclusivity(unchecked) package private(set) var outstandingCount = 0
     /// The total size of the commands that have not been passed to the transaction log.
@@ -90,7 +92,7 @@ package final class WireGateway {
     /// Like `noteInput`, once a peer's socket has been read. With one slot in flight there is nothing to batch, so the turn ends
     /// at once, unless a client's input waits for the other peers' messages.
     package func peerInputEnded() {
-        if scheduler.isTurnEndScheduled || engine.hasManySlotsInFlight { return noteInput() }
+        if isInTurn || scheduler.isTurnEndScheduled || engine.hasManySlotsInFlight { return noteInput() }
         scheduler.isTurnEndScheduled = true
         endTurn()
     }
@@ -99,7 +101,7 @@ package final class WireGateway {
     /// client ends the turn at once, because a task for that costs as much as applying the write.
     @inline(__always)
     package func takeInput(_ body: () -> Void) {
-        guard !scheduler.isTurnEndScheduled, !engine.isClustered else { return body() }
+        guard !isInTurn, !scheduler.isTurnEndScheduled, !engine.isClustered else { return body() }
         scheduler.isCallerEndingTurn = true
         body()
         scheduler.isCallerEndingTurn = false
@@ -129,6 +131,8 @@ package final class WireGateway {
     /// meanwhile. If this thread writes the log itself, and therefore blocks, the replies go first.
     package func endTurn() {
         assertOwningThread()
+        isInTurn = true
+        defer { isInTurn = false }
         turnNumber += 1
         if !scheduler.due.isEmpty {
             engine.catchUpForReads()

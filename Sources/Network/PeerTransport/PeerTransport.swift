@@ -42,7 +42,7 @@ package final class PeerTransport {
     @exclusivity(unchecked) private var marked: [PeerConnection] = []
     /// True while the engine is calling `send` or `flush`. The transport must not call the engine back during that
     /// time.
-    private var isInCall = false
+    private(set) var isInCall = false
     var isStarted = false
     private(set) var isStopped = false
     var listener: (any Channel)?

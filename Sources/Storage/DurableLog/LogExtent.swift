@@ -19,6 +19,8 @@ package struct LogExtent: Sendable {
     package var base: LogBase?
     /// The approximate size of the files that have left the log, and wait only to be reused or removed.
     package var spareByteCount = 0
+    /// The size of the segments that the log will allocate as soon as it has space.
+    package var overdueByteCount = 0
 
     /// The size of the segments whose last slot is in this range.
     package func byteCount(after first: Slot, through last: Slot) -> Int {
@@ -51,5 +53,9 @@ extension LogExtent {
         spareByteCount = catalog.retiring.filter(shared.isReusable).reduce(
             catalog.spares.count * shared.segmentSize.byteCount
         ) { $0 + $1.byteCount }
+        if shared.preparerShortage != nil {
+            overdueByteCount =
+                max(SegmentPreparer.preparedCountWanted - catalog.prepared.count, 0) * shared.usualSegmentByteCount
+        }
     }
 }

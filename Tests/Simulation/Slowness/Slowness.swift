@@ -60,8 +60,10 @@ struct Slowness: Sendable {
         plan.logTailByteCount = 4 * 1_048_576
         if bandwidth != nil { plan.largeByteCount = 80_000 }
         guard load != nil else { return }
-        (plan.diskMicrosecondsSpread, plan.iterationMicroseconds) = (1_000, 100)
-        (plan.commandsPerCheckpoint, plan.logByteCountPerSnapshot) = (2_000, .max)
+        plan.diskMicrosecondsSpread = 1_000
+        plan.iterationMicroseconds = 100
+        plan.commandsPerCheckpoint = 2_000
+        plan.logByteCountPerSnapshot = .max
     }
 }
 

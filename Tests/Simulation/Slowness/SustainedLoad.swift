@@ -45,7 +45,8 @@ final class SustainedLoad {
 
     init?(_ world: World) {
         guard let condition = Condition(world.options) else { return nil }
-        (self.world, self.condition) = (world, condition)
+        self.world = world
+        self.condition = condition
     }
 
     /// The cluster has a leader by then.
@@ -81,7 +82,9 @@ final class SustainedLoad {
     /// A read follows every fourth write of a connection. It must show that write, and no later one.
     private func write() {
         let (round, number) = writeCount.quotientAndRemainder(dividingBy: Self.writerCount)
-        let (link, path, data) = (writers[number], Self.path(of: number), Array("\(round)".utf8))
+        let link = writers[number]
+        let path = Self.path(of: number)
+        let data = Array("\(round)".utf8)
         writeCount += 1
         guard !link.isClosed else { return fail("a writer loses its connection") }
         link.call(.setData) { $0.append(setDataRequest: path, data: data, version: -1) }
@@ -106,7 +109,8 @@ final class SustainedLoad {
             bystander.link.close()
             bystander = Bystander(link: ProgramLink(to: replica), since: world.now)
         } else if bystander.link.isIdle {
-            (bystander.since, bystander.hasWritten) = (world.now, true)
+            bystander.since = world.now
+            bystander.hasWritten = true
             bystander.link.call(.delete) {
                 $0.append(pathRequest: "/zookeeper/absent")
                 $0.append(bigEndian: Int32(-1))
@@ -117,7 +121,8 @@ final class SustainedLoad {
 
     private func stop() {
         for link in writers + bystanders.sorted(by: { $0.key < $1.key }).map(\.value.link) { link.close() }
-        (writers, bystanders) = ([], [:])
+        writers = []
+        bystanders = [:]
     }
 
     // MARK: Slow reads

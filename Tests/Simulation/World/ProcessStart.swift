@@ -161,7 +161,8 @@ final class ProcessStart {
             (options.znodeCountPerStep, options.eventCountPerZnode) = (1, 1)
         }
         if world.options.mergesGroups {
-            (options.log.groupByteCountMax, options.log.steppedSyncMilliseconds) = (4_096, 700)
+            options.log.groupByteCountMax = 4_096
+            options.log.steppedSyncMilliseconds = 700
         }
         if world.options.sharesSlotsEarly { options.unsharedSlotCountMax = 2 }
         options.enforcesQuotas = world.origin.hasTenant

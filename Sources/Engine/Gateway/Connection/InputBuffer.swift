@@ -48,7 +48,8 @@ struct WritesInFlight {
 
     mutating func add(byteCount added: Int) {
         largestByteCount = count == 0 ? added : max(largestByteCount, added)
-        (count, byteCount) = (count + 1, byteCount + added)
+        count += 1
+        byteCount += added
     }
 
     mutating func removeFirst() { (count, byteCount) = (count - 1, byteCount - byteCount / max(count, 1)) }

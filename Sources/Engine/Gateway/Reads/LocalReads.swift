@@ -327,7 +327,7 @@ final class LocalReads {
             let path = try? reader.requiredString()
         else { return false }
         let length = tree.withLock { (try? $0.znode(at: path))?.stat.dataLength }
-        return Int(length ?? 0) <= KeptRequests.smallByteCountMax
+        return Int(length ?? .max) <= KeptRequests.smallByteCountMax
     }
 
     /// Whether a read must wait for the clean-up after a session with very many ephemerals.

@@ -197,7 +197,8 @@ package final class LoadControl {
         }
         admitted = nil
         if isWriteDue, let connection = scheduler.popFirst(.writeQueue) {
-            (admittedWriter, budget.admittedRank) = (connection, max(budget.admittedRank, connection.writes.rank))
+            admittedWriter = connection
+            budget.admittedRank = max(budget.admittedRank, connection.writes.rank)
             gateway.asOneTurn {
                 engine.catchUpForReads()
                 scheduler.wake(connection, from: .writeQueue)

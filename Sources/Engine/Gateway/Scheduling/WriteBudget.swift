@@ -20,7 +20,8 @@ struct WriteBudget {
     private static let syncsPerPeriod: Int64 = 3
 
     init(byteCountMin: Int, adapts: Bool) {
-        (self.byteCountMin, self.adapts) = (byteCountMin, adapts)
+        self.byteCountMin = byteCountMin
+        self.adapts = adapts
         byteCountMax = byteCountMin
     }
 
@@ -40,7 +41,8 @@ struct WriteBudget {
     /// - Parameter segmentByteCount: that of the log. A sync carries at most one segment, and those of a new log are small.
     mutating func review(appliedByteCount: Int, syncNanoseconds: UInt64, segmentByteCount: Int = .max, at now: Int64) {
         guard adapts else { return }
-        let (applied, elapsed) = (appliedByteCount - period.appliedByteCount, now - period.start)
+        let applied = appliedByteCount - period.appliedByteCount
+        let elapsed = now - period.start
         let length = max(Self.periodMin, Self.syncsPerPeriod * Int64(syncNanoseconds))
         // Each segment costs several syncs, so on a slow disk a larger budget would only build a queue at the next one.
         defer { if length > Self.periodMin { byteCountMax = min(byteCountMax, byteCountMin) } }

@@ -11,6 +11,8 @@ struct DiskSpace {
     var historyByteCount = 0
     var logHistoryByteCount = 0
     var segmentByteCount = 1
+    /// See `LogExtent.overdueByteCount`. Zero if the log is on a separate volume.
+    var overdueLogByteCount = 0
     /// See `StoreShape.copyByteCountMax`.
     var copyByteCount = 0
     var deltaByteCount = 0
@@ -20,6 +22,17 @@ struct DiskSpace {
     var newestSnapshotByteCount: Int?
 
     static let unlimited = 1 << 60
+
+    /// Counts a running snapshot's file as free.
+    ///
+    /// - Parameter availableByteCountMax: a limit of the free space and the history together. A file that a job has just removed
+    ///   is already free, and would otherwise count twice until the job ends.
+    mutating func add(temporaryByteCount: Int, availableByteCountMax: Int) {
+        let reclaimable = max(availableByteCountMax - freeByteCount, 0)
+        let temporary = min(temporaryByteCount, reclaimable)
+        freeByteCount += temporary
+        historyByteCount = min(historyByteCount, reclaimable - temporary)
+    }
 
     /// The space that deletes, and the jobs that return their space, may need. The deltas will enlarge both the store and its
     /// copy. Small segments alone would leave no room for a merge step.
@@ -55,8 +68,9 @@ struct DiskSpace {
         let available = freeByteCount + historyByteCount - 2 * deltaByteCount
         let logAvailable = logFreeByteCount.map { $0 + logHistoryByteCount } ?? Self.unlimited
         return switch writeClass {
-        case .growth: isLow ? -1 : headroom + segmentByteCount / 2
-        case .overwrite: min(available - nextSnapshotByteCount, logAvailable) - segmentByteCount / 2
+        case .growth: isLow ? -1 : headroom - overdueLogByteCount + segmentByteCount / 2
+        case .overwrite:
+            min(available - overdueLogByteCount - nextSnapshotByteCount, logAvailable) - segmentByteCount / 2
         case .small:
             min(available - min(nextSnapshotByteCount, max(2 * segmentByteCount, copyByteCount / 4)), logAvailable)
         }

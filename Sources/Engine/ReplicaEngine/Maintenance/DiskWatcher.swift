@@ -22,6 +22,7 @@ final class DiskWatcher {
     /// The totals at the last measurement.
     private var logByteCount: UInt64 = 0
     private var jobFailureCount = 0
+    private var availableByteCount = Int.max
     /// The total size of the applied proposals that `MaintenanceScheduler.space` includes.
     private(set) var appliedByteCount = 0
     private var segmentByteCount = 0
@@ -58,7 +59,9 @@ final class DiskWatcher {
         appliedByteCount = slots.pending.appliedByteCount
         segmentByteCount = log.segmentByteCount
         var space = measure()
-        space.freeByteCount += temporaryByteCount
+        let isRemoving = history.isRemoving || scheduler[.snapshot].isRunning
+        space.add(temporaryByteCount: temporaryByteCount, availableByteCountMax: isRemoving ? availableByteCount : .max)
+        availableByteCount = space.freeByteCount + space.historyByteCount
         let hasNewBudget = options.reservesDiskSpace && log.limit(to: space.logBudget(isCopying: scheduler.isCopying))
         if hasNewBudget || !hasReleasedLog, !receiver.isInstalling {
             hasReleasedLog = true
@@ -96,6 +99,7 @@ final class DiskWatcher {
             let distance = max(abs(freeByteCount(directory.path) - free), 65_536)
             if abs(logFree - free) > distance { space.logFreeByteCount = logFree }
         }
+        if space.logFreeByteCount == nil { space.overdueLogByteCount = extent.overdueByteCount }
         let sizes = history.byteCounts
         space.logHistoryByteCount = sizes.log + extent.spareByteCount
         space.historyByteCount = sizes.snapshots + (space.logFreeByteCount == nil ? space.logHistoryByteCount : 0)

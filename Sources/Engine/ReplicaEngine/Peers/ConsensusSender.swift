@@ -41,7 +41,10 @@ final class ConsensusSender {
         _ time: DriverClock, _ faults: Faults, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots,
         _ cluster: ClusterView, _ records: RecordLog, _ hosts: SessionHosts, _ fetches: FetchResponder
     ) {
-        (self.time, self.faults, self.links, self.consensus) = (time, faults, links, consensus)
+        self.time = time
+        self.faults = faults
+        self.links = links
+        self.consensus = consensus
         (self.slots, self.cluster, self.records, self.hosts) = (slots, cluster, records, hosts)
         self.fetches = fetches
     }

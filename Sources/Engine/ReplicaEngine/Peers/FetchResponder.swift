@@ -42,13 +42,18 @@ final class FetchResponder {
         _ time: DriverClock, _ log: DurableLog, _ links: PeerLinks, _ slots: Slots, _ cluster: ClusterView,
         _ records: RecordLog, _ reads: BackgroundReads
     ) {
-        (self.time, self.links, self.slots, self.cluster) = (time, links, slots, cluster)
-        (self.records, self.reads) = (records, reads)
+        self.time = time
+        self.links = links
+        self.slots = slots
+        self.cluster = cluster
+        self.records = records
+        self.reads = reads
         source = FetchSource(log)
     }
 
     func serve(_ request: ServeRequest) {
-        let (receiver, first) = (request.receiver, request.slots.first)
+        let receiver = request.receiver
+        let first = request.slots.first
         guard !cluster.withholds(first, from: receiver) else { return }
         var response = Response(firstSlot: first, nextSlot: first, start: time.now)
         if let last = responses[receiver] {
@@ -91,7 +96,8 @@ final class FetchResponder {
     }
 
     private func send(_ piece: FetchPiece, to receiver: ReplicaID, isLast: Bool) {
-        let (values, bytes) = (piece.values.prefix { !cluster.withholds($0.slot, from: receiver) }, piece.bytes)
+        let values = piece.values.prefix { !cluster.withholds($0.slot, from: receiver) }
+        let bytes = piece.bytes
         var offset = 0
         for var value in values {
             value.isLast = isLast && value.slot == values.last?.slot

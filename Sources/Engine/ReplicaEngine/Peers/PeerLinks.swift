@@ -77,7 +77,7 @@ final class PeerLinks {
 
     func send(_ message: PeerMessage, payload: RawSpan, to replica: ReplicaID, _ urgency: Urgency = .now) {
         guard let outbox else { return }
-        if urgency != .later { isFlushDue = true }
+        isFlushDue = true
         let encoded = encoded
         encoded.removeAll()
         PeerWire.append(message, payload: payload, to: encoded)

@@ -166,7 +166,8 @@ final class ProposalBatch {
         number = 0
         isSealed = false
         needsLookahead = false
-        (isTaken, isReleased) = (false, false)
+        isTaken = false
+        isReleased = false
         isMarker = false
         separatedAttachments = nil
         doneCount = 0

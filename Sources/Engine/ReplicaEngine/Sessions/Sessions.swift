@@ -54,7 +54,8 @@ final class Sessions {
         (self.diagnostics, self.shared, self.cluster, self.gateways) = (diagnostics, shared, cluster, gateways)
         (self.intake, self.hosts, self.expiry) = (intake, hosts, expiry)
         self.revocations = revocations
-        (nextNumber, derivesPasswords) = (parts.nextSessionNumber, parts.options.derivesSessionPasswords)
+        nextNumber = parts.nextSessionNumber
+        derivesPasswords = parts.options.derivesSessionPasswords
     }
 
     /// Called after a snapshot has replaced the tree. All clients were disconnected before.

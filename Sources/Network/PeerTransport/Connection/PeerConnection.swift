@@ -121,6 +121,8 @@ final class PeerConnection: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { end(.failed(socketErrorText(error))) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        // SwiftNIO drains a socket within a write that has failed, and the delegate must not be reentered.
+        guard !transport.isInCall else { return end(.closed) }
         var incoming = unwrapInboundIn(data)
         transport.counters.receivedByteCount += UInt64(incoming.readableBytes)
         if unread.readableBytes == 0 {

@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import PosixIO
 
-/// A group that is being filled. Each payload is copied once, directly into the write buffer.
+/// A group that is being filled. Each payload is copied directly into the write buffer, and again if groups are merged.
 ///
 /// Payloads and entries change only under `LogShared.lock`, and not once the writer has closed the group, so other threads may
 /// read them under the lock. Only the writer accesses the data that `close` adds.

@@ -62,7 +62,8 @@ package struct GroupCommitController: Sendable, Equatable {
 
     /// Updates `smallSyncNanoseconds` after the sync of a group.
     mutating func noteGroup(ofByteCount byteCount: Int, nanoseconds: UInt64) {
-        let (time, size) = (Double(nanoseconds), Double(byteCount))
+        let time = Double(nanoseconds)
+        let size = Double(byteCount)
         var estimate = Double(smallSyncNanoseconds)
         if max(size, lastSync.size) > 2 * min(size, lastSync.size) {
             // Two groups of different sizes show which part of the time depends on the bytes.

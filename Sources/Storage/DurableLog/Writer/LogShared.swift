@@ -192,10 +192,12 @@ extension LogShared {
         let limit = min(
             controller.groupSizeFactor * options.groupByteCountMax,
             Int(activeByteCountLeft) - segmentSize.reservedByteCount)
-        var (count, byteCount) = (0, group.byteCount)
+        var count = 0
+        var byteCount = group.byteCount
         for next in pending {
             guard next.segmentByteCountMin == 0, byteCount + next.byteCount <= limit else { break }
-            (count, byteCount) = (count + 1, byteCount + next.byteCount)
+            count += 1
+            byteCount += next.byteCount
         }
         guard count > 0 else { return }
         group.absorb(pending[..<count], byteCount: byteCount)
