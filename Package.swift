@@ -266,7 +266,8 @@ let verification: [Target] = [
         path: "Tests/StoreWorkload", swiftSettings: standard),
     // Feeds a large number of inputs to the decoders of requests and configuration files.
     .executableTarget(
-        name: "decoder-inputs", dependencies: ["CoreTypes", "ConfigurationParser", "ZooKeeperServer", "ZooKeeperWire"],
+        name: "decoder-inputs",
+        dependencies: ["AviaryCommon", "CoreTypes", "ConfigurationParser", "ZooKeeperServer", "ZooKeeperWire"],
         path: "Tests/DecoderInputs", swiftSettings: standard),
     // A program with an embedded store, which a test kills.
     .executableTarget(

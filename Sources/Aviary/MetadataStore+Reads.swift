@@ -13,11 +13,18 @@ extension MetadataStore {
     public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try get(path, as: Identities.owner) }
 
     func get(_ path: String, as identities: [UInt8]) throws(AviaryError) -> AviaryCommon.Znode {
-        let (data, stat) = try reading(path, .data) { tree, bytes throws(TreeFailure) in
-            try tree.node(bytes, identities: identities.span.bytes)
+        let znode = try znode(at: path, wantsData: true, identities)
+        return Znode(data: znode.data, stat: NodeStat(znode.stat), path: path)
+    }
+
+    private func znode(at path: String, wantsData: Bool, _ identities: [UInt8]) throws(AviaryError) -> ViewedZnode {
+        let znode = try reading(path, wantsData ? .data : .row) { bytes throws(TreeFailure) in
+            try tree.withViewLock { tree throws(TreeFailure) in
+                try tree.committedZnode(at: bytes, identities: identities.span.bytes, wantsData: wantsData)
+            }
         }
-        driver.transactions.attempt?.noteRead(of: path, NodeStat(stat))
-        return Znode(data: data, stat: NodeStat(stat), path: path)
+        driver.transactions.attempt?.noteRead(of: path, NodeStat(znode.stat))
+        return znode
     }
 
     /// Returns the Stat of a znode, or nil if the znode does not exist.
@@ -27,11 +34,7 @@ extension MetadataStore {
 
     func exists(_ path: String, as identities: [UInt8]) throws(AviaryError) -> NodeStat? {
         do throws(AviaryError) {
-            let stat = try reading(path) { tree, bytes throws(TreeFailure) in
-                try tree.stat(bytes, identities: identities.span.bytes)
-            }
-            driver.transactions.attempt?.noteRead(of: path, NodeStat(stat))
-            return NodeStat(stat)
+            return NodeStat(try znode(at: path, wantsData: false, identities).stat)
         } catch {
             if error.code == .noNode { return nil }
             throw error
@@ -40,9 +43,7 @@ extension MetadataStore {
 
     /// Returns one page of a znode's children, in the order of their names' UTF-8 bytes.
     ///
-    /// A page of up to 4096 children is a consistent view. A larger page is read in parts, so that it does not block
-    /// other callers. Its list of names and its parent Stat are still consistent, but each child's Stat and data may
-    /// come from a different instant during the call.
+    /// The page is consistent. A large one is read in parts, so that it does not block other callers.
     ///
     /// - Parameters:
     ///   - path: the path of the parent.
@@ -68,58 +69,12 @@ extension MetadataStore {
         throws(AviaryError) -> ChildrenPage
     {
         guard limit > 0 else { throw AviaryError(.badArguments, "invalid page limit \(limit): it must be at least 1") }
-        for _ in 0..<Self.tryCountMax {
-            let page = try page(
-                of: path, after: after, limit, includingData, identities, partCountMax: Self.partCountMax)
-            if let page { return page }
+        let listing = ChildListing(after: after, limit: limit, includesData: includingData, identities: identities)
+        let page = try reading(path, .row) { bytes throws(TreeFailure) in
+            try listing.read(bytes, from: tree, viewLimits)
         }
-        // The page was read in several parts, and on every attempt a child was created or deleted between two parts.
-        // Read the whole page under one acquisition of the tree lock instead, which blocks writes until it is done.
-        let page = try page(of: path, after: after, limit, includingData, identities, partCountMax: .max)
-        return page ?? ChildrenPage(children: [], isLast: true, parentStat: NodeStat(Stat()))
-    }
-
-    /// The maximum number of children to read per acquisition of the tree lock. Reading this many takes about two
-    /// milliseconds.
-    private static let partCountMax = 4_096
-    private static let tryCountMax = 3
-
-    /// Reads one page of children in parts of at most `partCountMax` children, releasing the tree lock between parts.
-    ///
-    /// - Returns: nil if children were created or deleted between two parts, which makes the page inconsistent.
-    private func page(
-        of path: String, after: String?, _ limit: Int, _ includesData: Bool, _ identities: [UInt8], partCountMax: Int
-    ) throws(AviaryError) -> ChildrenPage? {
-        var page: ChildrenPage?
-        var start = after.map { Array($0.utf8) } ?? []
-        while true {
-            let count = min(limit - (page?.children.count ?? 0), partCountMax)
-            var found = FoundChildren(after: start, limit: count, includesData: includesData)
-            let range = ChildRange(
-                after: start.isEmpty ? nil : start.orderedPrefix, limit: count, detail: includesData ? .data : .stats)
-            let parent = try reading(path, page: range) { tree, bytes throws(TreeFailure) in
-                let stat = try tree.forEachChild(of: bytes, identities: identities.span.bytes, after: range.after ?? [])
-                {
-                    found.add($0)
-                }
-                found.sortTies()
-                try found.readLargeData(&tree, parent: bytes)
-                return NodeStat(stat)
-            }
-            driver.transactions.attempt?.noteRead(.children, of: path, parent)
-            if let former = page?.parentStat {
-                let isSame = former.createdZxid == parent.createdZxid && former.childrenZxid == parent.childrenZxid
-                guard isSame else { return nil }
-                page?.children += found.children
-                page?.isLast = found.isLast
-            } else {
-                page = ChildrenPage(children: found.children, isLast: found.isLast, parentStat: parent)
-            }
-            guard let page, !page.isLast, page.children.count < limit, let last = page.children.last else {
-                return page
-            }
-            start = Array(last.name.utf8)
-        }
+        driver.transactions.attempt?.noteRead(.children, of: path, page.parentStat)
+        return page
     }
 
     /// Returns the ACL of a znode.
@@ -130,9 +85,11 @@ extension MetadataStore {
     }
 
     func access(of path: String, as identities: [UInt8]) throws(AviaryError) -> [AccessRule] {
-        let (list, stat) = try reading(path) { tree, bytes throws(TreeFailure) in
+        let (list, stat) = try reading(path, .row) { bytes throws(TreeFailure) in
             let body = ByteBuilder()
-            try tree.getACL(bytes, identities: identities.span.bytes, into: body)
+            try tree.withLock { tree throws(TreeFailure) in
+                try tree.getACL(bytes, identities: identities.span.bytes, into: body)
+            }
             var reader = JuteReader(body.bytes)
             let list = (try? ACL(from: &reader))?.entries ?? []
             return (list, try? Stat(from: &reader))
@@ -162,102 +119,18 @@ extension MetadataStore {
         throw isClosed.load(ordering: .acquiring) ? .closed : AviaryError(.stopped, "sync: the store has stopped")
     }
 
+    @inline(__always)
     private func reading<Value>(
-        _ path: String, _ need: LookupList.Need = .row, page: ChildRange? = nil,
-        _ body: (inout ZnodeTree, RawSpan) throws(TreeFailure) -> Value
+        _ path: String, _ need: LookupList.Need, _ body: (RawSpan) throws(TreeFailure) -> Value
     ) throws(AviaryError) -> Value {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         let bytes = Array(path.utf8)
-        if let page {
-            tree.load(childrenOf: bytes.span.bytes, page, isViewed: false)
-        } else {
-            tree.load(bytes.span.bytes, need)
-        }
+        tree.load(bytes.span.bytes, need)
         do throws(TreeFailure) {
-            return try tree.withLock { tree throws(TreeFailure) in try body(&tree, bytes.span.bytes) }
+            return try body(bytes.span.bytes)
         } catch {
             if error == .refused(.noNode) { driver.transactions.attempt?.noteRead(of: path, nil) }
             throw AviaryError(error, path: path)
-        }
-    }
-}
-
-/// The raw bytes of children, copied under the tree lock. The public values are built after the lock is released, to
-/// keep the critical section short.
-private struct FoundChildren {
-    private struct Entry {
-        var stat: Stat
-        var name: Range<Int>
-        /// The position of the child's data in `bytes`, or nil if the data is null or was not requested.
-        var data: Range<Int>?
-        var hasLargeData = false
-    }
-
-    private let start: [UInt8]
-    private let limit: Int
-    private let includesData: Bool
-    private let bytes = ByteBuilder(capacity: 256)
-    private var entries: [Entry] = []
-    private(set) var isLast = true
-
-    init(after start: [UInt8], limit: Int, includesData: Bool) {
-        self.start = start
-        self.limit = limit
-        self.includesData = includesData
-    }
-
-    /// Copies one child into the page being collected. Children arrive in key order; see `ChildScan`.
-    ///
-    /// - Returns: false if the page is already full, in which case the child is not added.
-    mutating func add(_ child: borrowing ChildView) -> Bool {
-        let start = start
-        if start.mayTie, !start.span.bytes.precedes(child.name) { return true }
-        guard entries.count < limit || name(of: entries[limit - 1]).ties(with: [UInt8](copying: child.name)) else {
-            isLast = false
-            return false
-        }
-        var entry = Entry(stat: child.node.stat, name: append(child.name))
-        if includesData, child.isDataLeftOut {
-            entry.hasLargeData = true
-        } else if includesData, child.node.dataByteCount >= 0 {
-            entry.data = append(child.data)
-        }
-        entries.append(entry)
-        return true
-    }
-
-    /// Restores the order of names, and drops the ties beyond the limit.
-    mutating func sortTies() {
-        guard entries.contains(where: { $0.name.count > ChildPage.orderedByteCount }) else { return }
-        isLast = isLast && entries.count <= limit
-        entries = entries.map { (name(of: $0), $0) }.sorted { $0.0.precedes($1.0) }.prefix(limit).map(\.1)
-    }
-
-    private func name(of entry: Entry) -> [UInt8] { [UInt8](copying: bytes.bytes.extracting(entry.name)) }
-
-    mutating func readLargeData(_ tree: inout ZnodeTree, parent: RawSpan) throws(TreeFailure) {
-        let owner = Identities.owner
-        for index in entries.indices where entries[index].hasLargeData {
-            let path = ByteBuilder(capacity: 256)
-            if parent.byteCount > 1 { path.append(parent) }
-            path.append(bigEndian: UInt8(ascii: "/"))
-            path.append(bytes.bytes.extracting(entries[index].name))
-            let data = try tree.node(path.bytes, identities: owner.span.bytes).data ?? []
-            entries[index].data = append(data.span.bytes)
-        }
-    }
-
-    private func append(_ part: RawSpan) -> Range<Int> {
-        let start = bytes.count
-        bytes.append(part)
-        return start..<bytes.count
-    }
-
-    var children: [ChildrenPage.Child] {
-        entries.map { entry in
-            ChildrenPage.Child(
-                name: String(utf8: name(of: entry)), stat: NodeStat(entry.stat),
-                data: entry.data.map { [UInt8](copying: bytes.bytes.extracting($0)) })
         }
     }
 }

@@ -10,7 +10,7 @@ extension MetadataStore: TransactionalStore {
     /// - Complexity: O(1).
     public func openView() throws(AviaryError) -> ReadView {
         if isClosed.load(ordering: .acquiring) { throw .closed }
-        let view = tree.withLock { viewLimits.open(in: &$0) }
+        let view = tree.withViewLock { viewLimits.open(in: &$0) }
         return ReadView(EmbeddedView(store: self, view: LocalView(view, of: tree)), in: driver.transactions.attempt)
     }
 
@@ -89,6 +89,19 @@ private struct EmbeddedView: ViewBackend {
 
     func children(of path: String, in range: ChildRange) throws(AviaryError) -> ViewedPage {
         try read(path) { path throws(ViewFailure) in try view.children(of: path, in: range) }
+    }
+
+    /// The embedding program may read every child.
+    func values(of path: String, in range: ChildRange) throws(AviaryError) -> ViewedPage {
+        try children(of: path, in: range)
+    }
+
+    func values(of path: String, named names: ArraySlice<[UInt8]>) throws(AviaryError) -> [ViewedZnode?] {
+        try read(path) { path throws(ViewFailure) in try view.children(of: path, named: names) }
+    }
+
+    func count(of path: String, in range: ChildRange) throws(AviaryError) -> (count: Int, resumeKey: [UInt8]?) {
+        try read(path) { path throws(ViewFailure) in try view.count(of: path, in: range) }
     }
 
     func close() { view.close() }

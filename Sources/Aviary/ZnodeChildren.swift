@@ -58,6 +58,7 @@ public struct ZnodeChildren: AsyncSequence, Sendable {
         ) async throws(AviaryError) -> ChildrenPage.Child? {
             if let child = page.popFirst() { return child }
             if isAtEnd { return nil }
+            if last != nil { await Task.yield() }
             let next = try children.store.children(
                 of: children.path, after: last, includingData: children.includesData)
             isAtEnd = next.isLast

@@ -21,6 +21,12 @@ struct ParallelReadTests {
 
         func children(of path: String, in range: ChildRange) -> ViewedPage { ViewedPage() }
 
+        func values(of path: String, in range: ChildRange) -> ViewedPage { ViewedPage() }
+
+        func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError) -> [ViewedZnode?] {
+            try await separateValues(of: path, named: names)
+        }
+
         func close() {}
     }
 

@@ -118,6 +118,10 @@ ROWS = {
     "openView": unprotected(),
     "closeView": unprotected(lambda scene: scene.view),
     "viewZnode": Row(lambda scene: at(scene).raw(scene.view).boolean(True).bytes, reveals=True),
+    "viewValues": Row(
+        lambda scene: at(scene).raw(scene.view).int32(-1).buffer(None).buffer(None).int32(10).raw(b"\0\2").bytes,
+        reveals=True,
+    ),
     "viewChildren": Row(
         lambda scene: at(scene).raw(scene.view).buffer(None).buffer(None).int32(10).raw(b"\0\2").bytes, reveals=True
     ),

@@ -1,6 +1,7 @@
-// Fuzzes the decoders of client requests and configuration files, and checks that no input crashes the process, hangs
+// Fuzzes the decoders of client requests, configuration files and JSON records, and checks that no input crashes the process, hangs
 // it or leaks memory. Usage: decoder-inputs COUNT [SEED]
 
+import AviaryCommon
 import ConfigurationParser
 import CoreTypes
 import Glibc
@@ -60,6 +61,11 @@ struct Inputs {
         damage(&bytes)
     }
 
+    mutating func record(into bytes: inout [UInt8]) {
+        bytes = Array(#"{"id":-12,"real":1.5e3,"tags":["a\n","é\u00e9",null],"nested":[{"id":0,"tags":[]}]}"#.utf8)
+        damage(&bytes)
+    }
+
     private mutating func damage(_ bytes: inout [UInt8]) {
         for _ in 0..<random.next() % 4 where !bytes.isEmpty {
             let choice = random.next()
@@ -74,6 +80,13 @@ struct Inputs {
             }
         }
     }
+}
+
+struct Record: Decodable {
+    var id: Int16
+    var real: Double?
+    var tags: [String?]
+    var nested: [Record]?
 }
 
 /// Decodes a frame as every request type, and returns the number of successful decodings.
@@ -103,6 +116,7 @@ func decodeFrame(_ bytes: RawSpan) -> Int {
     count += isWhole { (r) throws(JuteError) in
         while true { if try MultiHeader(from: &r).isDone { return } }
     }
+    count += isWhole { (r) throws(JuteError) in _ = try ChildSelection(from: &r) }
     for hasPersistent in [false, true] {
         guard var watches = try? SetWatchesRequest(bytes, hasPersistent: hasPersistent) else { continue }
         while let element = try? watches.next() { count += element.path.byteCount > 0 ? 1 : 0 }
@@ -133,11 +147,15 @@ print("\(inputCount) inputs, seed \(seed)")
 var inputs = Inputs(random: SplitMix64(seed: seed))
 var bytes: [UInt8] = []
 var (goodFrames, goodFiles, usualKilobytes) = (0, 0, 0)
+var goodRecords = 0
 for number in 0..<inputCount {
     // A file takes a hundred times as long as a frame.
     if number % 20 == 0 {
         inputs.file(into: &bytes)
         goodFiles += (try? ConfigurationFile(parsing: bytes, file: "zoo.cfg")) == nil ? 0 : 1
+    } else if number % 20 == 1 {
+        inputs.record(into: &bytes)
+        goodRecords += (try? ZnodeValue(path: "/a", data: bytes).decoded(Record.self)) == nil ? 0 : 1
     } else {
         inputs.frame(into: &bytes)
         goodFrames += decodeFrame(bytes.span.bytes) > 0 ? 1 : 0
@@ -145,5 +163,5 @@ for number in 0..<inputCount {
     if number == inputCount / 10 { usualKilobytes = residentKilobytes() }
 }
 let growth = residentKilobytes() - usualKilobytes
-print("\(goodFrames) frames and \(goodFiles) files made sense; memory grew by \(growth) KB")
-guard goodFrames > 0, goodFiles > 0, growth < 4_096 else { exit(1) }
+print("\(goodFrames) frames, \(goodRecords) records and \(goodFiles) files made sense; memory grew by \(growth) KB")
+guard goodFrames > 0, goodRecords > 0, goodFiles > 0, growth < 4_096 else { exit(1) }

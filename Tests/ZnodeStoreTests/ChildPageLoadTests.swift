@@ -33,7 +33,7 @@ struct ChildPageLoadTests {
             ? ChildRange(before: Array("z2101".utf8), limit: 100, isDescending: true, detail: .data)
             : ChildRange(after: Array("z2000".utf8), limit: 100, detail: .data)
         let parent = Array("/dir".utf8)
-        let load = ChildPageLoad(of: parent.span.bytes, range, isViewed: false, in: &driver.tree)
+        let load = ChildPageLoad(of: parent.span.bytes, range, in: &driver.tree)
         try #require(load).load(with: driver.store.makeReader())
         #expect(driver.lookAhead(page) == nil)
         #expect((driver.lookAhead(others) != nil) == isCold)
@@ -50,7 +50,7 @@ struct ChildPageLoadTests {
         try evict(driver.store)
         let isCold = driver.lookAhead([Self.path(10)]) != nil
         let parent = Array("/dir".utf8)
-        let load = ChildPageLoad(of: parent.span.bytes, ChildRange(detail: .data), isViewed: true, in: &driver.tree)
+        let load = ChildPageLoad(of: parent.span.bytes, ChildRange(detail: .data), in: &driver.tree)
         try #require(load).load(with: driver.store.makeReader())
         #expect(driver.lookAhead([Self.path(10)]) == nil)
         #expect((driver.lookAhead([Self.path(20)]) != nil) == isCold)

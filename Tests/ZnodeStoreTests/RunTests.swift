@@ -275,10 +275,12 @@ struct RunTests {
         for number in 1_000..<2_000 { try driver.delete("/\(number)") }
         try driver.checkpoint()
         let cost = ScanCost.ofListing(root.span.bytes, isRecursive: false, &driver.tree)
-        let skippedCount = try driver.store.makeReader().forEachChild(
-            of: .root, after: RawSpan(), end: Array("1100".utf8)
-        ) { _, _ in true }
-        #expect(cost >= 1_000 && skippedCount == 100)
+        var tombstoneCount = 0
+        try driver.store.makeReader().forEachRow(below: .root, after: RawSpan()) { _, value in
+            if value.isEmpty { tombstoneCount += 1 }
+            return tombstoneCount < 100
+        }
+        #expect(cost >= 1_000 && tombstoneCount == 100)
         try driver.store.perform(.merge)
         #expect(driver.store.status.runCount == 2)
     }

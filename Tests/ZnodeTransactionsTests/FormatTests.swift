@@ -32,6 +32,7 @@ struct FormatTests {
         let encoders: [(ByteBuilder) -> Void] = [
             request.encode, range.encode, page.encode, { $0.append(claim.span.bytes) }, checks.encode,
             OpenedView(id: 1, zxid: 2, history: 3, checksRanges: true).encode, changes.encode,
+            ChildSelection.range(range).encode, ChildSelection.named([[97], [98, 99]]).encode,
         ]
         let lines = encoders.map { encode in
             let bytes = ByteBuilder()

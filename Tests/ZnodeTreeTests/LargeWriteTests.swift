@@ -54,7 +54,13 @@ private final class TreePair {
                 else { return [] }
                 let page = try tree.children(of: path.span.bytes, ChildRange(), in: view, identities: RawSpan())
                 #expect(page.children.count == znode.stat.numChildren)
-                return [znode.data ?? []] + page.children.map(\.name)
+                let values = try tree.children(
+                    of: path.span.bytes, ChildRange(isDescending: true, detail: .data), in: view, identities: RawSpan())
+                #expect(values.children.map(\.name).reversed() == page.children.map(\.name))
+                let counted = try ViewCursor(view).count(
+                    of: path.span.bytes, ChildRange(), identities: RawSpan(), &tree)
+                #expect(counted.count == page.children.count)
+                return [znode.data ?? []] + values.children.map { $0.znode?.data ?? [] } + page.children.map(\.name)
             }
         }
 
@@ -85,6 +91,7 @@ private final class TreePair {
     private(set) var countingSlotCount = 0
     private(set) var splitSlotCount = 0
     private(set) var trialCount = 0
+    private(set) var pauseCount = 0
 
     init(seed: UInt64) throws {
         (whole, stepwise, random) = (try Side(), try Side(), SplitMix64(seed: seed))
@@ -140,6 +147,36 @@ private final class TreePair {
         MultiHeader.end.encode(into: body)
     }
 
+    /// A multi that is long enough to pause. Its operations rarely fail, except for the last.
+    private func drawLongMulti(into body: ByteBuilder) {
+        for _ in 0..<MultiCommit.stepCountMin + draw(4) - 2 {
+            let path = ["/a", "/b"][draw(2)] + ["", "/a", "/b", "/c"][draw(4)]
+            let kind: OpCode = draw(3) == 0 ? .tryRemove : .createIfNotExists
+            MultiHeader(operation: kind, error: .ok).encode(into: body)
+            if kind == .tryRemove {
+                body.append(deleteRequest: path, version: -1)
+            } else {
+                body.append(createRequest: path, data: [UInt8](repeating: 9, count: [1, 2_000][draw(2)]))
+            }
+        }
+        let part = ByteBuilder()
+        MultiHeader(operation: drawOperation(into: part), error: .ok).encode(into: body)
+        body.append(part.bytes)
+        MultiHeader.end.encode(into: body)
+    }
+
+    /// A multi that has paused is invisible, also to a view that opens meanwhile.
+    private func expectFormerState() throws {
+        pauseCount += 1
+        if draw(8) == 0 { for side in [whole, stepwise] { side.openView() } }
+        let path = Array(drawPath().utf8)
+        try #require(try stepwise.readViews(path) == whole.readViews(path))
+        let znodes = [whole, stepwise].map {
+            try? $0.tree.committedZnode(at: path.span.bytes, identities: RawSpan(), wantsData: true)
+        }
+        try #require(znodes[0] == znodes[1])
+    }
+
     private func drawCommand(into proposal: ByteBuilder) {
         let body = ByteBuilder()
         var kind = OpCode.multi.rawValue
@@ -153,6 +190,8 @@ private final class TreePair {
             kind = OpCode.closeSession.rawValue
         } else if draw(25) == 0 {
             drawNewQuotas(into: body)
+        } else if draw(20) == 0 {
+            drawLongMulti(into: body)
         } else if draw(4) > 0 {
             kind = drawOperation(into: body).rawValue
         } else {
@@ -189,6 +228,10 @@ private final class TreePair {
                 into: output)
             stepwise.fire(before: done.commands.upperBound)
             if done.isLast { return }
+            if stepwise.tree.isWithinCommand {
+                if done.commands.upperBound == 0 { try expectFormerState() }
+                continue
+            }
             if !done.commands.isEmpty { splitSlotCount += 1 }
             if !stepwise.tree.large.trial.isEmpty { trialCount += 1 }
             try stepwise.tree.continueDeferredWork()
@@ -244,7 +287,7 @@ struct LargeWriteTests {
         let pair = try TreePair(seed: UInt64(seed))
         for number in 0..<3_000 { try pair.step(version: number < 300 ? 1 : 2) }
         #expect(pair.hiddenSlotCount > 50 && pair.countingSlotCount > 50)
-        #expect(pair.splitSlotCount > 50 && pair.trialCount > 10)
+        #expect(pair.splitSlotCount > 50 && pair.trialCount > 10 && pair.pauseCount > 200)
     }
 
     /// A tree with a step size of 10, and a checkpoint with 1,000 ephemerals under `/a`.

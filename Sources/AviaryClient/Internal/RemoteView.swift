@@ -12,6 +12,9 @@ final class RemoteView: ViewBackend {
     let opened: OpenedView
     private let isClosed = Atomic(false)
 
+    /// Keeps a request far below a server's size limit.
+    private static let nameByteCountMax = 16 << 10
+
     var zxid: Int64 { opened.zxid }
     var history: Int64 { opened.history }
     var isRemote: Bool { true }
@@ -59,6 +62,29 @@ final class RemoteView: ViewBackend {
         }
     }
 
+    func values(of path: String, in range: ChildRange) async throws(AviaryError) -> ViewedPage {
+        if let page = try await page(of: path, .range(range)) { return page }
+        return try await separateValues(of: path, in: range)
+    }
+
+    func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError) -> [ViewedZnode?] {
+        var byteCount = 0
+        let first = names.prefix(ChildSelection.nameCountMax).prefix {
+            exchange(&byteCount, with: byteCount + $0.count) < Self.nameByteCountMax
+        }
+        guard let page = try await page(of: path, .named(Array(first))), (1...first.count).contains(page.children.count)
+        else { return try await separateValues(of: path, named: names) }
+        return page.children.map(\.znode)
+    }
+
+    /// Returns nil if the server lacks `viewValues`. Also for `noAuth`, so that separate reads name the child.
+    private func page(of path: String, _ selection: ChildSelection) async throws(AviaryError) -> ViewedPage? {
+        let outcome = try await call(.viewValues, path, selection.encode)
+        if outcome.isUnsupported { return nil }
+        if case .reply(.noAuth, _, _) = outcome { return nil }
+        return try outcome.body(path).decode(path) { reader throws(JuteError) in try ViewedPage(from: &reader) }
+    }
+
     private func call(
         _ operation: OpCode, _ path: String, _ fill: (ByteBuilder) -> Void
     ) async throws(AviaryError) -> CallOutcome {
@@ -70,7 +96,9 @@ final class RemoteView: ViewBackend {
         fill(bytes)
         let outcome = await session.call(operation, isRead: true, [UInt8](copying: bytes.bytes))
         // The client has failed over to a server without views.
-        if outcome.isUnsupported { throw AviaryError(ViewFailure.expired(.connectionLost), path: path) }
+        if outcome.isUnsupported, operation != .viewValues {
+            throw AviaryError(ViewFailure.expired(.connectionLost), path: path)
+        }
         if case .reply(.viewExpired, _, _) = outcome, let ending = await ending() {
             throw AviaryError(ViewFailure.expired(ending), path: path)
         }

@@ -26,15 +26,33 @@ public struct EncodedKey: Hashable, Sendable {
     init(bytes: [UInt8]) { self.bytes = bytes }
 
     fileprivate init(magnitude: UInt64, isNegative: Bool) {
-        let digits = String(magnitude).utf8
-        let (length, nines) = (UInt8(digits.count - 1), UInt8(ascii: "0") + UInt8(ascii: "9"))
-        bytes = []
-        bytes.reserveCapacity(digits.count + 1)
-        bytes.append(isNegative ? UInt8(ascii: "Z") - length : UInt8(ascii: "a") + length)
-        for digit in digits { bytes.append(isNegative ? nines - digit : digit) }
+        var digitCount = 1
+        var rest = magnitude / 10
+        while rest > 0 {
+            digitCount += 1
+            rest /= 10
+        }
+        bytes = Array(unsafeUninitializedCapacity: digitCount + 1) { bytes, count in
+            count = digitCount + 1
+            bytes[0] =
+                isNegative ? UInt8(ascii: "Z") - UInt8(digitCount - 1) : UInt8(ascii: "a") + UInt8(digitCount - 1)
+            var rest = magnitude
+            for position in (1...digitCount).reversed() {
+                let digit = UInt8(rest % 10)
+                bytes[position] = UInt8(ascii: "0") + (isNegative ? 9 - digit : digit)
+                rest /= 10
+            }
+        }
     }
 
-    func followed(by next: EncodedKey) -> EncodedKey { EncodedKey(bytes: bytes + [Self.separator] + next.bytes) }
+    func followed(by next: EncodedKey) -> EncodedKey {
+        var joined: [UInt8] = []
+        joined.reserveCapacity(bytes.count + 1 + next.bytes.count)
+        joined += bytes
+        joined.append(Self.separator)
+        joined += next.bytes
+        return EncodedKey(bytes: joined)
+    }
 }
 
 /// A key of several parts, ordered by the first part, then the second, and so on.
@@ -113,9 +131,11 @@ extension Bool: OrderedKey {
 extension String: OrderedKey {
     /// The escaped text. Keys compare by their UTF-8 bytes, without Unicode normalization.
     public var encodedKey: EncodedKey {
+        let text = Array(utf8)
+        let isPlain = text.allSatisfy { $0 > UInt8(ascii: "%") && $0 < UInt8(ascii: "~") && $0 != UInt8(ascii: "/") }
+        if isPlain, text.count > 2 { return EncodedKey(bytes: text) }
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(utf8.count)
-        for byte in utf8 {
+        for byte in text {
             switch byte {
             case UInt8(ascii: "/"): bytes += ".~~".utf8
             case ...UInt8(ascii: "%"): bytes += [UInt8(ascii: "%"), digit(byte >> 4), digit(byte & 15)]
@@ -149,7 +169,13 @@ extension Date: OrderedKey {
 extension Data: OrderedKey {
     /// Two hexadecimal digits per byte.
     public var encodedKey: EncodedKey {
-        isEmpty ? "".encodedKey : EncodedKey(bytes: flatMap { [digit($0 >> 4), digit($0 & 15)] })
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(2 * count)
+        for byte in self {
+            bytes.append(digit(byte >> 4))
+            bytes.append(digit(byte & 15))
+        }
+        return isEmpty ? "".encodedKey : EncodedKey(bytes: bytes)
     }
 }
 

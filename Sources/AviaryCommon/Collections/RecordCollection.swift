@@ -1,4 +1,3 @@
-internal import FoundationEssentials
 internal import ZooKeeperWire
 
 /// `Codable` records under a path, in the order of a key, with secondary indexes.
@@ -59,9 +58,8 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
     ) -> RecordCollection {
         let migration = RecordMigration(version: version) { json, path in
             let old = try DataOrigin(path).decode(Old.self, from: json)
-            let encoder = JSONEncoder.records
             return try RecordMerge.convert(
-                stored: json, seen: encoder.bytes(of: old), new: encoder.bytes(of: convert(old)), path: path)
+                stored: json, seen: JSONOutput.encode(old), new: JSONOutput.encode(convert(old)), path: path)
         }
         return changed(to: layout.adding(migrations: [migration]))
     }
@@ -112,7 +110,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
 
     /// Returns the record with a primary key, or nil.
     public nonisolated(nonsending) func find(_ key: Key, in reader: some ZnodeReader) async throws -> Record? {
-        try await queries.find(key.encodedKey, by: nil, in: reader)?.record
+        try await queries.find(key.encodedKey, by: nil, in: reader).first
     }
 
     /// Returns the first record with a key in an index, or nil.
@@ -124,7 +122,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         guard index.definition.isUnique else {
             return try await records(.equal(to: key), by: index, limit: 1, in: reader).first
         }
-        return try await queries.find(key.encodedKey, by: index.definition, in: reader)?.record
+        return try await queries.find(key.encodedKey, by: index.definition, in: reader).first
     }
 
     /// Returns the records in a range of primary keys, in their order. For the next page, pass the last as `following`.

@@ -15,7 +15,7 @@ public struct RecordIndex<Record, Key: OrderedKey>: Sendable {
     ///   - key: returns nil to leave a record out. It must depend only on the record's encoded properties.
     public init(_ name: String, unique: Bool = false, key: @escaping @Sendable (Record) -> Key?) {
         definition = IndexDefinition(name: name, isUnique: unique)
-        keys = { key($0).map { [$0.encodedKey] } ?? [] }
+        keys = { if let key = key($0) { [key.encodedKey] } else { [] } }
         hasManyKeys = false
     }
 
@@ -50,5 +50,13 @@ struct IndexDefinition: Equatable {
     /// The names of the entries for a record.
     func entries(_ keys: [EncodedKey], of record: EncodedKey) -> [EncodedKey] {
         isUnique ? keys : keys.map { $0.followed(by: record) }
+    }
+
+    /// Like a comparison with the result of `entries`, without an allocation.
+    func isEntry(_ entry: EncodedKey, for key: EncodedKey, of record: EncodedKey) -> Bool {
+        guard !isUnique else { return entry == key }
+        let length = key.bytes.count
+        return entry.bytes.count == length + 1 + record.bytes.count && entry.bytes[length] == EncodedKey.separator
+            && entry.bytes.starts(with: key.bytes) && entry.bytes[(length + 1)...].elementsEqual(record.bytes)
     }
 }

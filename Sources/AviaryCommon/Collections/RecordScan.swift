@@ -35,7 +35,8 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
         private let scan: RecordScan
         /// Identifies the key, its version and the direction.
         private let order: [UInt8]
-        private var page: ArraySlice<CollectionReader<Record>.Match> = []
+        private var page = CollectionReader<Record>.Page(capacity: 0)
+        private var nextIndex = 0
         private var position: EncodedKey?
         private var hasEnded = false
 
@@ -54,23 +55,25 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
         public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async throws
             -> (record: Record, token: PageToken)?
         {
-            while page.isEmpty, !hasEnded {
+            while nextIndex == page.records.count, !hasEnded {
                 guard scan.start == nil || position != nil else {
                     throw AviaryError(
                         .badArguments,
                         "\(layout.path.short): the page token is not for this index, version and direction; start without a token"
                     )
                 }
+                if position != nil { await Task.yield() }
                 if Task.isCancelled { throw CallLimit.error(layout.path.short) }
                 let view = try await scan.store.openView()
                 defer { view.close() }
-                let (matches, end) = try await scan.reader.page(scan.query, after: position, count: 128, in: view)
-                page = matches[...]
-                position = end
-                hasEnded = end == nil
+                page = try await scan.reader.page(scan.query, after: position, count: 128, in: view)
+                nextIndex = 0
+                position = page.end
+                hasEnded = position == nil
             }
-            guard let match = page.popFirst(), let record = match.record else { return nil }
-            return (record, PageToken(match.position, order: order))
+            guard nextIndex < page.records.count else { return nil }
+            defer { nextIndex += 1 }
+            return (page.records[nextIndex], PageToken(page.places[nextIndex].position, order: order))
         }
     }
 

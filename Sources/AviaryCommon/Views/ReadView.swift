@@ -39,18 +39,24 @@ public struct ReadView: ZnodeReader {
     /// Returns the data and Stat of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`, `badArguments`, `notAuthorized`, `viewExpired`, `damaged`, `closed`.
-    public func get(_ path: String) async throws(AviaryError) -> Znode { try await existing(path, wantsData: true) }
+    public nonisolated(nonsending) func get(_ path: String) async throws(AviaryError) -> Znode {
+        try await existing(path, wantsData: true)
+    }
 
     /// Returns the Stat of a znode, or nil if the znode does not exist.
     ///
     /// - Throws: the errors of `get`, except `noNode`.
-    public func exists(_ path: String) async throws(AviaryError) -> NodeStat? {
+    public nonisolated(nonsending) func exists(_ path: String) async throws(AviaryError) -> NodeStat? {
         try await znode(at: path, wantsData: false)?.stat
     }
 
     /// Returns the data of a znode, or nil if the znode does not exist.
     public nonisolated(nonsending) func find(_ path: String) async throws(AviaryError) -> ZnodeValue? {
-        try await znode(at: path, wantsData: true, revealing: .data).map { ZnodeValue(path: path, data: $0.data) }
+        region?.add(.data, of: path)
+        let znode = try await backend.znode(at: path, wantsData: true)
+        attempt?.noteRead(of: path, znode.map { NodeStat($0.stat) }, writeCount: writeCount)
+        guard let znode else { return nil }
+        return ZnodeValue(path: path, data: znode.data)
     }
 
     /// Like `find`, for several znodes. A client's reads share a round trip.
@@ -64,6 +70,25 @@ public struct ReadView: ZnodeReader {
         return values
     }
 
+    /// Returns the data of the children with some valid names, or nil for each that does not exist.
+    nonisolated(nonsending) func data(ofChildren names: [[UInt8]], of parent: String) async throws(AviaryError)
+        -> [[UInt8]??]
+    {
+        var values: [[UInt8]??] = []
+        values.reserveCapacity(names.count)
+        while values.count < names.count {
+            for znode in try await backend.values(of: parent, named: names[values.count...]) {
+                if region != nil || attempt != nil {
+                    let path = parent.appendingName(String(utf8: names[values.count]))
+                    region?.add(.data, of: path)
+                    attempt?.noteRead(of: path, znode.map { NodeStat($0.stat) }, writeCount: writeCount)
+                }
+                values.append(znode.map { $0.data })
+            }
+        }
+        return values
+    }
+
     /// The same as `exists`, under the name that transactions share.
     public nonisolated(nonsending) func stat(_ path: String) async throws(AviaryError) -> NodeStat? {
         try await exists(path)
@@ -73,7 +98,7 @@ public struct ReadView: ZnodeReader {
     /// the list starts at the upper bound.
     ///
     /// - Throws: the same errors as `get`.
-    public func childNames(
+    public nonisolated(nonsending) func childNames(
         of path: String, after: String? = nil, before: String? = nil, limit: Int = .max, descending: Bool = false
     ) async throws(AviaryError) -> [String] {
         try await all(of: path, ChildRange(after, before, limit, descending, .names)).children.map {
@@ -84,12 +109,41 @@ public struct ReadView: ZnodeReader {
     /// Like `childNames`, with each child's Stat and data. Children that a client may not read are omitted.
     ///
     /// - Throws: the same errors as `get`.
-    public func children(
+    public nonisolated(nonsending) func children(
         of path: String, after: String? = nil, before: String? = nil, limit: Int = .max, descending: Bool = false,
         includingData: Bool = true
     ) async throws(AviaryError) -> [Entry] {
         let range = try ChildRange(after, before, limit, descending, includingData ? .data : .stats)
         return try await all(of: path, range).entries(under: path)
+    }
+
+    /// Like `childNames`, with each child's data.
+    ///
+    /// - Throws: the same errors as `get`; `notAuthorized` if a client may not read one of the children.
+    public nonisolated(nonsending) func childValues(
+        of path: String, after: String? = nil, before: String? = nil, limit: Int = .max, descending: Bool = false
+    ) async throws(AviaryError) -> [ZnodeValue] {
+        let range = try ChildRange(after, before, limit, descending, .data)
+        let prefix = Array(path.appendingName("").utf8)
+        return try await all(of: path, range, omitsUnreadable: false).children.compactMap { name, znode in
+            znode.map { ZnodeValue(path: String(utf8: prefix, name), data: $0.data) }
+        }
+    }
+
+    /// Counts the children in a range without a limit.
+    nonisolated(nonsending) func childCount(of path: String, in range: ChildRange) async throws(AviaryError) -> Int {
+        if range.hasTiedBound { return try await all(of: path, range).children.count }
+        region?.add(range, of: path)
+        try await noteListing(of: path)
+        var rest = range
+        var total = 0
+        while true {
+            let (count, resumeKey) = try await backend.count(of: path, in: rest)
+            total += count
+            guard let resumeKey else { return total }
+            rest.advance(past: resumeKey)
+            await Task.yield()
+        }
     }
 
     /// Returns a znode and all its descendants, depth first, with parents before children and siblings by name. Subtrees
@@ -98,17 +152,19 @@ public struct ReadView: ZnodeReader {
         SubtreeWalk(view: self, root: path, includesData: includingData)
     }
 
-    func existing(_ path: String, wantsData: Bool) async throws(AviaryError) -> Znode {
+    nonisolated(nonsending) func existing(_ path: String, wantsData: Bool) async throws(AviaryError) -> Znode {
         guard let znode = try await znode(at: path, wantsData: wantsData) else {
             throw AviaryError(ErrorCode.noNode, path: path)
         }
         return znode
     }
 
-    private func znode(at path: String, wantsData: Bool, revealing extent: ReadRegion.Extent = .stat)
+    private nonisolated(nonsending) func znode(
+        at path: String, wantsData: Bool
+    )
         async throws(AviaryError) -> Znode?
     {
-        region?.add(extent, of: path)
+        region?.add(.stat, of: path)
         let znode = try await backend.znode(at: path, wantsData: wantsData).map {
             Znode(data: $0.data, stat: NodeStat($0.stat), path: path)
         }
@@ -117,7 +173,7 @@ public struct ReadView: ZnodeReader {
     }
 
     /// Reads one page of a walk, and the names that tie with its last; see `ChildScan`.
-    func page(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
+    nonisolated(nonsending) func page(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
         region?.add(ChildRange(detail: range.detail), of: path)
         var page = try await keyPage(of: path, range)
         while let key = page.resumeKey, page.children.last?.name.ties(with: key) == true {
@@ -132,23 +188,37 @@ public struct ReadView: ZnodeReader {
         return page
     }
 
-    private func keyPage(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
+    private nonisolated(nonsending) func noteListing(of path: String) async throws(AviaryError) {
         region?.add(.existence, of: path)
-        guard let attempt else { return try await backend.children(of: path, in: range) }
+        guard let attempt else { return }
         attempt.noteRead(
             .children, of: path, try await backend.znode(at: path, wantsData: false).map { NodeStat($0.stat) },
             writeCount: writeCount)
-        let page = try await backend.children(of: path, in: range)
+    }
+
+    private nonisolated(nonsending) func keyPage(of path: String, _ range: ChildRange, omitsUnreadable: Bool = true)
+        async throws(AviaryError) -> ViewedPage
+    {
+        try await noteListing(of: path)
+        let page =
+            omitsUnreadable
+            ? try await backend.children(of: path, in: range) : try await backend.values(of: path, in: range)
+        guard let attempt else { return page }
         for entry in page.entries(under: path) {
             attempt.noteRead(of: entry.path, entry.znode.stat, writeCount: writeCount)
         }
         return page
     }
 
-    private func all(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
-        var (scan, all) = (ChildScan(range), ViewedPage())
-        while let next = scan.next { scan.add(try await keyPage(of: path, next)) }
-        all.children = scan.children
+    nonisolated(nonsending) func all(of path: String, _ range: ChildRange, omitsUnreadable: Bool = true)
+        async throws(AviaryError) -> ViewedPage
+    {
+        var scan = ChildScan(range)
+        while let next = scan.next {
+            scan.add(try await keyPage(of: path, next, omitsUnreadable: omitsUnreadable))
+            if scan.next != nil { await Task.yield() }
+        }
+        let all = ViewedPage(children: scan.children)
         if let region {
             var covered = range
             if all.children.count == range.limit, let last = all.children.last { covered.end(with: last.name) }

@@ -17,6 +17,7 @@ public struct SubtreeWalk: AsyncSequence, Sendable {
 
         private let walk: SubtreeWalk
         private var hasStarted = false
+        private var count = 0
         private var levels: [Level] = []
 
         init(_ walk: SubtreeWalk) { self.walk = walk }
@@ -32,6 +33,8 @@ public struct SubtreeWalk: AsyncSequence, Sendable {
                 let znode = try await walk.view.existing(walk.root, wantsData: walk.includesData)
                 return enter(ReadView.Entry(path: walk.root, znode: znode))
             }
+            count += 1
+            if count.isMultiple(of: 512) { await Task.yield() }
             while let top = levels.indices.last {
                 if let entry = levels[top].page.popFirst() { return enter(entry) }
                 guard let range = levels[top].rest else {

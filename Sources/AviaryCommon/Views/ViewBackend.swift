@@ -7,9 +7,48 @@ package protocol ViewBackend: Sendable {
     var history: Int64 { get }
     /// Whether reads should run in parallel, to share round trips.
     var isRemote: Bool { get }
-    func znode(at path: String, wantsData: Bool) async throws(AviaryError) -> ViewedZnode?
-    func children(of path: String, in range: ChildRange) async throws(AviaryError) -> ViewedPage
+    nonisolated(nonsending) func znode(at path: String, wantsData: Bool) async throws(AviaryError) -> ViewedZnode?
+    /// Returns the start of a range, without the children that the client may not read.
+    nonisolated(nonsending) func children(of path: String, in range: ChildRange) async throws(AviaryError) -> ViewedPage
+    /// Like `children`, but throws if the client may not read a child.
+    nonisolated(nonsending) func values(of path: String, in range: ChildRange) async throws(AviaryError) -> ViewedPage
+    /// Returns the children with the first of some valid names, and at least one.
+    nonisolated(nonsending) func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError)
+        -> [ViewedZnode?]
+    /// Counts the start of a range.
+    nonisolated(nonsending) func count(of path: String, in range: ChildRange) async throws(AviaryError)
+        -> (count: Int, resumeKey: [UInt8]?)
     func close()
+}
+
+/// The reads of a server that lacks `viewValues`, and the count of any server.
+extension ViewBackend {
+    package nonisolated(nonsending) func separateValues(of path: String, in range: ChildRange) async throws(AviaryError)
+        -> ViewedPage
+    {
+        let names = ChildRange(
+            after: range.after, before: range.before, limit: range.limit, isDescending: range.isDescending)
+        var page = try await children(of: path, in: names)
+        let znodes = try await separateValues(of: path, named: page.children.map(\.name)[...])
+        for index in znodes.indices { page.children[index].znode = znodes[index] }
+        return page
+    }
+
+    /// Reads all of them.
+    package nonisolated(nonsending) func separateValues(of path: String, named names: ArraySlice<[UInt8]>)
+        async throws(AviaryError) -> [ViewedZnode?]
+    {
+        try await Array(names).readInParallel { name throws(AviaryError) in
+            try await znode(at: path.appendingName(String(utf8: name)), wantsData: true)
+        }
+    }
+
+    package nonisolated(nonsending) func count(of path: String, in range: ChildRange) async throws(AviaryError)
+        -> (count: Int, resumeKey: [UInt8]?)
+    {
+        let page = try await children(of: path, in: range)
+        return (page.children.count, page.resumeKey)
+    }
 }
 
 extension ViewEnding {
@@ -84,4 +123,11 @@ extension ChildRange {
 
 extension String {
     package init(utf8 bytes: [UInt8]) { self.init(decoding: bytes, as: UTF8.self) }
+
+    /// Joins two parts without an intermediate array.
+    init(utf8 first: [UInt8], _ second: [UInt8]) {
+        self.init(unsafeUninitializedCapacity: first.count + second.count) { buffer in
+            buffer[buffer.initialize(fromContentsOf: first)...].initialize(fromContentsOf: second)
+        }
+    }
 }

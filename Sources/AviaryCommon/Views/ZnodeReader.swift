@@ -12,6 +12,10 @@ public protocol ZnodeReader: Sendable {
     nonisolated(nonsending) func childNames(
         of path: String, after: String?, before: String?, limit: Int, descending: Bool
     ) async throws(AviaryError) -> [String]
+    /// Like `childNames`, with each child's data.
+    nonisolated(nonsending) func childValues(
+        of path: String, after: String?, before: String?, limit: Int, descending: Bool
+    ) async throws(AviaryError) -> [ZnodeValue]
 }
 
 extension ZnodeReader {

@@ -21,10 +21,16 @@ package struct ChildScan: Sendable {
 
     package mutating func add(_ page: ViewedPage) {
         let range = range
-        children += page.children.lazy.filter { range.contains(key: $0.name) }
+        if range.hasTiedBound {
+            children += page.children.lazy.filter { range.contains(key: $0.name) }
+        } else if children.isEmpty {
+            children = page.children
+        } else {
+            children += page.children
+        }
         if children.count >= range.limit || page.resumeKey == nil {
             if children.contains(where: { $0.name.mayTie }) { children.sort { range.isOrdered($0.name, $1.name) } }
-            children.removeLast(max(children.count - range.limit, 0))
+            if children.count > range.limit { children.removeLast(children.count - range.limit) }
         }
         guard let key = page.resumeKey, children.count < range.limit || children.last?.name.ties(with: key) == true
         else { return next = nil }
@@ -32,6 +38,11 @@ package struct ChildScan: Sendable {
         next?.advance(past: key)
         next?.limit = limit
     }
+}
+
+extension ChildRange {
+    /// Whether the range may select other children by name than by key.
+    package var hasTiedBound: Bool { after?.mayTie == true || before?.mayTie == true }
 }
 
 /// The order of znode names.

@@ -68,6 +68,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
         case viewZnode = 7_023
         case viewChildren = 7_024
         case checkRange = 7_025
+        case viewValues = 7_026
     }
 
     @inlinable package static var notification: OpCode { OpCode(.notification) }
@@ -132,6 +133,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
     @inlinable package static var viewZnode: OpCode { OpCode(.viewZnode) }
     @inlinable package static var viewChildren: OpCode { OpCode(.viewChildren) }
     @inlinable package static var checkRange: OpCode { OpCode(.checkRange) }
+    @inlinable package static var viewValues: OpCode { OpCode(.viewValues) }
 
     /// Whether a client may send this operation only to a server that lists it in its `ExtensionList`.
     package var isExtension: Bool { (7_000..<8_000).contains(rawValue) }
@@ -172,7 +174,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
         case .openView: .init(read: .other, reach: .nothing, size: .small, in: .none)
 
         case .viewZnode: .init(local: .small, reach: .row)
-        case .viewChildren: .init(local: .manyZnodes, reach: .row)
+        case .viewChildren, .viewValues: .init(local: .manyZnodes, reach: .row)
         case .changePage: .init(local: .manyZnodes, reach: .nothing)
         case .ping, .setWatches, .setWatches2, .addWatch, .checkWatches, .removeWatches, .whoAmI, .administer,
             .closeView:

@@ -130,6 +130,12 @@ package struct ChildRange: Hashable, Sendable {
         after?.precedes(key) != false && before.map(key.precedes) != false
     }
 
+    package func limited(to count: Int) -> ChildRange {
+        var part = self
+        part.limit = min(limit, count)
+        return part
+    }
+
     /// The bound at which the range begins.
     package var start: [UInt8]? { isDescending ? before : after }
 
@@ -156,13 +162,46 @@ package struct ChildRange: Hashable, Sendable {
     }
 }
 
+/// The children whose values `viewValues` reads.
+package enum ChildSelection: Equatable, Sendable {
+    case range(ChildRange)
+    case named([[UInt8]])
+
+    /// A server ignores further names.
+    package static let nameCountMax = 512
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        guard let count = try reader.vectorCount(elementByteCountMin: 4) else {
+            self = .range(try ChildRange(from: &reader))
+            return
+        }
+        var names: [[UInt8]] = []
+        for _ in 0..<min(count, Self.nameCountMax) { names.append(try reader.copiedBuffer() ?? []) }
+        self = .named(names)
+    }
+
+    package func encode(into builder: ByteBuilder) {
+        switch self {
+        case .range(let range):
+            builder.append(bigEndian: Int32(-1))
+            range.encode(into: builder)
+        case .named(let names):
+            builder.append(juteVectorCount: names.count)
+            for name in names { builder.append(juteBytes: name) }
+        }
+    }
+}
+
 package struct ViewedPage: Sendable {
     /// `znode` is nil if only names were requested.
     package var children: [(name: [UInt8], znode: ViewedZnode?)] = []
     /// The last key that was examined, or nil if the range has ended.
     package var resumeKey: [UInt8]?
 
-    package init() {}
+    package init(children: [(name: [UInt8], znode: ViewedZnode?)] = [], resumeKey: [UInt8]? = nil) {
+        self.children = children
+        self.resumeKey = resumeKey
+    }
 
     package init(from reader: inout JuteReader) throws(JuteError) {
         for _ in 0..<(try reader.vectorCount(elementByteCountMin: 5) ?? 0) {

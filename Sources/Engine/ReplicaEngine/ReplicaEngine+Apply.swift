@@ -198,7 +198,7 @@ extension ReplicaEngine {
         let start = deferred.slotNanoseconds == nil ? 0 : options.applyClock()
         defer { deferred.slotNanoseconds? += options.applyClock() - start }
         do throws(StorageFault) {
-            return try shared.withLock { tree throws(StorageFault) in
+            return try shared.advance { tree throws(StorageFault) in
                 let done = try tree.advance(
                     slot: slot, proposal: bytes.bytes, watches: &gateways.watches,
                     keepsAllEvents: keepsAllEvents || output.changes != nil, costMax: deferred.costMax,

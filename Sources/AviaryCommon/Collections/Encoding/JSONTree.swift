@@ -1,8 +1,6 @@
-internal import FoundationEssentials
-
-/// The structure of a JSON text. Unlike Foundation's decoder, it keeps the digits of every number.
+/// A JSON value that `RecordMerge` can compare and change. It keeps the digits of every number.
 enum JSONTree: Hashable {
-    /// The names are quoted, and escaped as by `JSONEncoder.records`.
+    /// The names are quoted, and escaped as by `JSONOutput`.
     case object([[UInt8]: JSONTree])
     case array([JSONTree])
     /// The text of a string, number, Boolean or null.
@@ -12,9 +10,23 @@ enum JSONTree: Hashable {
 
     /// Returns nil if the text is malformed.
     init?(_ text: [UInt8]) {
-        var parser = Parser(rest: text[...])
-        guard let tree = parser.value(depth: 0), parser.peek() == nil else { return nil }
-        self = tree
+        guard let document = JSONDocument(text) else { return nil }
+        self.init(document, at: 0)
+    }
+
+    private init(_ document: JSONDocument, at index: Int) {
+        func text(at index: Int) -> [UInt8] {
+            let token = document.tokens[index]
+            let canonical = token.isPlain ? nil : try? JSONOutput.encode(document.string(at: index))
+            return canonical ?? Array(document.text[token.range])
+        }
+        switch document.tokens[index].kind {
+        case .object:
+            let members = document.items(of: index).map { (text(at: $0 - 1), JSONTree(document, at: $0)) }
+            self = .object(Dictionary(members) { first, _ in first })
+        case .array: self = .array(document.items(of: index).map { JSONTree(document, at: $0) })
+        default: self = .scalar(text(at: index))
+        }
     }
 
     var text: [UInt8] {
@@ -110,72 +122,4 @@ enum JSONTree: Hashable {
             text.append(UInt8(ascii: "}"))
         }
     }
-}
-
-private struct Parser {
-    /// The limit of `JSONDecoder`.
-    private static let depthMax = 512
-    private static let quote = UInt8(ascii: "\"")
-    private static let backslash = UInt8(ascii: "\\")
-
-    var rest: ArraySlice<UInt8>
-
-    /// Skips white space.
-    mutating func peek() -> UInt8? {
-        rest = rest.drop { $0 <= UInt8(ascii: " ") }
-        return rest.first
-    }
-
-    mutating func value(depth: Int) -> JSONTree? {
-        guard depth <= Self.depthMax else { return nil }
-        if take("{") {
-            var members: [[UInt8]: JSONTree] = [:]
-            while !take("}") {
-                guard let name = string(), take(":"), let value = value(depth: depth + 1), endItem(before: "}")
-                else { return nil }
-                // `JSONDecoder` also takes the first of two members with one name.
-                if members[name] == nil { members[name] = value }
-            }
-            return .object(members)
-        }
-        if take("[") {
-            var elements: [JSONTree] = []
-            while !take("]") {
-                guard let value = value(depth: depth + 1), endItem(before: "]") else { return nil }
-                elements.append(value)
-            }
-            return .array(elements)
-        }
-        if peek() == Self.quote { return string().map(JSONTree.scalar) }
-        let word = rest.prefix { "0123456789+-.Etruefalsn".utf8.contains($0) }
-        rest.removeFirst(word.count)
-        return word.isEmpty ? nil : .scalar(Array(word))
-    }
-
-    private mutating func take(_ mark: Unicode.Scalar) -> Bool {
-        peek() == UInt8(ascii: mark) && rest.popFirst() != nil
-    }
-
-    private mutating func endItem(before end: Unicode.Scalar) -> Bool { take(",") || peek() == UInt8(ascii: end) }
-
-    private mutating func string() -> [UInt8]? {
-        guard peek() == Self.quote else { return nil }
-        var end = rest.startIndex + 1
-        while end < rest.endIndex, rest[end] != Self.quote { end += rest[end] == Self.backslash ? 2 : 1 }
-        guard end < rest.endIndex else { return nil }
-        let text = Array(rest[...end])
-        rest.removeFirst(text.count)
-        guard text.contains(Self.backslash) else { return text }
-        return (try? JSONEncoder.records.bytes(of: JSONDecoder().decode(String.self, from: Data(text)))) ?? text
-    }
-}
-
-extension JSONEncoder {
-    static let records = {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return encoder
-    }()
-
-    func bytes(of value: some Encodable) throws -> [UInt8] { try encode(value).withUnsafeBytes { [UInt8]($0) } }
 }

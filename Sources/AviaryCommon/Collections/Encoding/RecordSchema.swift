@@ -1,4 +1,3 @@
-internal import FoundationEssentials
 internal import Synchronization
 
 /// One declared step from a version of a collection to a later one.
@@ -41,7 +40,7 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
 
     /// The keys are those of the record as it will be read, because its encoding may round or normalize it.
     func encode(_ record: Record) throws -> Encoded {
-        let json = try JSONEncoder.records.bytes(of: record)
+        let json = try JSONOutput.encode(record)
         let stored = try decode(json, at: layout.records.path)
         return Encoded(key: key(stored), json: json, indexKeys: allIndexKeys(of: stored))
     }
@@ -56,6 +55,24 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     func data(of json: [UInt8]) -> [UInt8] { VersionedJSON(json, version: layout.version).data }
 
     func decode(_ value: ZnodeValue) throws -> Record { try decode(currentJSON(of: value), at: value.path) }
+
+    /// Returns nil unless a row has the declared version, can be decoded, and is named after its primary key. That is the usual
+    /// case, which needs no path for an error.
+    @inline(__always)
+    func usualRecord(_ row: CollectionDirectory.Row) -> Record? {
+        let stored = VersionedJSON(stored: row.data ?? [])
+        guard stored.version == layout.version, let record = try? JSONDocument.decode(Record.self, from: stored.json),
+            key(record) == row.name
+        else { return nil }
+        return record
+    }
+
+    /// Whether an entry is the only one that a record has in an index.
+    @inline(__always)
+    func isOnlyEntry(_ entry: EncodedKey, of record: Record, named name: EncodedKey, in number: Int) -> Bool {
+        let keys = indexKeys[number](record)
+        return keys.count == 1 && layout.indexes[number].isEntry(entry, for: keys[0], of: name)
+    }
 
     func decode(_ json: [UInt8], at path: String) throws -> Record {
         try DataOrigin(path).decode(Record.self, from: json)
@@ -89,9 +106,9 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     /// - Parameter former: the decoded `value`, or nil if it cannot be decoded.
     func merge(_ json: [UInt8], into value: ZnodeValue, former: Record?) throws -> [UInt8] {
         let stored = try (try? currentJSON(of: value)) ?? versioned(value).json
-        let seen = former.flatMap { try? JSONEncoder.records.bytes(of: $0) }
+        let seen = former.flatMap { try? JSONOutput.encode($0) }
         return try RecordMerge.replace(stored: stored, seen: seen, new: json, path: value.path) {
-            try? JSONEncoder.records.bytes(of: self.decode($0, at: value.path))
+            try? JSONOutput.encode(self.decode($0, at: value.path))
         }
     }
 
@@ -108,7 +125,7 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
 
     private func decoding(of value: ZnodeValue, differs: (_ stored: JSONTree, _ seen: JSONTree) -> Bool) -> Bool {
         guard let stored = try? JSONTree(currentJSON(of: value)),
-            let seen = try? JSONTree(JSONEncoder.records.bytes(of: decode(value)))
+            let seen = try? JSONTree(JSONOutput.encode(decode(value)))
         else { return true }
         return differs(stored, seen)
     }

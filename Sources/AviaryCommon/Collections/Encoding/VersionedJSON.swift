@@ -44,6 +44,7 @@ package struct VersionedJSON {
     }
 
     private static func mayHaveVersion(_ data: ArraySlice<UInt8>) -> Bool {
+        guard data.withUnsafeBufferPointer({ $0.contains(UInt8(ascii: "$")) }) else { return false }
         var rest = data
         while let index = rest.firstIndex(of: UInt8(ascii: "$")) {
             rest = rest[(index + 1)...]

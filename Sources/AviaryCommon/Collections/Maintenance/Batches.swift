@@ -19,6 +19,7 @@ struct Batches {
                 guard try await step(Int(limit)) else { return }
                 limit = min(limit * 1.01, Double(Self.countMax))
                 failureCount = 0
+                await Task.yield()
             } catch let error as AviaryError where [.tooLarge, .viewExpired, .outcomeUnknown].contains(error.code) {
                 // A server drops the connection if a request exceeds its limit, so an unknown outcome can mean that too.
                 limit = max(limit / 2, 1)

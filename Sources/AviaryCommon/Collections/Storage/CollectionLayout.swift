@@ -82,6 +82,18 @@ final class CollectionLayout: Sendable {
         .create(data, isEphemeral ? .ephemeral : .persistent, ttlMilliseconds: nil, acl)
     }
 
+    /// Reads the records that the data of some index entries names.
+    nonisolated(nonsending) func recordRows(namedBy entries: [[UInt8]?], in reader: any ZnodeReader) async throws
+        -> [CollectionDirectory.Row?]
+    {
+        let names = entries.map(EncodedKey.init(entryData:))
+        let valid = names.compactMap { $0 }
+        let rows = try await records.rows(named: valid, in: reader)
+        guard valid.count < names.count else { return rows }
+        var rest = rows[...]
+        return names.map { $0 == nil ? nil : rest.removeFirst() }
+    }
+
     // MARK: The catalog
 
     /// - Throws: `newerVersion` if this program is too old for the collection.

@@ -10,12 +10,34 @@ struct RecordQuery: Sendable {
 
 /// Answers queries. Records are the truth, so every index entry is checked against its record.
 struct CollectionReader<Record: Codable & Sendable>: Sendable {
-    struct Match {
-        /// The name of the index entry, or the primary key.
-        let position: EncodedKey
-        let name: EncodedKey
-        /// Nil if it cannot be decoded.
-        let record: Record?
+    /// The records that one part of a range yields. Parallel arrays avoid a generic element, whose copies are slow.
+    struct Page {
+        /// `position` is the name of the index entry, or the primary key.
+        private(set) var places: [(name: EncodedKey, position: EncodedKey)] = []
+        /// It lacks the undecodable ones, which only counting and deleting yield.
+        private(set) var records: [Record] = []
+        private(set) var undecodable: [EncodedKey] = []
+        /// The last name that was examined, or nil at the end of the range.
+        var end: EncodedKey?
+
+        var first: Record? { records.isEmpty ? nil : records[0] }
+
+        init(capacity: Int) {
+            guard capacity > 1 else { return }
+            places.reserveCapacity(capacity)
+            records.reserveCapacity(capacity)
+        }
+
+        @inline(__always)
+        mutating func add(_ record: consuming Record, named name: EncodedKey, at position: EncodedKey) {
+            places.append((name, position))
+            records.append(record)
+        }
+
+        mutating func add(undecodable name: EncodedKey, at position: EncodedKey) {
+            places.append((name, position))
+            undecodable.append(name)
+        }
     }
 
     /// The directory that has a query's names.
@@ -25,10 +47,13 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         let namesAreKeys: Bool
     }
 
+    private typealias Row = CollectionDirectory.Row
+
     /// Only reading needs the decoded record.
     private enum Purpose { case reading, counting, deleting }
 
-    private static var pageCountMax: Int { 4_096 }
+    /// Other tasks run between two pages.
+    private static var pageCountMax: Int { 512 }
 
     var schema: RecordSchema<Record>
     /// If nil, an unreadable record fails the query.
@@ -43,21 +68,30 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
 
     /// Looks up a primary key, or a key of a unique index.
     nonisolated(nonsending) func find(_ key: EncodedKey, by index: IndexDefinition?, in reader: any ZnodeReader)
-        async throws
-        -> Match?
+        async throws -> Page
     {
         try layout.check()
+        var page = Page(capacity: 0)
         let value = index == nil ? try await reader.find(layout.records.path(of: key)) : nil
         if let value, let record = try? schema.decode(value), schema.key(record) == key {
-            return Match(position: key, name: key, record: record)
+            page.add(record, named: key, at: key)
+            return page
         }
         let source = try await open(index, in: reader)
-        guard let number = source.index else { return try value.flatMap(match) }
+        guard let number = source.index else {
+            if let value { try add(Row(name: key, data: value.data), to: &page) }
+            return page
+        }
         guard let stored = try await reader.find(layout.entries[number].path(of: key)),
-            let name = EncodedKey(entryData: stored.data)
-        else { return nil }
-        let record = try await reader.find(layout.records.path(of: name))
-        return try await match(IndexEntry(stored, named: key, record: record, in: number, schema), source, in: reader)
+            let name = EncodedKey(entryData: stored.data),
+            let found = try await reader.find(layout.records.path(of: name))
+        else { return page }
+        let entry = Row(name: key, data: stored.data)
+        let row = Row(name: name, data: found.data)
+        if !addUsual(row, at: entry, in: number, to: &page) {
+            try await add(examine(row, at: entry, in: number), source, for: .reading, to: &page, in: reader)
+        }
+        return page
     }
 
     nonisolated(nonsending) func records(
@@ -68,7 +102,7 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         let source = try await open(query.index, in: reader)
         var position = following.map(schema.key)
         if let following, let key = position, query.index != nil, let number = source.index {
-            let name = source.namesAreKeys ? key : try await find(key, by: nil, in: reader)?.name ?? key
+            let name = source.namesAreKeys ? key : try await find(key, by: nil, in: reader).places.first?.name ?? key
             let entries = schema.entries(of: following, named: name, in: number)
             guard let entry = query.first(of: entries) ?? entries.first else {
                 throw AviaryError(
@@ -77,13 +111,16 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
             position = entry
         }
         var records: [Record] = []
-        try await visit(query, source, after: position, limit: limit, in: reader) { records += $0.compactMap(\.record) }
+        try await visit(query, source, after: position, limit: limit, in: reader) { page in
+            if records.isEmpty { records = page.records } else { records += page.records }
+        }
+        if records.count > max(limit, 0) { records.removeLast(records.count - max(limit, 0)) }
         return records
     }
 
-    /// Examines `count` names. `end` is the last of them, or nil at the end of the range.
+    /// Examines `count` names.
     nonisolated(nonsending) func page(_ query: RecordQuery, after: EncodedKey?, count: Int, in reader: any ZnodeReader)
-        async throws -> (matches: [Match], end: EncodedKey?)
+        async throws -> Page
     {
         try await page(query, open(query.index, in: reader), after: after, count: count, for: .reading, in: reader)
     }
@@ -96,9 +133,9 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         let limit = min(limit, Limits.multiOperationCountMax)
         var names: [EncodedKey] = []
         try await visit(query, open(query.index, in: reader), limit: limit, for: .deleting, in: reader) {
-            names += $0.map(\.name)
+            names += $0.places.map { $0.name }
         }
-        return names
+        return Array(names.prefix(max(limit, 0)))
     }
 
     /// - Parameter hasManyKeys: whether a record can have several entries in the index.
@@ -110,22 +147,14 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         if source.index != nil, try await reader.find(layout.paths.repairMark) != nil || hasManyKeys {
             // The keys of an undecodable record are unknown, so it appears at each of its entries.
             var undecodable: Set<EncodedKey> = []
-            try await visit(query, source, limit: .max, for: .counting, in: reader) { matches in
-                count += matches.count { $0.record != nil || undecodable.insert($0.name).inserted }
+            try await visit(query, source, limit: .max, for: .counting, in: reader) { page in
+                count += page.records.count
+                undecodable.formUnion(page.undecodable)
             }
-            return count
+            return count + undecodable.count
         }
         let parent = source.index.map { layout.entries[$0] } ?? layout.records
-        var bounds = query.bounds
-        if reader is ReadView, bounds.after == nil, bounds.before == nil {
-            return Int(try await reader.stat(parent.path)?.childCount ?? 0)
-        }
-        while true {
-            let names = try await parent.names(bounds, limit: Self.pageCountMax, in: reader)
-            count += names.count
-            guard names.count == Self.pageCountMax else { return count }
-            bounds = bounds.following(names.last.map(EncodedKey.init(name:)), descending: false)
-        }
+        return try await parent.count(query.bounds, in: reader)
     }
 
     private nonisolated(nonsending) func open(_ index: IndexDefinition?, in reader: any ZnodeReader) async throws
@@ -145,9 +174,10 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         return Source(index: try layout.readyIndex(named: index.name, in: catalog), namesAreKeys: namesAreKeys)
     }
 
+    /// The last page may exceed the limit.
     private nonisolated(nonsending) func visit(
         _ query: RecordQuery, _ source: Source, after: EncodedKey? = nil, limit: Int, for purpose: Purpose = .reading,
-        in reader: any ZnodeReader, _ body: (ArraySlice<Match>) -> Void
+        in reader: any ZnodeReader, _ body: (Page) -> Void
     ) async throws {
         var position = after
         var missingCount = limit
@@ -155,67 +185,99 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         repeat {
             // Reading ahead passes a long run of wrong entries in few round trips.
             let count = min(min(missingCount, Self.pageCountMax) + skippedCount / 2, Self.pageCountMax)
-            let (matches, end) = try await page(
-                query, source, after: position, count: count, for: purpose, in: reader)
-            body(matches.prefix(max(missingCount, 0)))
-            missingCount -= matches.count
-            skippedCount += count - matches.count
-            position = end
+            let page = try await page(query, source, after: position, count: count, for: purpose, in: reader)
+            body(page)
+            missingCount -= page.places.count
+            skippedCount += count - page.places.count
+            position = page.end
+            if position != nil, missingCount > 0 { await Task.yield() }
         } while position != nil && missingCount > 0
     }
 
     private nonisolated(nonsending) func page(
         _ query: RecordQuery, _ source: Source, after: EncodedKey?, count: Int, for purpose: Purpose,
         in reader: any ZnodeReader
-    ) async throws -> (matches: [Match], end: EncodedKey?) {
+    ) async throws -> Page {
         let parent = source.index.map { layout.entries[$0] } ?? layout.records
         let bounds = query.bounds.following(after, descending: query.isDescending)
-        let names = try await parent.names(bounds, limit: count, descending: query.isDescending, in: reader)
-        let end = names.count == count ? names.last.map(EncodedKey.init(name:)) : nil
         if source.index == nil, purpose != .reading {
-            return (names.map(EncodedKey.init(name:)).map { Match(position: $0, name: $0, record: nil) }, end)
+            let names = try await parent.names(bounds, limit: count, descending: query.isDescending, in: reader)
+            var page = Page(capacity: 0)
+            for name in names.map(EncodedKey.init(name:)) { page.add(undecodable: name, at: name) }
+            page.end = names.count == count ? page.places.last?.name : nil
+            return page
         }
-        let values = try await reader.find(names.map(parent.path.appendingName)).compactMap { $0 }
-        guard let number = source.index else { return (try values.compactMap(match), end) }
-        var matches: [Match] = []
-        for entry in try await IndexEntry.resolve(values, in: number, schema, reader) {
+        let rows = try await parent.rows(bounds, limit: count, descending: query.isDescending, in: reader)
+        var page = Page(capacity: rows.count)
+        page.end = rows.count == count ? rows.last?.name : nil
+        guard let number = source.index else {
+            for row in rows { try add(row, to: &page) }
+            return page
+        }
+        let records = try await layout.recordRows(namedBy: rows.map { $0.data }, in: reader)
+        for place in rows.indices {
+            guard let row = records[place], !addUsual(row, at: rows[place], in: number, for: query, to: &page) else {
+                continue
+            }
+            let entry = examine(row, at: rows[place], in: number)
             // A record with several keys in the range appears at the first.
             if case .current(_, let entries) = entry.verdict, entries.count > 1, query.first(of: entries) != entry.name
             {
                 continue
             }
-            if let match = try await match(entry, source, for: purpose, in: reader) {
-                matches.append(match)
-            }
+            try await add(entry, source, for: purpose, to: &page, in: reader)
         }
-        return (matches, end)
+        return page
     }
 
-    private func match(_ value: ZnodeValue) throws -> Match? {
-        let name = EncodedKey(name: value.name)
+    /// Adds a record that was found by its name.
+    private func add(_ row: Row, to page: inout Page) throws {
+        if let record = schema.usualRecord(row) { return page.add(record, named: row.name, at: row.name) }
+        let value = layout.records.value(of: row)
         do {
             let record = try schema.decode(value)
             let key = schema.key(record)
             // A record that was restored under its former key appears once a repair has moved it.
-            if key != name, schema.awaitsMove(value) { return nil }
-            guard key == name else { throw AviaryError.changedPrimaryKey(at: value.path, key: key) }
-            return Match(position: name, name: name, record: record)
+            if key != row.name, schema.awaitsMove(value) { return }
+            guard key == row.name else { throw AviaryError.changedPrimaryKey(at: value.path, key: key) }
+            page.add(record, named: key, at: key)
         } catch {
             try skip(value.path, error)
-            return nil
         }
     }
 
-    private nonisolated(nonsending) func match(
-        _ entry: IndexEntry<Record>, _ source: Source, for purpose: Purpose = .reading, in reader: any ZnodeReader
-    ) async throws -> Match? {
-        guard let name = entry.recordName, let value = entry.record else { return nil }
+    /// Returns false if the record must be examined, because it is unusual or disagrees with the entry.
+    private func addUsual(_ row: Row, at entry: Row, in number: Int, for query: RecordQuery? = nil, to page: inout Page)
+        -> Bool
+    {
+        guard let record = schema.usualRecord(row) else { return false }
+        if !schema.isOnlyEntry(entry.name, of: record, named: row.name, in: number) {
+            let entries = schema.entries(of: record, named: row.name, in: number)
+            guard entries.contains(entry.name) else { return false }
+            guard query?.first(of: entries) ?? entry.name == entry.name else { return true }
+        }
+        page.add(record, named: row.name, at: entry.name)
+        return true
+    }
+
+    private func examine(_ row: Row, at entry: Row, in number: Int) -> IndexEntry<Record> {
+        IndexEntry(
+            layout.entries[number].value(of: entry), named: entry.name, record: layout.records.value(of: row),
+            in: number,
+            schema)
+    }
+
+    private nonisolated(nonsending) func add(
+        _ entry: IndexEntry<Record>, _ source: Source, for purpose: Purpose, to page: inout Page,
+        in reader: any ZnodeReader
+    ) async throws {
+        guard let name = entry.recordName, let value = entry.record else { return }
         let path = value.path
         switch entry.verdict {
         case .dangling: break
         case .current(let record, _):
             let key = source.namesAreKeys && purpose == .reading ? schema.key(record) : name
-            if key == name { return Match(position: entry.name, name: name, record: record) }
+            if key == name { return page.add(record, named: name, at: entry.name) }
             if !schema.awaitsMove(value) { try skip(path, AviaryError.changedPrimaryKey(at: path, key: key)) }
         case .different:
             if try await entry.cause(layout, reader) != .leftover {
@@ -225,12 +287,8 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
             // An entry that may be a leftover is no reason to delete the record.
             let isInRange =
                 purpose == .deleting ? try await entry.cause(layout, reader) != .leftover : purpose == .counting
-            if isInRange {
-                return Match(position: entry.name, name: name, record: nil)
-            }
-            try skip(path, error)
+            if isInRange { page.add(undecodable: name, at: entry.name) } else { try skip(path, error) }
         }
-        return nil
     }
 }
 

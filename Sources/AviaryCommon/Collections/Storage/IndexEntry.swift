@@ -49,11 +49,11 @@ struct IndexEntry<Record: Codable & Sendable> {
     nonisolated(nonsending) static func resolve(
         _ entries: [ZnodeValue], in number: Int, _ schema: RecordSchema<Record>, _ reader: any ZnodeReader
     ) async throws -> [IndexEntry] {
-        let paths = entries.map { EncodedKey(entryData: $0.data).map(schema.layout.records.path(of:)) }
-        var records = try await reader.find(paths.compactMap { $0 })[...]
-        return zip(entries, paths).map { entry, path in
-            let record = path == nil ? nil : records.removeFirst()
-            return IndexEntry(entry, named: EncodedKey(name: entry.name), record: record, in: number, schema)
+        let layout = schema.layout
+        let records = try await layout.recordRows(namedBy: entries.map { $0.data }, in: reader)
+        return zip(entries, records).map { entry, row in
+            IndexEntry(
+                entry, named: EncodedKey(name: entry.name), record: row.map(layout.records.value), in: number, schema)
         }
     }
 

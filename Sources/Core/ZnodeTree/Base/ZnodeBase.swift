@@ -38,13 +38,11 @@ package protocol ZnodeBaseReader: AnyObject {
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault)
 
-    /// Like `forEachChild(of:after:_:)`, but also stops at the first tombstone from `end` on.
-    ///
-    /// - Returns: the number of tombstones that it has skipped.
-    func forEachChild(
-        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+    /// Like `forEachChild`, but also passes the tombstones of deleted children, whose values are empty.
+    func forEachRow(
+        below parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
-    ) throws(StorageFault) -> Int
+    ) throws(StorageFault)
 
     /// Returns candidates for the last children before a key, or before the end for nil, in any order. The keys of
     /// deleted children may be among them. No child is missing from the span of the highest `count` distinct keys.
@@ -75,12 +73,11 @@ package protocol ZnodeBaseReader: AnyObject {
 
 /// A store in memory has no runs, and never waits for the disk.
 extension ZnodeBaseReader {
-    package func forEachChild(
-        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+    package func forEachRow(
+        below parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
-    ) throws(StorageFault) -> Int {
+    ) throws(StorageFault) {
         try forEachChild(of: parent, after: keyName, body)
-        return 0
     }
 
     package func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int { 0 }

@@ -101,6 +101,8 @@ package enum ListAccess {
 struct HiddenOwners {
     fileprivate var owners: [ZnodeOwner] = []
 
+    var isEmpty: Bool { owners.isEmpty }
+
     @inline(__always)
     func contains(_ owner: ZnodeOwner) -> Bool { owner != .none && owners.contains(owner) }
 }

@@ -18,6 +18,8 @@ struct LargeWrites {
     var cleanup = EphemeralCleanup()
     var count: QuotaCount?
     var trial = CommandTrial()
+    /// Set only while a multi has paused.
+    var commit: MultiCommit?
 
     /// A step executes no further command after it has reached this cost.
     var costMax: Int { min(stepSize, .max / 4) * 4 }

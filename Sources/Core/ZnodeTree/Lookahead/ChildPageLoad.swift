@@ -7,21 +7,17 @@ package struct ChildPageLoad {
     private var range: ChildRange
     /// The first child, if the tree has cached it because deleted children precede it.
     private let head: [UInt8]?
-    private let byteCountMax: Int
     /// The page's names, if they are cached. A scan could have to skip many tombstones.
     private var names: [[UInt8]]?
 
     /// Returns nil if the store has no child of this znode.
-    ///
-    /// - Parameter isViewed: whether the page is that of a view, which may end before the range's limit.
-    package init?(of path: RawSpan, _ range: ChildRange, isViewed: Bool, in tree: inout ZnodeTree) {
+    package init?(of path: RawSpan, _ range: ChildRange, in tree: inout ZnodeTree) {
         guard range.limit > 0, let node = try? tree.znode(at: path), node.childCount > 0,
             node.id < tree.firstNodeNotInBase
         else { return nil }
         (parent, self.range) = (node.id, range)
         head = range.after == nil && !range.isDescending ? tree.heads.head(of: node.id) : nil
-        byteCountMax = isViewed ? ZnodeTree.pageByteCountMax : .max
-        self.range.limit = min(range.limit, isViewed ? ZnodeTree.pageKeyCountMax : LookupList.childCountMax)
+        self.range.limit = min(range.limit, LookupList.childCountMax)
         guard node.isMostlyDeleted else { return }
         names = CachedLists.forPage(of: node, &tree)?.names(in: self.range)
     }
@@ -39,8 +35,8 @@ package struct ChildPageLoad {
         reader.probe(&values)
         let buffer = ZnodeBuffer()
         var byteCount = 0
-        for (keyName, lookup) in zip(keyNames, values.lookups) where lookup.coldPage != nil && byteCount < byteCountMax
-        {
+        for (keyName, lookup) in zip(keyNames, values.lookups)
+        where lookup.coldPage != nil && byteCount < ViewCursor.pageByteCountMax {
             _ = unsafe try? reader.read(
                 parent: parent, keyName: keyName.span.bytes, includingLargeData: true, into: buffer)
             byteCount += buffer.data.byteCount

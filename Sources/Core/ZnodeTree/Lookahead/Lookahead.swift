@@ -47,6 +47,13 @@ package struct Lookahead {
 
     /// Adds a client's request.
     package mutating func add(_ operation: OpCode, body: RawSpan, _ tree: inout ZnodeTree) {
+        if operation == .viewValues {
+            var reader = JuteReader(body)
+            guard let path = try? reader.requiredString(), (try? reader.int64()) != nil else { return }
+            add(path: path, .row, &tree)
+            if case .named(let names) = try? ChildSelection(from: &reader) { add(names[...], below: path, &tree) }
+            return
+        }
         guard operation == .multi || operation == .multiRead else { return add(operation.traits.reach, body, &tree) }
         var operations = RequestOperations(operation, body: body)
         while !isFull, let next = operations.next() { add(next.traits.reach, body.extracting(next.fields), &tree) }
@@ -77,6 +84,18 @@ package struct Lookahead {
         tree.paths.prefetch(hash: hash)
         paths.append(path)
         requests.append(Request(path: start..<paths.count, nameByteCount: parts.name.byteCount, need: need, hash: hash))
+    }
+
+    /// Adds the children of a znode that one page can hold, with their data.
+    package mutating func add(_ names: ArraySlice<[UInt8]>, below parent: RawSpan, _ tree: inout ZnodeTree) {
+        let hash = hash64(parent)
+        for name in names.prefix(ViewCursor.pageCountMax) where !isFull && !name.isEmpty {
+            let start = paths.count
+            if !parent.isRootPath { paths.append(parent) }
+            paths.append(bigEndian: UInt8(ascii: "/"))
+            unsafe paths.append(name.span.bytes)
+            requests.append(Request(path: start..<paths.count, nameByteCount: name.count, need: .data, hash: hash))
+        }
     }
 
     /// Ends the round, and returns the lookups that would wait for the disk.

@@ -19,7 +19,7 @@ extension ZnodeTree {
     }
 
     /// Does the next step of a slot, with the same overall effect as `apply`. Between two steps, the tree holds the
-    /// effects of whole commands, and may be read.
+    /// effects of whole commands, and may be read, unless it `isWithinCommand`.
     ///
     /// - Parameters:
     ///   - watches: decides which events a large write must produce, unless it `keepsAllEvents`.
@@ -57,7 +57,7 @@ extension ZnodeTree {
         let firstIndex = position.index
         var (isLast, hasRunLargeMulti) = (true, false)
         (large.cost, large.isStepwise, isApplying) = (0, isStepwise, true)
-        defer { isApplying = false }
+        defer { isApplying = isWithinCommand }
         // A no-op that filled a gap in the log is an empty proposal.
         if proposal.byteCount > 0, let header = try? ProposalHeader(proposal),
             var reader = try? CommandReader(
@@ -72,13 +72,13 @@ extension ZnodeTree {
                 }
                 guard var command = try? reader.next() else { break }
                 if isOfPastTerm, command.header.isOfTerm { command.header.kind = InternalCommand.noOp.rawValue }
-                isLast = try isReady(&self, command, position.index)
+                if !isWithinCommand { isLast = try isReady(&self, command, position.index) }
                 guard isLast else { break }
                 try apply(
                     command.header, identities: proposal.extracting(command.identities),
                     body: proposal.extracting(command.body), position.index, header.enforcesQuotas, output)
                 large.cost += 1 + command.body.count / 1_024
-                isLast = !large.trial.needsSteps
+                isLast = !large.trial.needsSteps && !isWithinCommand
                 guard isLast else { break }
                 if !large.trial.isEmpty {
                     hasRunLargeMulti = large.trial.multi != nil
@@ -89,12 +89,14 @@ extension ZnodeTree {
         }
         large.position = isLast ? nil : position
         if isLast { meta.appliedSlot = slot }
+        let step = ApplyStep(commands: firstIndex..<position.index, isLast: isLast, cost: large.cost)
+        if isWithinCommand { return step }
         // The commit of a large multi is long enough, so it leaves its checksums to the next step.
         if staleEntries.count >= Self.staleEntryCountMax, !hasRunLargeMulti {
             refreshEntries(countMax: large.cleanup.isEmpty ? .max : 4 * Self.staleEntryCountMax)
         }
         if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }
-        return ApplyStep(commands: firstIndex..<position.index, isLast: isLast, cost: large.cost)
+        return step
     }
 
     /// - Returns: whether a later leader's proposal precedes this one. A new leader can recover such a proposal from the
@@ -157,7 +159,7 @@ extension ZnodeTree {
         let context = CommandContext(
             zxid: meta.lastZxid.next, session: session.id, commandIndex: commandIndex, identities: identities,
             enforcesQuotas: enforcesQuotas)
-        effort = CommandEffort()
+        if !isWithinCommand { effort = CommandEffort() }
         large.trial.isRunning = large.isStepwise
         defer { large.trial.isRunning = false }
         do throws(TreeFailure) {
@@ -167,6 +169,7 @@ extension ZnodeTree {
             case .replyTooLarge: invariantBroken("a write has a reply limit", #fileID, #line)
             case .fault(let fault): throw fault
             case .refused(let code):
+                if isWithinCommand { return }
                 ownerChanges.removeAll(keepingCapacity: true)
                 if large.trial.needsSteps { return }
                 return finish(header, index, commandIndex, error: code, output)

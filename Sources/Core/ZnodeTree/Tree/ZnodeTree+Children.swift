@@ -41,8 +41,8 @@ extension ZnodeTree {
             }
         }
         do throws(StorageFault) {
-            try scanBase(parent, behind: RawSpan()) { keyName in
-                isKnown(parent, keyName) ? .passed : .wanted
+            try scanBase(parent, behind: RawSpan()) { keyName, isTombstone in
+                isTombstone || isKnown(parent, keyName) ? .passed : .wanted
             } body: { child in
                 body(child)
             }
@@ -73,13 +73,18 @@ extension ZnodeTree {
     /// Calls `body` with the children of a znode in key order until it returns false. Key order equals name order,
     /// except among long names with the same prefix.
     ///
-    /// - Parameters:
-    ///   - after: iteration starts after this name, which need not exist.
-    ///   - end: for a command. The scan skips no deleted row from this key on, and is charged to the step.
+    /// - Parameter after: iteration starts after this name, which need not exist.
     /// - Complexity: O(log children) to reach the first child, then O(1) per child. The first listing of a znode with n
     ///   changed children costs O(n log n).
+    mutating func forEachChild(of parent: Znode, after: [UInt8], _ body: (borrowing ChildView) -> Bool)
+        throws(TreeFailure)
+    {
+        var bounds = ScanBounds()
+        try forEachChild(of: parent, after: after, within: &bounds, body)
+    }
+
     mutating func forEachChild(
-        of parent: Znode, after: [UInt8], end: [UInt8]? = nil, _ body: (borrowing ChildView) -> Bool
+        of parent: Znode, after: [UInt8], within bounds: inout ScanBounds, _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) {
         guard parent.childCount > 0 else { return }
         let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
@@ -87,6 +92,7 @@ extension ZnodeTree {
         do throws(StorageFault) {
             if after.isEmpty, let head = heads.head(of: parent.id) {
                 unsafe start.append(head.span.bytes)
+                guard bounds.visit(start.bytes) else { return }
                 if let first = try look(parent.id, keyName: start.bytes, nameHash: hash64(start.bytes), false) {
                     isHeadThere = true
                     guard body(first.view) else { return }
@@ -95,11 +101,10 @@ extension ZnodeTree {
                 unsafe ZnodeKey.appendKeyName(of: after.span.bytes, to: start)
             }
             var overlay = makeOverlay(of: parent.id, behind: start.bytes)
-            overlay.end = end
-            try merge(&overlay, with: parent.id, behind: start.bytes, body)
-            if end != nil { large.cost += overlay.visitedCount }
-            guard after.isEmpty, !isHeadThere, parent.deletedChildCount >= ChildHeads.deletedCountMin else { return }
-            if let first = overlay.first { heads.note(first, of: parent.id) }
+            overlay.seeksHead = after.isEmpty && !isHeadThere && parent.deletedChildCount >= ChildHeads.deletedCountMin
+            try merge(&overlay, with: parent.id, behind: start.bytes, within: &bounds, body)
+            if overlay.seeksHead, let key = bounds.resumeKey { overlay.head = key }
+            if let head = overlay.head { heads.note(head, of: parent.id) }
         } catch {
             throw .fault(error)
         }
@@ -110,17 +115,18 @@ extension ZnodeTree {
         var active: ChildOrder.Cursor
         var frozen: ChildOrder.Cursor?
         /// The next entry, or nil at the end.
-        var current: DeltaEntry?
-        /// The key of the first live child, for `ChildHeads`.
-        var first: [UInt8]?
-        var end: [UInt8]?
-        var visitedCount = 0
+        var current: DeltaEntry? {
+            didSet { key = current?.keyName }
+        }
+        /// Its key, for comparisons that need no copy of the entry.
+        var key: ByteRun?
+        var isDone = false
+        /// Whether the next live child is the first, and is to be noted in `ChildHeads`.
+        var seeksHead = false
+        var head: [UInt8]?
 
-        /// Counts a row, and returns whether it precedes `end`.
-        mutating func visit(_ keyName: RawSpan) -> Bool {
-            guard let end else { return true }
-            visitedCount += 1
-            return unsafe keyName.precedes(end.span.bytes)
+        mutating func noteChild(_ keyName: RawSpan) {
+            if exchange(&seeksHead, with: false) { head = [UInt8](copying: keyName) }
         }
     }
 
@@ -157,40 +163,48 @@ extension ZnodeTree {
     }
 
     private func merge(
-        _ overlay: inout Overlay, with parent: NodeID, behind start: RawSpan, _ body: (borrowing ChildView) -> Bool
+        _ overlay: inout Overlay, with parent: NodeID, behind start: RawSpan, within bounds: inout ScanBounds,
+        _ body: (borrowing ChildView) -> Bool
     ) throws(StorageFault) {
-        var isDone = false
-        /// Passes the live children from the deltas to `body`: those that sort before `keyName` if `isBounded`,
-        /// otherwise all that remain.
-        func emitEntries(_ overlay: inout Overlay, before keyName: RawSpan, isBounded: Bool) {
-            while !isDone, let entry = overlay.current {
-                if isBounded, unsafe !RawSpan(entry.keyName).precedes(keyName) { return }
-                guard unsafe overlay.visit(RawSpan(entry.keyName)) else { return }
-                if !isDeleted(entry) {
-                    overlay.first = unsafe overlay.first ?? [UInt8](copying: RawSpan(entry.keyName))
-                    isDone = !body(ZnodeTree.found(entry).view)
-                }
-                advance(&overlay)
+        let readsRows = bounds.readsRows || !large.cleanup.hidden.isEmpty
+        try scanBase(parent, behind: start, readsRows: readsRows) { keyName, isTombstone in
+            while let key = overlay.key, unsafe !keyName.precedes(RawSpan(key)) {
+                if unsafe keyName.equals(RawSpan(key)) { return .passed }
+                guard emit(&overlay, within: &bounds, body) else { return .last }
             }
-        }
-        let tombstoneCount = try scanBase(parent, behind: start, end: overlay.end) { keyName in
-            emitEntries(&overlay, before: keyName, isBounded: true)
-            guard !isDone, overlay.visit(keyName) else { return .last }
-            if let entry = overlay.current, unsafe RawSpan(entry.keyName).equals(keyName) { return .passed }
-            overlay.first = overlay.first ?? [UInt8](copying: keyName)
-            return .wanted
+            guard bounds.visit(keyName) else { return .last }
+            guard isTombstone else {
+                overlay.noteChild(keyName)
+                return .wanted
+            }
+            overlay.isDone = !bounds.skip(keyName)
+            return overlay.isDone ? .last : .passed
         } body: { child in
-            isDone = !body(child)
-            return !isDone
+            overlay.isDone = !body(child)
+            return !overlay.isDone
         }
-        overlay.visitedCount += tombstoneCount
-        emitEntries(&overlay, before: RawSpan(), isBounded: false)
+        while !overlay.isDone, emit(&overlay, within: &bounds, body) {}
+    }
+
+    /// Passes the next entry of the deltas to `body` unless it is deleted, and returns whether the scan continues.
+    private func emit(_ overlay: inout Overlay, within bounds: inout ScanBounds, _ body: (borrowing ChildView) -> Bool)
+        -> Bool
+    {
+        guard let entry = overlay.current, unsafe bounds.visit(RawSpan(entry.keyName)) else { return false }
+        if isDeleted(entry) {
+            overlay.isDone = unsafe !bounds.skip(RawSpan(entry.keyName))
+        } else {
+            unsafe overlay.noteChild(RawSpan(entry.keyName))
+            overlay.isDone = !body(ZnodeTree.found(entry).view)
+        }
+        advance(&overlay)
+        return !overlay.isDone
     }
 
     // MARK: The base
 
     private enum BaseChoice {
-        /// Skip the row, because a delta overrides it.
+        /// Skip the row, because it is a tombstone or a delta overrides it.
         case passed
         case wanted
         /// Stop the scan.
@@ -200,24 +214,30 @@ extension ZnodeTree {
     /// Calls `body` with the children of `parent` that are in the store, in key order, until it returns false.
     ///
     /// - Parameter choose: decides for each key whether to skip the row, read it, or stop.
-    /// - Returns: the number of the store's tombstones that the scan has skipped, all of which precede `end`.
-    @discardableResult
+    /// - Parameter readsRows: if false, rows are verified but not decoded, and a child has only its key.
+    @inline(__always)
     private func scanBase(
-        _ parent: NodeID, behind start: RawSpan, end: [UInt8]? = nil, _ choose: (_ keyName: RawSpan) -> BaseChoice,
+        _ parent: NodeID, behind start: RawSpan, readsRows: Bool = true,
+        _ choose: (_ keyName: RawSpan, _ isTombstone: Bool) -> BaseChoice,
         body: (borrowing ChildView) -> Bool
-    ) throws(StorageFault) -> Int {
-        guard parent < firstNodeNotInBase else { return 0 }
+    ) throws(StorageFault) {
+        guard parent < firstNodeNotInBase else { return }
         let key = ByteBuilder(capacity: ZnodeKey.byteCountMax)
         let buffer = ZnodeBuffer()
         let reader = reader
-        return try reader.forEachChild(of: parent, after: start, end: end) { keyName, value throws(StorageFault) in
-            switch choose(keyName) {
+        try reader.forEachRow(below: parent, after: start) { keyName, value throws(StorageFault) in
+            switch choose(keyName, value.isEmpty) {
             case .passed: return true
             case .last: return false
             case .wanted: break
             }
             key.removeAll()
             ZnodeKey.append(parent: parent, keyName: keyName, to: key)
+            if !readsRows, ZnodeRow.verify(key: key.bytes, value: value) {
+                let none = keyName.extracting(first: 0)
+                return body(
+                    ChildView(name: none, keyName: keyName, node: .empty, acl: none, data: none, isDataLeftOut: true))
+            }
             do throws(RowError) {
                 try ZnodeRow.decode(key: key.bytes, value: value, into: buffer)
             } catch {
@@ -228,7 +248,9 @@ extension ZnodeTree {
             if isHidden(buffer.node) { return true }
             let name = buffer.longName.byteCount > 0 ? buffer.longName : keyName
             return body(
-                ChildView(name: name, node: buffer.node, data: buffer.data, isDataLeftOut: buffer.isDataLeftOut))
+                ChildView(
+                    name: name, keyName: keyName, node: buffer.node, acl: buffer.acl, data: buffer.data,
+                    isDataLeftOut: buffer.isDataLeftOut))
         }
     }
 }

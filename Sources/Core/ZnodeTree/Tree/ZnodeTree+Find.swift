@@ -179,15 +179,20 @@ struct FoundNode {
 /// One child in a listing.
 package struct ChildView: ~Escapable {
     package let name: RawSpan
+    /// See `FoundNode.keyName`.
+    let keyName: RawSpan
     package let node: Znode
+    let acl: RawSpan
     package let data: RawSpan
     /// Whether the data is large and was not read. Read the znode itself to get its data.
     package let isDataLeftOut: Bool
 
-    @_lifetime(copy name, copy data)
-    init(name: RawSpan, node: Znode, data: RawSpan, isDataLeftOut: Bool) {
+    @_lifetime(copy name, copy keyName, copy acl, copy data)
+    init(name: RawSpan, keyName: RawSpan, node: Znode, acl: RawSpan, data: RawSpan, isDataLeftOut: Bool) {
         self.name = name
+        self.keyName = keyName
         self.node = node
+        self.acl = acl
         self.data = data
         self.isDataLeftOut = isDataLeftOut
     }
@@ -199,7 +204,8 @@ extension FoundNode {
         @_lifetime(immortal)
         get {
             unsafe ChildView(
-                name: RawSpan(name), node: node, data: RawSpan(data), isDataLeftOut: isDataBelow)
+                name: RawSpan(name), keyName: RawSpan(keyName), node: node, acl: RawSpan(acl), data: RawSpan(data),
+                isDataLeftOut: isDataBelow)
         }
     }
 }

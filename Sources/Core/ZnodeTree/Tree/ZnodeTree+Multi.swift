@@ -12,11 +12,16 @@ extension ZnodeTree {
             large.trial.requestPreload(of: operations)
             throw .refused(.systemError)
         }
-        let exceededQuota = output.exceededQuota
-        beginUndo(output)
-        let results = ByteBuilder()
+        var commit = large.commit.take() ?? beginCommit(ofCount: count, output)
+        defer { if let view = commit.view, large.commit == nil { views.close(view) } }
+        let results = commit.results
         var failed: (index: Int, error: ErrorCode)?
-        for index in 0..<count {
+        for index in commit.nextIndex..<count {
+            if index - commit.nextIndex >= large.stepSize, commit.view?.isOpen == true, mayPause {
+                commit.nextIndex = index
+                large.commit = commit
+                throw .refused(.systemError)
+            }
             if index.isMultiple(of: EntryPrefetch.capacity) { prefetchEntries(of: operations[index...], in: body) }
             do throws(TreeFailure) {
                 try execute(operations[index], in: body, results: results, context: context, output: output)
@@ -32,7 +37,7 @@ extension ZnodeTree {
         large.cost += count
         if large.trial.needsSteps {
             rollBack(output)
-            output.exceededQuota = exceededQuota
+            output.exceededQuota = commit.exceededQuota
             throw .refused(.systemError)
         }
         transactionCounts.count(operations, failed: failed)
@@ -47,6 +52,18 @@ extension ZnodeTree {
         }
         MultiHeader.end.encode(into: output.bytes)
     }
+
+    private mutating func beginCommit(ofCount count: Int, _ output: ApplyOutput) -> MultiCommit {
+        var commit = MultiCommit(exceededQuota: output.exceededQuota)
+        if count / MultiCommit.stepCountMin >= large.stepSize, large.trial.isRunning, mayPause {
+            commit.view = views.openInternally(at: meta.lastZxid, byteCountMax: MultiCommit.imageByteCountMax, large)
+        }
+        beginUndo(output)
+        return commit
+    }
+
+    /// A reader could otherwise complete a quota count in the middle of the multi.
+    private var mayPause: Bool { large.count == nil && !large.trial.needsSteps }
 
     /// Decodes all operations first, so that a malformed one is detected before anything changes.
     private func operations(of body: RawSpan) throws(TreeFailure) -> [MultiOperation] {

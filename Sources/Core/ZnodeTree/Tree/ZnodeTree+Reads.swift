@@ -129,11 +129,15 @@ extension ZnodeTree {
     package mutating func forEachChild(
         of path: RawSpan, identities: RawSpan, after: [UInt8], _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) -> Stat {
-        // A child may hold the usage of a quota.
-        if path.isQuotaPath, large.count?.isReached(through: path) == true { try completeQuotaCount() }
+        try completeQuotaCount(below: path)
         let node = try readable(path, identities, wantsData: false).node
         try CachedLists.forEachChild(of: node, after: after, &self, body)
         return node.stat
+    }
+
+    /// Prepares a listing, because a child may hold the usage of a quota.
+    package mutating func completeQuotaCount(below path: RawSpan) throws(TreeFailure) {
+        if path.isQuotaPath, large.count?.isReached(through: path) == true { try completeQuotaCount() }
     }
 
     /// The number of descendants of a znode, as returned by `getAllChildrenNumber`.

@@ -15,8 +15,9 @@ package final class TreeView: @unchecked Sendable {
 
     package var isOpen: Bool { ending == nil }
 
-    fileprivate init(zxid: Zxid, deadline: Tick, generation: UInt64, _ large: borrowing LargeWrites) {
-        (hidden, quotaCount) = (large.cleanup.hidden, large.count)
+    fileprivate init(zxid: Zxid, deadline: Tick, generation: UInt64, hidden: HiddenOwners, quotaCount: QuotaCount?) {
+        self.hidden = hidden
+        self.quotaCount = quotaCount
         self.zxid = zxid
         self.deadline = deadline
         self.generation = generation
@@ -72,7 +73,25 @@ package struct ViewHistory {
             generations.append(Generation(number: generationCount))
         }
         let newest = generations[generations.count - 1]
-        let view = TreeView(zxid: zxid, deadline: deadline, generation: newest.number, large)
+        let view = TreeView(
+            zxid: zxid, deadline: deadline, generation: newest.number, hidden: large.cleanup.hidden,
+            quotaCount: large.count)
+        newest.views.append(view)
+        return view
+    }
+
+    /// Opens a view without a deadline. The memory limit applies only if no other view has set one.
+    mutating func openInternally(at zxid: Zxid, byteCountMax: Int, _ large: borrowing LargeWrites) -> TreeView {
+        open(at: zxid, until: Tick(rawValue: .max), byteCountMax: isRecording ? self.byteCountMax : byteCountMax, large)
+    }
+
+    /// Opens another view of the state that an open view of the newest generation sees.
+    mutating func open(like other: TreeView, until deadline: Tick) -> TreeView {
+        let newest = generations[generations.count - 1]
+        invariant(other.isOpen && other.generation == newest.number, "a view is not the newest")
+        let view = TreeView(
+            zxid: other.zxid, deadline: deadline, generation: other.generation, hidden: other.hidden,
+            quotaCount: other.quotaCount)
         newest.views.append(view)
         return view
     }
@@ -151,6 +170,11 @@ package struct ViewHistory {
     /// Whether no row has changed since the view opened.
     func isCurrent(_ view: TreeView) -> Bool {
         generations.last?.number == view.generation && generations.last?.images == nil
+    }
+
+    /// The tables in which a view finds the rows that have changed since it opened, oldest first.
+    func images(for view: TreeView) -> [Images] {
+        generations.compactMap { $0.number >= view.generation ? $0.images : nil }
     }
 
     /// The row that a view sees, or nil if the row has not changed since the view opened.

@@ -21,8 +21,9 @@ extension ZnodeTree {
         }
         effort.rangeEnds.append((parent.id, end))
         var found = RangeCondition(after: expected.after, before: expected.before)
-        try forEachChild(of: parent, after: start, end: end) { child in
-            guard unsafe child.name.precedes(end.span.bytes) else { return false }
+        var bounds = ScanBounds(end: end)
+        defer { large.cost += bounds.visitedCount }
+        try forEachChild(of: parent, after: start, within: &bounds) { child in
             found.add(child.name)
             return found.count <= expected.count
         }

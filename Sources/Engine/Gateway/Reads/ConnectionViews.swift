@@ -33,10 +33,27 @@ struct ConnectionViews {
             return try engine.read { try $0.children(of: path, range, in: view, identities: identities) }
                 .encode(into: bytes)
         }
+        if operation == .viewValues {
+            let selection = try ChildSelection(from: &reader)
+            return try engine.read { try Self.page(of: path, selection, in: view, identities, &$0) }.encode(into: bytes)
+        }
         let wantsData = try reader.boolean()
         let znode = try engine.read { try $0.znode(at: path, in: view, identities: identities, wantsData: wantsData) }
         guard let znode else { throw TreeFailure.refused(.noNode) }
         znode.encode(into: bytes)
+    }
+
+    private static func page(
+        of path: RawSpan, _ selection: ChildSelection, in view: TreeView, _ identities: RawSpan, _ tree: inout ZnodeTree
+    ) throws -> ViewedPage {
+        let cursor = ViewCursor(view)
+        switch selection {
+        case .range(let range):
+            return try cursor.page(of: path, range, identities: identities, omitsUnreadable: false, &tree)
+        case .named(let names):
+            let znodes = try cursor.children(of: path, named: names[...], identities: identities, &tree)
+            return ViewedPage(children: znodes.map { ([], $0) })
+        }
     }
 
     private mutating func open(_ gateway: WireGateway, into bytes: ByteBuilder) throws {

@@ -82,7 +82,9 @@ final class LocalReads {
                 operation, &reader, setsWatch: true, byteCountMax: byteCountMax, seenCount: &seenCount, into: bytes)
             if let answer { return answer }
             // A page may also skip many deleted children, which its size does not show.
-            if operation == .childPage || operation == .viewChildren { visitedCount += ChildPageRequest.countMax }
+            if operation == .childPage || operation == .viewChildren || operation == .viewValues {
+                visitedCount += ChildPageRequest.countMax
+            }
             switch operation {
             case .ping: return .body
             case .sasl:
@@ -106,7 +108,7 @@ final class LocalReads {
                 return error == .ok ? .body : .failed(error)
             case .childPage: return try childPage(ChildPageRequest(from: &reader), into: bytes)
             case .whoAmI: return whoAmI(connection, into: bytes)
-            case .openView, .closeView, .viewZnode, .viewChildren:
+            case .openView, .closeView, .viewZnode, .viewChildren, .viewValues:
                 let identities = identities
                 try views.answer(operation, body, identities: identities.bytes, gateway, into: bytes)
                 return .body
@@ -236,7 +238,8 @@ final class LocalReads {
     /// The extensions of the client protocol that this server supports now.
     private var extensions: ExtensionList {
         let feed: [OpCode] = engine.journal?.options.keepsChanges == true ? [.changePage] : []
-        return ExtensionList([.administer, .childPage] + feed + [.openView, .closeView, .viewZnode, .viewChildren])
+        return ExtensionList(
+            [.administer, .childPage] + feed + [.openView, .closeView, .viewZnode, .viewChildren, .viewValues])
     }
 
     static func isWatchable(_ path: RawSpan) -> Bool { path.byteCount <= Limits.pathByteCountMax && !path.contains(0) }
@@ -334,7 +337,7 @@ final class LocalReads {
     func awaitsCleanup(_ operation: OpCode, _ body: RawSpan) -> Bool {
         let list: ListAccess
         switch operation {
-        case .viewChildren: list = .page
+        case .viewChildren, .viewValues: list = .page
         case .getChildren, .getChildren2, .filteredList, .filteredListWithData: list = .directory
         case .multiRead, .listRecursive, .getAllChildrenNumber: list = .subtree
         default: return false

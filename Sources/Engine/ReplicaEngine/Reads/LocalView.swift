@@ -19,7 +19,7 @@ package final class LocalView: ViewSource, Sendable {
     package var zxid: Int64 { view.zxid.wireValue }
 
     package func close() {
-        if !isClosed.exchange(true, ordering: .relaxed) { tree.withLock { $0.views.close(view) } }
+        if !isClosed.exchange(true, ordering: .relaxed) { tree.withViewLock { $0.views.close(view) } }
     }
 
     package func znode(at path: [UInt8], wantsData: Bool) throws(ViewFailure) -> ViewedZnode? {
@@ -32,18 +32,37 @@ package final class LocalView: ViewSource, Sendable {
 
     package func children(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> ViewedPage {
         let owner = Identities.owner
-        unsafe tree.load(childrenOf: path.span.bytes, range, isViewed: true)
+        unsafe tree.load(childrenOf: path.span.bytes, range.limited(to: ViewCursor.pageCountMax))
         return try read { tree throws(TreeFailure) in
             unsafe try tree.children(of: path.span.bytes, range, in: view, identities: owner.span.bytes)
         }
     }
 
+    /// See `ViewCursor.count`.
+    package func count(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> (count: Int, resumeKey: [UInt8]?)
+    {
+        let owner = Identities.owner
+        unsafe tree.load(childrenOf: path.span.bytes, range.limited(to: ViewCursor.countedCountMax))
+        return try read { tree throws(TreeFailure) in
+            unsafe try ViewCursor(view).count(of: path.span.bytes, range, identities: owner.span.bytes, &tree)
+        }
+    }
+
+    /// See `ViewCursor.children`.
+    package func children(of path: [UInt8], named names: ArraySlice<[UInt8]>) throws(ViewFailure) -> [ViewedZnode?] {
+        let owner = Identities.owner
+        unsafe tree.load(names, below: path.span.bytes)
+        return try read { tree throws(TreeFailure) in
+            unsafe try ViewCursor(view).children(of: path.span.bytes, named: names, identities: owner.span.bytes, &tree)
+        }
+    }
+
     private func read<Value>(_ body: (inout ZnodeTree) throws(TreeFailure) -> Value) throws(ViewFailure) -> Value {
         do throws(TreeFailure) {
-            return try tree.withLock(body)
+            return try tree.withViewLock(body)
         } catch {
             switch error {
-            case .refused(.viewExpired): throw .expired(tree.withLock { _ in view.ending ?? .closed })
+            case .refused(.viewExpired): throw .expired(tree.withViewLock { _ in view.ending ?? .closed })
             case .refused(let code): throw .refused(code)
             case .replyTooLarge: throw .refused(.badArguments)
             case .fault(let fault): throw .fault(fault.description)

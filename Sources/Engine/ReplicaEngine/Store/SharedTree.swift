@@ -9,6 +9,8 @@ package import ZooKeeperWire
 package final class SharedTree: @unchecked Sendable {
     // Sendable because the variables are accessed only while `lock` is held.
     private let lock = Mutex<Void>(())
+    /// Held while a command pauses between its steps.
+    private let commandLock = Mutex<Void>(())
     // Swift's runtime exclusivity checks are disabled, because the lock already prevents overlapping accesses.
     @safe @exclusivity(unchecked) private var tree: ZnodeTree
     @safe @exclusivity(unchecked) private var lookahead = Lookahead()
@@ -27,18 +29,56 @@ package final class SharedTree: @unchecked Sendable {
     package func withLock<Result, Failure: Error>(
         _ body: (inout ZnodeTree) throws(Failure) -> Result
     ) throws(Failure) -> Result {
+        try locked(body)
+    }
+
+    /// Like `withLock`, but does not wait for the end of a large command. `body` may only open, read and close views, and call
+    /// `committedZnode`.
+    package func withViewLock<Result, Failure: Error>(
+        _ body: (inout ZnodeTree) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
         try lock.withLock { _ throws(Failure) in try body(&tree) }
+    }
+
+    /// Repeats a step of the apply until its last command is complete. Readers of views run between the repetitions.
+    func advance(_ step: (inout ZnodeTree) throws(StorageFault) -> ApplyStep) throws(StorageFault) -> ApplyStep {
+        func next() throws(StorageFault) -> (step: ApplyStep, hasPaused: Bool) {
+            try withViewLock { tree throws(StorageFault) in (try step(&tree), tree.isWithinCommand) }
+        }
+        let first = try next()
+        guard first.hasPaused else { return first.step }
+        return try commandLock.withLock { _ throws(StorageFault) in
+            var last = first
+            while last.hasPaused { last = try next() }
+            last.step.commands = first.step.commands.lowerBound..<last.step.commands.upperBound
+            return last.step
+        }
+    }
+
+    @inline(__always)
+    private func locked<Result, Failure: Error>(
+        _ body: (inout ZnodeTree) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        lock._unsafeLock()
+        defer { lock._unsafeUnlock() }
+        while tree.isWithinCommand {
+            lock._unsafeUnlock()
+            commandLock.withLock { _ in }
+            lock._unsafeLock()
+        }
+        return try body(&tree)
     }
 
     /// Calls `ZnodeTree.getData` under the lock. This avoids calling the unspecialized generic `withLock` from another
     /// module, which costs as much as the read itself.
     package func getData(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) -> Int {
-        try lock.withLock { _ throws(TreeFailure) in try tree.getData(path, identities: identities, into: bytes) }
+        try locked { tree throws(TreeFailure) in try tree.getData(path, identities: identities, into: bytes) }
     }
 
     /// Runs one round of the lookahead under the lock, and returns the lookups that would wait for the disk.
     package func lookAhead(_ body: (inout Lookahead, inout ZnodeTree) -> Void) -> LookupList? {
         lock.withLock { _ in
+            guard !tree.isWithinCommand else { return nil }
             body(&lookahead, &tree)
             return lookahead.finish(&tree)
         }
@@ -54,17 +94,25 @@ package final class SharedTree: @unchecked Sendable {
         withOwnReader(cold.load)
     }
 
+    /// Like `load`, for the data of some children of a znode.
+    package func load(_ names: ArraySlice<[UInt8]>, below path: RawSpan) {
+        guard looksAhead.load(ordering: .relaxed), let cold = lookAhead({ $0.add(names, below: path, &$1) }) else {
+            return
+        }
+        withOwnReader(cold.load)
+    }
+
     /// Brings a znode and a page of its children into the page cache, in the same way.
-    package func load(childrenOf path: RawSpan, _ range: ChildRange, isViewed: Bool) {
+    package func load(childrenOf path: RawSpan, _ range: ChildRange) {
         guard looksAhead.load(ordering: .relaxed) else { return }
         load(path, .row)
-        if let page = withLock({ ChildPageLoad(of: path, range, isViewed: isViewed, in: &$0) }) {
+        if let page = withViewLock({ $0.isWithinCommand ? nil : ChildPageLoad(of: path, range, in: &$0) }) {
             withOwnReader(page.load)
         }
     }
 
     private func withOwnReader(_ body: (any ZnodeBaseReader) -> Void) {
-        var reader: (any ZnodeBaseReader)? = withLock { tree in
+        var reader: (any ZnodeBaseReader)? = withViewLock { tree in
             guard looksAhead.load(ordering: .relaxed), loaderCount.load(ordering: .relaxed) < Self.loaderCountMax,
                 let reader = try? tree.makeReader()
             else { return nil }

@@ -82,27 +82,20 @@ struct StoreView: ~Copyable {
         }
     }
 
-    /// Calls `body` with the row of each child after `keyName`, in key order, until it returns false.
-    ///
-    /// - Returns: the number of tombstones that it has skipped.
-    func forEachChild(
-        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+    /// Calls `body` with the row or tombstone of each child after `keyName`, in key order, until it returns false.
+    func forEachRow(
+        below parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
-    ) throws(StorageFault) -> Int {
+    ) throws(StorageFault) {
         let start = Self.key(parent, keyName)
         let first = start.bytes
-        let bound = end ?? []
-        var skippedCount = 0
+        var isFirst = true
         try scan(.nodes, from: first, within: first.extracting(first: 8), runs: runs(withChildrenOf: first)) {
             key, value throws(StorageFault) in
-            if key.equals(first) { return true }
-            let name = key.extracting(droppingFirst: 8)
-            guard Section.nodes.isTombstone(byteCount: value.byteCount) else { return try body(name, value) }
-            if end != nil, unsafe !name.precedes(bound.span.bytes) { return false }
-            skippedCount += 1
-            return true
+            if exchange(&isFirst, with: false), key.equals(first) { return true }
+            let isTombstone = Section.nodes.isTombstone(byteCount: value.byteCount)
+            return try body(key.extracting(droppingFirst: 8), isTombstone ? value.extracting(first: 0) : value)
         }
-        return skippedCount
     }
 
     /// Ignores read faults, which the list itself reports.

@@ -50,15 +50,17 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         of parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        _ = try forEachChild(of: parent, after: keyName, end: nil, body)
+        try forEachRow(below: parent, after: keyName) { keyName, value throws(StorageFault) in
+            value.isEmpty ? true : try body(keyName, value)
+        }
     }
 
-    package func forEachChild(
-        of parent: NodeID, after keyName: RawSpan, end: [UInt8]?,
+    package func forEachRow(
+        below parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
-    ) throws(StorageFault) -> Int {
+    ) throws(StorageFault) {
         look()
-        return unsafe try view.forEachChild(of: parent, after: keyName, end: end, body)
+        unsafe try view.forEachRow(below: parent, after: keyName, body)
     }
 
     package func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]]

@@ -1,0 +1,222 @@
+internal import FoundationEssentials
+
+/// A scanned JSON text. Its values are identified by the indexes of their tokens.
+///
+/// It converts only the usual spellings of numbers and strings. Foundation converts all others, or gives the error.
+final class JSONDocument {
+    let text: [UInt8]
+    let tokens: [JSONToken]
+    private let rootPath: [any CodingKey]
+
+    private static let foundation = JSONDecoder()
+
+    /// Stands for a missing member.
+    init(nullAt path: [any CodingKey]) {
+        text = Array("null".utf8)
+        tokens = [JSONToken(kind: .null, range: 0..<4, next: 1)]
+        rootPath = path
+    }
+
+    /// Returns nil if the text is malformed, or is not UTF-8.
+    init?(_ text: [UInt8]) {
+        guard let tokens = JSONToken.all(in: text) else { return nil }
+        self.text = text
+        self.tokens = tokens
+        rootPath = []
+    }
+
+    /// Gives the same result as a `JSONDecoder` with default settings.
+    static func decode<Value: Decodable>(_ type: Value.Type, from text: [UInt8]) throws -> Value {
+        guard let document = JSONDocument(text) else { return try foundation.decode(type, from: Data(text)) }
+        return try document.value(type, at: 0)
+    }
+
+    // MARK: Values
+
+    func value<Value: Decodable>(_ type: Value.Type, at index: Int) throws -> Value {
+        if type == Data.self, let data = usualString(at: index).flatMap({ Data(base64Encoded: $0) }) as? Value {
+            return data
+        }
+        if type == Data.self || type == URL.self || type == Decimal.self { return try unusual(type, at: index) }
+        return try Value(from: JSONValueDecoder(document: self, index: index))
+    }
+
+    func boolean(at index: Int) throws -> Bool {
+        let kind = tokens[index].kind
+        return try kind == .yes || kind != .no && unusual(Bool.self, at: index)
+    }
+
+    func string(at index: Int) throws -> String { try usualString(at: index) ?? unusual(String.self, at: index) }
+
+    @inline(__always)
+    func integer<Value: FixedWidthInteger & Decodable>(at index: Int) throws -> Value {
+        if let (magnitude, isNegative) = usualInteger(at: index) {
+            if !isNegative, let value = Value(exactly: magnitude) { return value }
+            if isNegative, let value = Int64(exactly: magnitude).flatMap({ Value(exactly: -$0) }) { return value }
+        }
+        return try unusual(Value.self, at: index)
+    }
+
+    @inline(__always)
+    func real<Value: BinaryFloatingPoint & LosslessStringConvertible & Decodable>(at index: Int) throws -> Value {
+        // Foundation rejects a number that overflows, or that is rounded to zero.
+        if let digits = usualNumber(at: index), let value = Value(digits), value.isNormal || digits == "0" {
+            return value
+        }
+        return try unusual(Value.self, at: index)
+    }
+
+    private func usualString(at index: Int) -> String? {
+        let token = tokens[index]
+        guard token.kind == .string else { return nil }
+        return text.withUnsafeBufferPointer { text in
+            let bytes = UnsafeBufferPointer(rebasing: text[token.range.dropFirst().dropLast()])
+            if token.isPlain { return String(decoding: bytes, as: UTF8.self) }
+            return Self.unescaped(bytes).flatMap { String(validating: $0, as: UTF8.self) }
+        }
+    }
+
+    private static func unescaped(_ bytes: UnsafeBufferPointer<UInt8>) -> [UInt8]? {
+        var result: [UInt8] = []
+        result.reserveCapacity(bytes.count)
+        var rest = bytes.makeIterator()
+        while let byte = rest.next() {
+            guard byte >= 0x20 else { return nil }
+            guard byte == UInt8(ascii: "\\") else {
+                result.append(byte)
+                continue
+            }
+            switch rest.next().map(Unicode.Scalar.init) {
+            case let mark? where mark == "\"" || mark == "\\" || mark == "/": result.append(UInt8(ascii: mark))
+            case "n": result.append(0x0A)
+            case "r": result.append(0x0D)
+            case "t": result.append(0x09)
+            default: return nil
+            }
+        }
+        return result
+    }
+
+    private func usualInteger(at index: Int) -> (magnitude: UInt64, isNegative: Bool)? {
+        let token = tokens[index]
+        guard token.kind == .number else { return nil }
+        let isNegative = text[token.range.lowerBound] == UInt8(ascii: "-")
+        let digits = token.range.dropFirst(isNegative ? 1 : 0)
+        // Nineteen digits cannot overflow.
+        guard (1...19).contains(digits.count), text[digits.lowerBound] != UInt8(ascii: "0") || token.range.count == 1
+        else { return nil }
+        var magnitude: UInt64 = 0
+        for position in digits {
+            let byte = text[position]
+            guard byte.isDigit else { return nil }
+            magnitude = magnitude &* 10 &+ UInt64(byte &- UInt8(ascii: "0"))
+        }
+        return (magnitude, isNegative)
+    }
+
+    /// The text of a number. It meets those rules of JSON that `Double.init` does not check.
+    private func usualNumber(at index: Int) -> String? {
+        let token = tokens[index]
+        guard token.kind == .number else { return nil }
+        let number = text[token.range]
+        let digits = number.dropFirst(number.first == UInt8(ascii: "-") ? 1 : 0)
+        let whole = digits.prefix(while: \.isDigit)
+        guard whole.count == 1 || whole.count > 1 && whole.first != UInt8(ascii: "0") else { return nil }
+        let rest = digits[whole.endIndex...]
+        guard rest.first != UInt8(ascii: ".") || rest.dropFirst().first?.isDigit == true else { return nil }
+        return String(decoding: number, as: UTF8.self)
+    }
+
+    private func unusual<Value: Decodable>(_ type: Value.Type, at index: Int) throws -> Value {
+        do {
+            return try Self.foundation.decode(type, from: Data(text[tokens[index].range]))
+        } catch let error as DecodingError {
+            throw error.changingContext { context in
+                DecodingError.Context(
+                    codingPath: codingPath(of: index) + context.codingPath, debugDescription: context.debugDescription,
+                    underlyingError: context.underlyingError)
+            }
+        }
+    }
+
+    // MARK: Structure
+
+    /// The elements of an array, or the values of an object. A value's name is the token before it.
+    func items(of index: Int) -> [Int] {
+        let nameCount = tokens[index].kind == .object ? 1 : 0
+        var next = index + 1
+        return (0..<tokens[index].count).map { _ in
+            let item = next + nameCount
+            next = tokens[item].next
+            return item
+        }
+    }
+
+    /// The values of an object by name. Of two members with one name, the first counts.
+    func members(of index: Int) throws -> [String: Int] {
+        Dictionary(try items(of: index).map { (try string(at: $0 - 1), $0) }) { first, _ in first }
+    }
+
+    /// The first member with a name, in an object whose names are plain.
+    func member(named name: String, of index: Int) -> Int? {
+        var name = name
+        return name.withUTF8 { name in
+            var next = index + 1
+            let end = tokens[index].next
+            while next < end {
+                let range = tokens[next].range
+                if range.count == name.count + 2 {
+                    var offset = 0
+                    while offset < name.count, text[range.lowerBound &+ 1 &+ offset] == name[offset] { offset &+= 1 }
+                    if offset == name.count { return next + 1 }
+                }
+                next = tokens[next + 1].next
+            }
+            return nil
+        }
+    }
+
+    /// - Complexity: O(size of the text), so that decoding need not keep a path.
+    func codingPath(of index: Int) -> [any CodingKey] {
+        var path = rootPath
+        var parent = 0
+        while parent < index,
+            let (offset, item) = items(of: parent).enumerated().first(where: { index < tokens[$1].next })
+        {
+            let isMember = tokens[parent].kind == .object
+            path.append(isMember ? JSONKey(stringValue: usualString(at: item - 1) ?? "?") : JSONKey(intValue: offset))
+            parent = item
+        }
+        return path
+    }
+}
+
+/// A name or an index in a coding path.
+struct JSONKey: CodingKey {
+    let stringValue: String
+    let intValue: Int?
+
+    static var superclass: JSONKey { JSONKey(stringValue: "super") }
+
+    init(stringValue: String) {
+        self.stringValue = stringValue
+        intValue = nil
+    }
+
+    init(intValue: Int) {
+        stringValue = "Index \(intValue)"
+        self.intValue = intValue
+    }
+}
+
+extension DecodingError {
+    func changingContext(_ change: (Context) -> Context) -> DecodingError {
+        switch self {
+        case .dataCorrupted(let context): .dataCorrupted(change(context))
+        case .keyNotFound(let key, let context): .keyNotFound(key, change(context))
+        case .typeMismatch(let type, let context): .typeMismatch(type, change(context))
+        case .valueNotFound(let type, let context): .valueNotFound(type, change(context))
+        @unknown default: self
+        }
+    }
+}

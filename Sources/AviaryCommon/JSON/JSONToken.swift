@@ -1,0 +1,132 @@
+/// A value, or the name of a member, in a JSON text. Tokens are listed in the order in which they begin.
+struct JSONToken {
+    enum Kind: UInt8 {
+        case object, array, string, number, null, yes, no
+    }
+
+    var kind: Kind
+    /// Whether a string is ASCII without escapes and control characters; for an object, whether all its names are.
+    var isPlain = true
+    /// Includes the quotes or brackets.
+    var range: Range<Int>
+    /// The index of the first token that is not part of this value.
+    var next: Int
+    /// The number of members or elements.
+    var count = 0
+
+    /// The nesting limit of Foundation's coders.
+    static let depthMax = 512
+
+    /// Checks the structure of a UTF-8 text, and returns nil if it is malformed. As in Foundation, a comma may follow the last
+    /// item, and a number or string is checked only when it is decoded.
+    static func all(in text: [UInt8]) -> [JSONToken]? {
+        text.withUnsafeBufferPointer { text in
+            var scanner = Scanner(text: text)
+            scanner.tokens.reserveCapacity(16)
+            return scanner.value(depth: 0) && scanner.peek() == nil ? scanner.tokens : nil
+        }
+    }
+}
+
+private struct Scanner {
+    let text: UnsafeBufferPointer<UInt8>
+    var position = 0
+    var tokens: [JSONToken] = []
+
+    /// Skips white space.
+    @inline(__always)
+    mutating func peek() -> UInt8? {
+        while position < text.count {
+            let byte = text[position]
+            guard byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 else { return byte }
+            position += 1
+        }
+        return nil
+    }
+
+    mutating func value(depth: Int) -> Bool {
+        switch peek() {
+        case UInt8(ascii: "\""): string()
+        case UInt8(ascii: "{"): items(of: .object, before: "}", depth: depth)
+        case UInt8(ascii: "["): items(of: .array, before: "]", depth: depth)
+        case UInt8(ascii: "t"): word("true", .yes)
+        case UInt8(ascii: "f"): word("false", .no)
+        case UInt8(ascii: "n"): word("null", .null)
+        case let byte? where byte.isDigit || byte == UInt8(ascii: "-"): number()
+        default: false
+        }
+    }
+
+    private mutating func items(of kind: JSONToken.Kind, before end: Unicode.Scalar, depth: Int) -> Bool {
+        guard depth < JSONToken.depthMax else { return false }
+        let index = tokens.count
+        var token = JSONToken(kind: kind, range: position..<position, next: index)
+        tokens.append(token)
+        position += 1
+        while !take(end) {
+            if kind == .object {
+                guard peek() == UInt8(ascii: "\""), string(), take(":") else { return false }
+                token.isPlain = token.isPlain && tokens[tokens.count - 1].isPlain
+            }
+            guard value(depth: depth + 1), take(",") || peek() == UInt8(ascii: end) else { return false }
+            token.count += 1
+        }
+        token.range = token.range.lowerBound..<position
+        token.next = tokens.count
+        tokens[index] = token
+        return true
+    }
+
+    @inline(__always)
+    private mutating func take(_ mark: Unicode.Scalar) -> Bool {
+        guard peek() == UInt8(ascii: mark) else { return false }
+        position += 1
+        return true
+    }
+
+    private mutating func string() -> Bool {
+        var end = position + 1
+        var isPlain = true
+        while end < text.count {
+            let byte = text[end]
+            if byte == UInt8(ascii: "\"") { return add(.string, through: end + 1, isPlain: isPlain) }
+            if byte == UInt8(ascii: "\\") {
+                isPlain = false
+                end &+= 1
+            } else if Int8(bitPattern: byte) < 0x20 {
+                isPlain = false
+            }
+            end &+= 1
+        }
+        return false
+    }
+
+    private mutating func number() -> Bool {
+        var end = position + 1
+        while end < text.count, text[end].isDigit || text[end].isNumberMark { end += 1 }
+        return add(.number, through: end)
+    }
+
+    private mutating func word(_ word: StaticString, _ kind: JSONToken.Kind) -> Bool {
+        word.withUTF8Buffer { text[position...].starts(with: $0) }
+            && add(kind, through: position + word.utf8CodeUnitCount)
+    }
+
+    @inline(__always)
+    private mutating func add(_ kind: JSONToken.Kind, through end: Int, isPlain: Bool = true) -> Bool {
+        tokens.append(JSONToken(kind: kind, isPlain: isPlain, range: position..<end, next: tokens.count + 1))
+        position = end
+        return true
+    }
+}
+
+extension UInt8 {
+    var isDigit: Bool { self &- UInt8(ascii: "0") < 10 }
+
+    fileprivate var isNumberMark: Bool {
+        switch Unicode.Scalar(self) {
+        case ".", "e", "E", "+", "-": true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,127 @@
+import CoreTypes
+import TestDoubles
+import Testing
+import ZooKeeperWire
+
+@testable import ZnodeTree
+
+@Suite("The cursor over a view's children")
+struct ViewCursorTests {
+    private let parent = Array("/p".utf8)
+
+    private func name(_ number: Int) -> [UInt8] { Array("\(10_000 + number)".utf8) }
+    private func path(_ number: Int) -> String { "/p/\(10_000 + number)" }
+
+    private func makeDriver(count: Int) throws -> TreeDriver {
+        let driver = try TreeDriver()
+        try driver.open()
+        try driver.create("/p")
+        for number in 0..<count { try driver.create(path(number)) }
+        try checkpoint(driver)
+        return driver
+    }
+
+    private func checkpoint(_ driver: TreeDriver) throws {
+        driver.base.writeCheckpoint(driver.tree.freeze())
+        try driver.tree.dropFrozen()
+    }
+
+    private func open(_ driver: TreeDriver) -> TreeView {
+        driver.tree.openView(until: Tick(rawValue: 1), byteCountMax: .max)
+    }
+
+    private func delete(_ numbers: Range<Int>, _ driver: TreeDriver) throws {
+        for number in numbers { try driver.run(.delete) { $0.append(deleteRequest: path(number), version: -1) } }
+    }
+
+    private func pages(_ range: ChildRange, _ view: TreeView, _ driver: TreeDriver) throws -> [[[UInt8]]] {
+        var scan = ChildScan(range)
+        var pages: [[[UInt8]]] = []
+        while let next = scan.next {
+            let page = try driver.tree.children(of: parent.span.bytes, next, in: view, identities: RawSpan())
+            pages.append(page.children.map(\.name))
+            scan.add(page)
+        }
+        return pages
+    }
+
+    private func count(_ range: ChildRange, _ view: TreeView, _ driver: TreeDriver) throws -> [Int] {
+        var rest = range
+        var counts: [Int] = []
+        while true {
+            let part = try ViewCursor(view).count(of: parent.span.bytes, rest, identities: RawSpan(), &driver.tree)
+            counts.append(part.count)
+            guard let key = part.resumeKey else { return counts }
+            rest.advance(past: key)
+        }
+    }
+
+    @Test("decodes no row outside its result", arguments: [false, true], [false, true])
+    func decodesOnlyResults(isDescending: Bool, hasLimit: Bool) throws {
+        let driver = try makeDriver(count: 600)
+        let wanted = (50..<55).map(name)
+        for (index, row) in driver.base.rows.enumerated()
+        where row.key.count == 13 && row.key[8] == UInt8(ascii: "1") && !wanted.contains(Array(row.key[8...])) {
+            driver.base.damage(rowAt: index, flippingBitOf: 0)
+        }
+        try driver.tree.renewReader()
+        let view = open(driver)
+        let range = ChildRange(
+            after: hasLimit && isDescending ? nil : name(49), before: hasLimit && !isDescending ? nil : name(55),
+            limit: hasLimit ? 5 : .max, isDescending: isDescending, detail: .data)
+        #expect(try pages(range, view, driver) == [isDescending ? wanted.reversed() : wanted])
+        #expect(try count(ChildRange(after: name(49), before: name(55)), view, driver) == [5])
+        #expect(throws: TreeFailure.self) { try count(ChildRange(after: name(49), before: name(56)), view, driver) }
+    }
+
+    @Test("ends a page or a count at its limit of work")
+    func boundsWork() throws {
+        let total = ViewCursor.countedCountMax + 10
+        let driver = try makeDriver(count: total)
+        let former = open(driver)
+        #expect(try count(ChildRange(), former, driver) == [ViewCursor.countedCountMax, 10])
+        #expect(try pages(ChildRange(limit: 513), former, driver).map(\.count) == [512, 1])
+        try delete(0..<total - 1, driver)
+        let current = open(driver)
+        #expect(try pages(ChildRange(after: [0]), current, driver) == [[], [name(total - 1)]])
+        // The second listing from the start begins where the first has stopped.
+        #expect(try pages(ChildRange(), current, driver).count == 2)
+        #expect(try pages(ChildRange(), current, driver).count == 1)
+        #expect(try Array(pages(ChildRange(), former, driver).joined()) == (0..<total).map(name))
+        #expect(try count(ChildRange(), former, driver).reduce(0, +) == total)
+    }
+
+    @Test("matches a model across the store, both deltas and several views", arguments: 1...3 as ClosedRange<UInt64>)
+    func matchesModel(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        func draw(_ count: Int) -> Int { Int(random.next() % UInt64(count)) }
+        let driver = try makeDriver(count: 40)
+        var numbers = Set(0..<40)
+        var views = [(view: open(driver), numbers: numbers)]
+        for _ in 0..<1_500 {
+            let number = draw(60)
+            if numbers.remove(number) != nil {
+                try delete(number..<number + 1, driver)
+            } else {
+                numbers.insert(number)
+                try driver.create(path(number))
+            }
+            if draw(40) == 0 {
+                if driver.tree.frozenDelta == nil {
+                    driver.base.writeCheckpoint(driver.tree.freeze())
+                } else {
+                    try driver.tree.dropFrozen()
+                }
+            }
+            if draw(15) == 0 { views.append((open(driver), numbers)) }
+            if views.count > 4 { driver.tree.views.close(views.remove(at: draw(5)).view) }
+            let (view, seen) = views[draw(views.count)]
+            let range = ChildRange(
+                after: draw(3) == 0 ? nil : name(draw(40)), before: draw(3) == 0 ? nil : name(20 + draw(40)),
+                limit: 1 + draw(50), isDescending: draw(2) == 0)
+            try #require(Array(try pages(range, view, driver).joined()) == range.select(from: seen.map(name)))
+            let whole = ChildRange(after: range.after, before: range.before)
+            try #require(try count(whole, view, driver) == [seen.map(name).count(where: whole.contains)])
+        }
+    }
+}
