@@ -191,7 +191,7 @@ let simulation: [Target] = [
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "DurableLog", "SnapshotFile",
             "ReplicaEngine", "Clustering", "Gateway", "TestDoubles", "ZnodeTransactions", "AviaryCommon",
-            "AviaryClient", logging, system,
+            "Aviary", "AviaryClient", logging, system,
         ],
         path: "Tests/Simulation", swiftSettings: strict),
 ]

@@ -60,6 +60,8 @@ extension MetadataStore: TransactionHost {
         return try outcome.body(of: "transaction")
     }
 
+    package func growthByteCountMax() async -> Int? { try? await onEngine { engine, _ in engine.growthByteCountMax } }
+
     package func makeAttempt() throws(AviaryError) -> any AttemptBackend {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         return EmbeddedAttempt(self)

@@ -35,11 +35,11 @@ public final class MetadataStore: Sendable {
     let tree: SharedTree
     let options: StoreOptions
     let viewLimits: ViewLimits
-    let pipeline = EmbeddedPipeline()
+    package let pipeline = EmbeddedPipeline()
     /// The store's built-in session, which is hidden from the caller. Writes made directly on the store run in it.
     let own: LocalSession
     /// Whether the store is part of a cluster, so that writes depend on peers that may be unavailable.
-    let isReplica: Bool
+    package let isReplica: Bool
     /// Set when closing begins. Reads fail from then on.
     let isClosed = Atomic<Bool>(false)
 
@@ -120,7 +120,11 @@ public final class MetadataStore: Sendable {
             }
         }
         if result == nil { opening.giveUp() }
-        guard let result else { throw CallLimit.error("opening \(directory.short)") }
+        guard let result else {
+            let error = CallLimit.error("opening \(directory.short)")
+            throw opening.diskProblem.withLock { $0 }.map { AviaryError(error.code, "\(error.message); \($0)") }
+                ?? error
+        }
         return try result.get()
     }
 

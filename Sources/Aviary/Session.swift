@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import Synchronization
 internal import ZnodeTree
 internal import ZooKeeperWire
 
@@ -73,6 +74,16 @@ public final class Session: CoordinationSession {
 }
 
 extension MetadataStore {
+    /// Waits until the store's built-in session has ended, or the task is cancelled. A cluster ends that session after a long
+    /// partition or suspension, and deletes its ephemeral znodes. The next write opens a new one.
+    ///
+    /// - Parameter id: the `ephemeralOwner` of a znode that this store has created. For any session but the current one, the call
+    ///   returns at once.
+    public func waitForEnd(ofSession id: Int64) async {
+        let current = own.incarnation.withLock { $0 }
+        if current.id.wireValue == id { await current.ending.wait() }
+    }
+
     /// Opens a session.
     ///
     /// - Parameter timeoutMilliseconds: how long the session's ephemeral znodes remain if this process is killed. A

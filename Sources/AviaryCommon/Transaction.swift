@@ -62,6 +62,13 @@ public struct Transaction: Sendable {
 }
 
 extension Transaction {
+    /// The transaction with a first operation that requires a znode to exist.
+    func checking(_ path: String) -> Transaction {
+        var checked = self
+        checked.operations.insert(.check(path, -1), at: 0)
+        return checked
+    }
+
     /// Encodes the transaction as the body of a multi request.
     package func encode(into bytes: ByteBuilder) {
         var last: (access: [AccessRule], acl: ACL) = ([], ACL([AccessRule]()))

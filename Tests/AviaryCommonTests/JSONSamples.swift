@@ -26,6 +26,7 @@ struct SampleRecord: Codable {
         required init(from decoder: any Decoder) throws {
             let members = try decoder.container(keyedBy: Key.self)
             var mixed = try members.nestedUnkeyedContainer(forKey: .mixed)
+            _ = try (mixed.decode(Int128.self), mixed.decode(UInt128.self))
             while !mixed.isAtEnd {
                 if try mixed.decodeNil() { continue }
                 if let number = try? mixed.decode(Int.self) {
@@ -43,6 +44,8 @@ struct SampleRecord: Codable {
             var members = encoder.container(keyedBy: Key.self)
             var mixed = members.nestedUnkeyedContainer(forKey: .mixed)
             var nested = members.nestedContainer(keyedBy: Key.self, forKey: .nested)
+            try mixed.encode(Int128.min)
+            try mixed.encode(UInt128.max)
             try mixed.encode(contentsOf: numbers)
             try members.encode(1, forKey: .twice)
             try nested.encodeNil(forKey: .first)

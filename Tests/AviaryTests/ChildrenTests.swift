@@ -8,6 +8,11 @@ struct ChildrenTests {
     @Test("pages of children match a sorted list, with more seeds", arguments: 2...4 as ClosedRange<UInt64>)
     func pagesCampaign(seed: UInt64) async throws { try await pages(seed: seed) }
 
+    @Test("a malformed path has no children", arguments: ["", "a", "/zookeeper/", "//"])
+    func malformedPath(path: String) async throws {
+        try await Deployment.withStore { store in await expectError(.noNode) { try store.children(of: path) } }
+    }
+
     /// Also covers deleted children, checkpoints in progress and failed transactions.
     @Test("pages of a large set of children match a sorted list", arguments: [UInt64(1)])
     func pages(seed: UInt64) async throws {

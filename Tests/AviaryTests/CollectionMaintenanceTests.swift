@@ -67,6 +67,7 @@ struct CollectionMaintenanceTests {
                 try await Customer.all.records(KeyRange(from: "x"), by: Customer.byCity, in: view).map(\.id) == [500])
             #expect(try await Customer.all.records(by: Customer.byCity, following: added, in: view).isEmpty)
             // calls: begin
+            for problem in try await Customer.all.checkMigration(in: store).problems { print(problem.message) }
             try await Customer.all.migrate(in: store) { stage, count in print("\(stage): \(count)") }
             let report = try await Customer.all.verify(in: store)
             for problem in report.problems { print(problem.kind, problem.path, problem.message) }
@@ -172,7 +173,6 @@ struct CollectionMaintenanceTests {
             .indexed(by: RecordIndex("next", unique: true, key: key)).migration(to: 2, keyFrom: "next")
         try await withUsers(3, .standalone) { store in
             await expectError(.nodeExists) { try await moved.migrate(in: store) }
-            try await User.all.dropIndex(named: "next", in: store)
             try await store.write { try await User.all.delete(1, in: $0) }
             try await store.set("/users/records/a0", [])
             await expectError(.damaged, saying: "deleteRecord") { try await moved.migrate(in: store) }

@@ -1,5 +1,6 @@
 import Aviary
 import AviaryClient
+import Dispatch
 import Synchronization
 import Testing
 
@@ -72,4 +73,14 @@ func inParallel(_ count: Int, _ body: @escaping @Sendable (Int) async throws -> 
 extension TransactionOptions {
     /// Keeps the turn even on a slow machine.
     static let patient = TransactionOptions(lockMilliseconds: .max)
+}
+
+/// Runs one task at a time, like a program whose other cores are busy.
+final class OneThread: TaskExecutor {
+    private let queue = DispatchQueue(label: "one-thread")
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        queue.async { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+    }
 }

@@ -97,10 +97,14 @@ struct ManualExamples {
 
         // recipes: begin
         let lock = ZnodeLock(store, "/locks/report")
-        try await lock.withLock { holding in print("locked with the token \(holding.fencingToken)") }
+        try await lock.withLock { holding in
+            try await holding.write { try await $0.put("/report", "ready") }
+        }
 
         let election = LeaderElection(store, "/leader", name: "host-7")
-        try await election.run { term in print("leading in term \(term), until this closure returns") }
+        try await election.lead { term in
+            try await term.set("/report", "written in term \(term.fencingToken)")
+        }
 
         let queue = ZnodeQueue(store, "/queue")
         try await queue.add(Array("resize".utf8))

@@ -1,6 +1,5 @@
 import Aviary
 import AviaryClient
-import Dispatch
 import Glibc
 import Synchronization
 import Testing
@@ -21,16 +20,6 @@ struct QueryCostTests {
         init(from decoder: any Decoder) throws {
             Self.decodings.add()
             id = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .id)
-        }
-    }
-
-    /// Runs one task at a time, like a program whose other cores are busy.
-    private final class OneThread: TaskExecutor {
-        private let queue = DispatchQueue(label: "one-thread")
-
-        func enqueue(_ job: consuming ExecutorJob) {
-            let job = UnownedJob(job)
-            queue.async { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
         }
     }
 

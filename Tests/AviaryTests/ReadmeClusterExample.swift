@@ -1,4 +1,5 @@
 import Aviary
+import Synchronization
 import TestSupport
 import Testing
 
@@ -7,18 +8,18 @@ import Testing
 struct ReadmeClusterExample {
     private func example(
         in directory: String, as number: Int, of members: [ClusterConfiguration.Member],
-        secret: ClusterConfiguration.Secret, print: (String) -> Void
+        secret: ClusterConfiguration.Secret, print: @escaping @Sendable (String) -> Void
     ) async throws -> MetadataStore {
         // README: begin
         let cluster = ClusterConfiguration(replica: number, members: members, secret: secret)
         let store = try await MetadataStore.open(directory, cluster: cluster)
 
-        // Every replica sees this znode for as long as this program runs.
-        try await store.create("/program-\(number)", mode: .ephemeral)
-
-        // Any replica accepts writes. Reads are local; after a sync they see every acknowledged write.
-        try await store.sync()
-        print("programs: \(try store.children(of: "/").names)")
+        // Every replica sees this ephemeral znode while the closure runs. It returns after a partition or a suspension.
+        try await store.withRegistration("/program-\(number)") {
+            // Any replica accepts writes. Reads are local; after a sync they see every acknowledged write.
+            try await store.sync()
+            print("programs: \(try store.children(of: "/").names)")
+        }
         // README: end
         return store
     }
@@ -28,12 +29,12 @@ struct ReadmeClusterExample {
         try await withThrowingTaskGroup(of: (MetadataStore, [String]).self) { group in
             for member in members {
                 group.addTask {
-                    var lines: [String] = []
+                    let lines = Mutex<[String]>([])
                     let store = try await example(
                         in: "\(directory)-\(member.number)", as: member.number, of: members,
                         secret: .init([UInt8](repeating: 9, count: 32))
-                    ) { lines.append("\(member.number) \($0)") }
-                    return (store, lines)
+                    ) { line in lines.withLock { $0.append("\(member.number) \(line)") } }
+                    return (store, lines.withLock { $0 })
                 }
             }
             let done: [(MetadataStore, [String])] = try await group.reduce(into: []) { $0.append($1) }

@@ -29,8 +29,9 @@ struct ReadmeExample {
             if change.path.hasPrefix("/config/log-") { break }
         }
 
-        // The lock excludes other programs, also across a cluster.
-        try await ZnodeLock(store, "/locks/report").withLock { _ in
+        // The lock excludes other programs, also across a cluster. Its writes commit only while it is held.
+        try await ZnodeLock(store, "/locks/report").withLock { holding in
+            try await holding.set("/config/db", "10.0.0.8")
             print("children: \(try store.children(of: "/config").names)")
         }
         try await store.close()
@@ -46,7 +47,7 @@ struct ReadmeExample {
             print("\(change.kind) \(change.path)")
             if change.path == "/config/db" { break }
         }
-        try await ZnodeLock(store, "/locks/report").withLock { _ in print("locked") }
+        try await ZnodeLock(store, "/locks/report").withLock { try await $0.set("/config/db", "10.0.0.8") }
         try await store.close()
         // short: end
     }
@@ -56,7 +57,7 @@ struct ReadmeExample {
         try await withScratchDirectory { directory in
             let lines = Mutex<[String]>([])
             try await shortExample(in: directory) { line in lines.withLock { $0.append(line) } }
-            #expect(lines.withLock { $0 } == ["created /config", "created /config/db", "locked"])
+            #expect(lines.withLock { $0 } == ["created /config", "created /config/db"])
         }
     }
 

@@ -11,7 +11,8 @@ import pytest
 from support.clients import kazoo
 from support.cluster import free_ports
 from support.control import aviaryctl
-from support.server import Aviary
+from support.disk import SmallDisk
+from support.server import Aviary, four_letter_word, wait_until
 
 MARKED = "/jobs is a typed collection, and is now marked for repair"
 
@@ -23,16 +24,18 @@ class Killed(Exception):
 class Application:
     """One process. It embeds the store and serves it to aviaryctl, or is a client of `server`."""
 
-    def __init__(self, folder, server):
+    def __init__(self, folder, server, release=None, disk=None):
+        self.program = (release or Aviary.executable).parent / "sample-programs"
+        self.wrapper = disk.wrapper if disk else []
         self.folder = folder
         self.port = server.port if server else free_ports(1)[0]
         self.hosts = f"127.0.0.1:{self.port}"
-        self.store = self.hosts if server else folder / "store"
+        self.store = self.hosts if server else (disk.folder if disk else folder) / "store"
         self.start()
 
     def start(self):
         self.process = subprocess.Popen(
-            ["env", f"CLIENT_PORT={self.port}", Aviary.executable.parent / "sample-programs", "deploys", self.store,
+            [*self.wrapper, "env", f"CLIENT_PORT={self.port}", self.program, "deploys", self.store,
              self.folder / "journal", "application"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
         )  # fmt: skip
@@ -40,6 +43,12 @@ class Application:
     def stop(self):
         self.process.kill()
         self.process.communicate()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
 
     def call(self, version, call, value=None):
         """Returns the result, or the code of the error."""
@@ -192,9 +201,14 @@ def test_an_applications_life_matches_the_model(application, request, report):
         model.jobs = saved | model.jobs if policy == "keep" else model.jobs | saved
         model.repair(2)
 
+    for stage in ("checking records", "preparing indexes", "preparing indexes"):
+        model.migrate_until_killed(stage, lambda: application.call(1, "byTag"))
+        run_two_versions()
+
     model.jobs = converted(model.jobs)
     model.migrate_until_killed("building index state", lambda: application.call(3, "byTag"))
     assert application.call(2, "put", job(1)) == application.call(1, "byState") == "newerVersion"
+    assert sorted(application.call(3, "byState")) == sorted(model.jobs)
     for stage in ("building index state", "converting records", "converting records"):
         model.migrate_until_killed(stage, lambda: model.change(3))
         found = model.stored(3)
@@ -263,3 +277,27 @@ def test_a_migration_adapts_to_a_small_request_limit(tmp_path, server):
         assert application.call(3, "migrate") is None and application.call(3, "verify") == []
     finally:
         application.stop()
+
+
+@pytest.mark.parametrize("is_remote", [False, True])
+@pytest.mark.parametrize("stage", [None, "preparing indexes", "building index state", "converting records"])
+def test_a_full_disk_leaves_one_version_working(tmp_path, server, is_remote, stage):
+    with SmallDisk(tmp_path / "disk", 200 << 20) as disk:
+        server.data = disk.folder / "data"
+        with Application(tmp_path, server.start(wrapper=disk.wrapper) if is_remote else None, disk=disk) as application:
+            model = Model(application, 1)
+            if stage:
+                model.migrate_until_killed(stage, lambda: application.call(3, "all"))
+            version = 2 if stage in (None, "preparing indexes") else 3
+            jobs = model.jobs
+            model.jobs = jobs if version == 2 else converted(jobs)
+            filler = disk.fill(leaving=1 << 20)
+            wait_until(lambda: b"low_disk_space" in four_letter_word(application.port, b"mntr"), 30, "a full disk")
+            assert isinstance(application.call(3, "migrate"), str)
+            assert application.call(version, "delete", jobs[5]["id" if version == 2 else "name"]) is True
+            del model.jobs[5]
+            assert model.stored(version) == model.jobs and len(application.call(version, "byState")) == len(model.jobs)
+            filler.unlink()
+            wait_until(lambda: application.call(3, "migrate") is None, 60, "the migration")
+            model.jobs = converted(model.jobs) if version == 2 else model.jobs
+            model.check(3)

@@ -10,7 +10,9 @@ import pytest
 
 from support.cluster import free_ports
 from support.control import aviaryctl
+from support.disk import SmallDisk
 from support.server import Aviary, wait_until
+from support.wire import Wire
 from test_held_upgrade import hold_at_version_5, versions
 
 KILLS = 5
@@ -31,7 +33,7 @@ class Programs:
         self.running: dict[int, subprocess.Popen] = {}
         self.names: dict[int, str] = {}
 
-    def start(self, number: int, release: pathlib.Path | None = None):
+    def start(self, number: int, release: pathlib.Path | None = None, wrapper=()):
         program = (release or Aviary.executable).parent / "sample-programs"
         assert program.exists(), f"{program} is not built: swift build --product sample-programs"
         self.lives += 1
@@ -39,7 +41,7 @@ class Programs:
         store = f"127.0.0.1:{self.server.port}" if self.server else self.directory / str(number)
         replica = [str(number), *map(str, self.ports)] if self.ports else []
         self.running[number] = subprocess.Popen(
-            [program, self.kind, store, self.journal, self.names[number], *replica],
+            [*wrapper, program, self.kind, store, self.journal, self.names[number], *replica],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
 
@@ -204,3 +206,21 @@ def test_an_embedded_cluster_holds_its_upgrade_until_it_is_finalized(server, tmp
         programs.kind = "finalize"
         programs.start(3)
         wait_until(lambda: have_version(6), 60, "the upgrade is finalized")
+
+
+def test_a_replica_that_cannot_catch_up_names_its_full_disk(tmp_path):
+    with SmallDisk(tmp_path / "3", 100 << 20) as disk, Programs("hold", 3, tmp_path) as programs:
+        (port,) = free_ports(1)
+        programs.start(1, wrapper=["env", f"CLIENT_PORT={port}"])
+        programs.start(2)
+        programs.start(3, wrapper=disk.wrapper)
+        programs.wait_until_open()
+        programs.kill(3)
+        disk.fill()
+        with Wire(port, seconds=60) as wire:
+            wire.connect(timeout=40_000)
+            for number in range(40):
+                assert wire.create(f"/{number}", random.randbytes(500_000)).error == 0
+        programs.start(3, wrapper=[*disk.wrapper, "env", "OPEN_SECONDS=4", "SWIFT_BACKTRACE=enable=no"])
+        output = programs.running[3].communicate(timeout=60)[0]
+        assert "timedOut: opening" in output and "space" in output, output

@@ -10,6 +10,8 @@ from support.expiry import open_session
 from support.server import wait_until
 from support.slow_disk import SlowDisks
 from support.write_load import WriteLoad
+from test_collections import Application, Model, converted
+from test_sample_programs import Programs
 from test_sustained_load import SYNC_TIME, check_bystander
 from test_upgrade_from_0_3 import make_leader
 
@@ -44,3 +46,46 @@ def test_a_mixed_cluster_keeps_the_order_of_pipelined_requests(former, tmp_path,
             assert sync_time or (load.disconnections == 0 and cluster.leader() is leader), cluster.outputs()
         cluster.wait_until_equal()
         cluster.check_no_crash()
+
+
+@pytest.mark.parametrize("old", [1, 2])
+def test_its_programs_share_a_collection(former, server, tmp_path, old):
+    """Both programs check records and indexes against a model. Program 1 also rebuilds an index."""
+    with Programs("records", 2, tmp_path, server.start()) as programs:
+        for number in (1, 2):
+            programs.start(number, former if number == old else None)
+            programs.wait_for_more("rebuilt", 2)
+        wait_until(lambda: programs.journal.read_text().count("committed p2.") > 80, 60, "program 2 has written")
+        programs.stop()
+        assert programs.lines("failed") == []
+
+
+def test_a_client_queries_a_former_server(former, server, tmp_path):
+    server.executable = former
+    with Application(tmp_path, server.start()) as application:
+        Model(application, 1).check(2)
+
+
+def test_its_programs_work_during_a_preparation_and_after_the_migration(former, server, tmp_path):
+    with Application(tmp_path, server.start(), release=former) as old, Application(tmp_path, server) as new:
+        model = Model(new, 1)
+        model.migrate_until_killed("preparing indexes", lambda: new.call(1, "byTag"))
+        model.call = old.call
+        for _ in range(60):
+            model.change(2)
+        model.check(2)
+        assert new.call(3, "migrate") is None
+        model.jobs = converted(model.jobs)
+        model.check(3)
+        assert old.call(2, "byState") == "newerVersion"
+
+
+@pytest.mark.parametrize("stage", ["building index state", "converting records"])
+def test_a_migration_that_it_left_halfway_resumes(former, server, tmp_path, stage):
+    with Application(tmp_path, server.start(), release=former) as old, Application(tmp_path, server) as new:
+        model = Model(old, 1)
+        model.migrate_until_killed(stage, lambda: old.call(3, "byTag"))
+        assert new.call(3, "migrate") is None
+        model.jobs = converted(model.jobs)
+        model.call = new.call
+        model.check(3)

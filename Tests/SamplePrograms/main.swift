@@ -36,7 +36,9 @@ options.holdsUpgrades = getenv("HOLD_UPGRADES") != nil
 let store: any TransactionalStore =
     directory.contains(":")
     ? try await ZooKeeperClient.connect(directory)
-    : try await MetadataStore.open(directory, cluster: cluster, options: options)
+    : try await MetadataStore.withTimeout(.seconds(getenv("OPEN_SECONDS").map { atol($0) } ?? 3_600)) {
+        [cluster, options] in try await MetadataStore.open(directory, cluster: cluster, options: options)
+    }
 journal.write("open \(name)")
 let work = Task {
     switch program {

@@ -7,7 +7,7 @@ slow_swift_tests+='|\.(Simulation|Children|Installation|LargeWrite|SimulatedRuns
 slow_swift_tests+='|\.(TransactionMistake|ReadView|ClusterChange|TombstonePage|AimedFault|LegacyFile|Shortage)Tests/'
 slow_swift_tests+='|^ReplicaEngineTests\.(Restore|Expiry|TornLog|StoreRebuild|Upgrade|SnapshotGiving|Readmission)Tests/'
 slow_swift_tests+='|^ReplicaEngineTests\.(Places|FillingDisk|DamagedLog|SlowDisk)Tests/'
-slow_swift_tests+='|^AviaryTests\.SessionDeadlineTests/'
+slow_swift_tests+='|^AviaryTests\.(SessionDeadline|LostLock|MigrationFailure|QueryCost)Tests/'
 # WorldTests/seeds stays in the first tier.
 slow_swift_tests+='|^SimulationTests\.(CorruptionMatrix|LargeHistory|Linearizability)Tests/'
 slow_swift_tests+='|\.WorldTests/(memory|determinism|singleServer|growth|transactions|manyReplicas)'

@@ -21,9 +21,8 @@ build_commit() (
 # build_former COMMIT FOLDER
 build_former() {
     local products=(aviaryd aviaryctl)
-    # Only the tests of the upgrade from 0.4 run the former sample programs.
-    if git merge-base --is-ancestor "${release_commits[0.4]}" "$1" &&
-        ! git merge-base --is-ancestor "${release_commits[0.5]}" "$1"; then
+    # Only the tests of the upgrades from 0.4 on run the former sample programs.
+    if git merge-base --is-ancestor "${release_commits[0.4]}" "$1"; then
         products+=(sample-programs)
     fi
     [ -x "$2/${products[-1]}" ] && return 0

@@ -19,6 +19,7 @@ struct ChildListing {
     }
 
     func read(_ path: RawSpan, from shared: SharedTree, _ limits: ViewLimits) throws(TreeFailure) -> ChildrenPage {
+        guard (try? PathRules.validate(path)) != nil else { throw .refused(.noNode) }
         do throws(TreeFailure) {
             return try read(path, limits) { next, step throws(TreeFailure) in
                 if let next { shared.load(childrenOf: path, next.limited(to: ViewCursor.pageCountMax)) }

@@ -91,7 +91,9 @@ final class EmbeddedGateway: ClientGateway {
             identities: identities.span.bytes, body: body)
         switch result {
         case .accepted:
-            if case .tracked(let write) = completion { write.takeUnretainedValue().accepted(in: session) }
+            if case .tracked(let write) = completion {
+                write.takeUnretainedValue().accepted(in: session.id, sequence: session.nextSequence)
+            }
             session.nextSequence += 1
             session.waiting.append(completion)
         case .diskFull: completion?.resume(returning: .diskFull(engine.writeRefusal.message))
@@ -352,7 +354,8 @@ final class EmbeddedGateway: ClientGateway {
 
 extension AviaryError {
     static func refusedSession(_ code: Code) -> AviaryError {
-        AviaryError(code, "the session could not be opened")
+        let cause = code == .diskFull ? ", because the disk is full; free space on the store's volume" : ""
+        return AviaryError(code, "the session could not be opened" + cause)
     }
 }
 

@@ -137,6 +137,13 @@ final class EmbeddedReplica {
     /// Disconnects from the peers. This call blocks.
     func stop() { queues.stop() }
 
+    static func diskProblem(of engine: ReplicaEngine) -> String? {
+        let condition = engine.checkHealth().conditions.first {
+            [.diskFull, .lowDiskSpace, .writesRefused].contains($0.kind)
+        }
+        return condition.map { "\($0.cause); \($0.remedy)" }
+    }
+
     /// Builds a `notReady` error that explains why the replica is not serving.
     static func notReady(
         _ configuration: ClusterConfiguration, _ member: ClusterMember, _ engine: ReplicaEngine?
@@ -151,6 +158,7 @@ final class EmbeddedReplica {
                     "\(time), this replica has not caught up with the leader, replica \($0)"
                 } ?? "\(time), there is no leader: an election needs a majority of the voters"
             if !missing.isEmpty { text += "; not connected: \(configuration.names(of: missing))" }
+            if let problem = diskProblem(of: engine) { text += "; \(problem)" }
         } else {
             text = "\(time), the cluster has not bootstrapped: its first start needs all voters"
             if !member.missingVoters.isEmpty { text += "; missing: \(configuration.names(of: member.missingVoters))" }

@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import DequeModule
 internal import PosixIO
 internal import ReplicaEngine
+internal import Synchronization
 internal import ZnodeTree
 
 /// The driver's state for one session of this process.
@@ -38,12 +39,15 @@ final class LocalSession: @unchecked Sendable {
     let deadline = SessionDeadline()
     /// Whether a replacement session has been requested.
     var isRenewing = false
+    /// The current session, and a signal that it has ended. Any thread may read them.
+    let incarnation: Mutex<(id: SessionID, ending: SessionEnding)>
 
     init(id: SessionID, attachment: AttachmentID, timeoutMilliseconds: UInt32? = nil, renewalMilliseconds: UInt32?) {
         self.id = id
         self.attachment = attachment
         self.renewalMilliseconds = renewalMilliseconds
         self.timeoutMilliseconds = timeoutMilliseconds
+        incarnation = Mutex((id, SessionEnding()))
     }
 
     /// Rebinds this object to the replacement session.
@@ -53,6 +57,7 @@ final class LocalSession: @unchecked Sendable {
         nextSequence = 1
         isOver = false
         isRenewing = false
+        incarnation.withLock { $0 = (id, SessionEnding()) }
     }
 
     /// Reports the session as active, and updates its deadline.
@@ -73,6 +78,7 @@ final class LocalSession: @unchecked Sendable {
     func end(_ outcome: WriteOutcome) {
         isOver = true
         deadline.end()
+        incarnation.withLock { $0.ending }.signal()
         for completion in waiting { completion?.resume(returning: outcome) }
         waiting.removeAll()
     }

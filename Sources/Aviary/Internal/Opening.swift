@@ -19,6 +19,8 @@ final class Opening: Sendable {
     private let options: StoreOptions
     private let thread = Mutex<DedicatedThread?>(nil)
     private let isGivenUp = Atomic<Bool>(false)
+    /// Why the replica is not serving yet, if a lack of disk space is the cause.
+    let diskProblem = Mutex<String?>(nil)
     private let number = Opening.count.wrappingAdd(1, ordering: .relaxed).newValue
     private let holder: DroppedStores.Holder
 
@@ -153,6 +155,10 @@ final class Opening: Sendable {
         while case let now = MonotonicClock.tick, now < deadline, !isGivenUp.load(ordering: .relaxed) {
             let milliseconds = min(deadline.rawValue - now.rawValue, Self.pollMilliseconds)
             if let result = answer.wait(milliseconds: milliseconds) { return result }
+            _ = driver.perform { [self] engine, _ in
+                let problem = EmbeddedReplica.diskProblem(of: engine)
+                diskProblem.withLock { $0 = problem }
+            }
         }
         let reason = OneShotValue<AviaryError>()
         _ = driver.perform { engine, gateway in

@@ -263,17 +263,34 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
     /// Brings the stored collection to this declaration, while other writers continue. It stores the declared versions,
     /// builds indexes, converts records, and repairs a collection that is marked for repair. A later call resumes it.
     ///
-    /// Once it has begun, programs that declare an older version or lack an index can no longer write to the collection.
+    /// It first runs `checkMigration` and prepares the indexes, while older programs still work. From its commit on, programs that
+    /// declare an older version or lack an index can no longer write to the collection, and this one can.
     ///
     /// - Returns: the report of the repair, if one was due.
-    /// - Throws: `newerVersion` if this program is too old; `damaged` for an undeclared change of a key, or a record that
-    ///   cannot be converted; the errors of `buildIndexes`.
+    /// - Throws: `nodeExists` or `damaged` for the first problem that `checkMigration` reports; the errors of that call and of
+    ///   `buildIndexes`.
     @discardableResult
     public func migrate(in store: any TransactionalStore, progress: Progress = { _, _ in }) async throws
         -> CollectionReport?
     {
         try await Migrator(schema: schema, store: store).run(progress: progress)
         return try await store.exists(layout.paths.repairMark) == nil ? nil : repair(in: store, progress: progress)
+    }
+
+    /// Tries `migrate` on all records, and changes nothing. The report lists the records that cannot be converted, or that would
+    /// share a unique key. It is empty if no migration is due.
+    ///
+    /// - Throws: `newerVersion` if this program is too old; `badArguments` for a wrong declaration; `diskFull` if only the space of
+    ///   an embedded store is lacking.
+    public func checkMigration(in store: any TransactionalStore, progress: Progress = { _, _ in }) async throws
+        -> CollectionReport
+    {
+        try await Migrator(schema: schema, store: store).check(progress: progress)
+    }
+
+    /// Removes what an interrupted `migrate` has prepared before its commit. Any version of the program can call it.
+    public func cancelMigration(in store: any TransactionalStore) async throws {
+        try await Preparation(schema: schema, store: store).cancel()
     }
 
     /// Compares all records with the declared keys and the indexes. It changes nothing, and other writers continue.

@@ -47,6 +47,18 @@ struct IndexDefinition: Equatable {
         !name.isEmpty && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") }
     }
 
+    /// A temporary copy of the index, which serves queries while a migration builds this one.
+    var standIn: IndexDefinition { IndexDefinition(name: "\(name).\(version)", isUnique: isUnique, version: version) }
+
+    /// The index for which this one stands in, if any.
+    var original: IndexDefinition? {
+        guard let dot = name.utf8.firstIndex(of: UInt8(ascii: ".")) else { return nil }
+        return IndexDefinition(name: String(name[..<dot]), isUnique: isUnique, version: version)
+    }
+
+    /// Whether a name is that of a stand-in or of the traces. No declared index has such a name.
+    static func isInternal(_ name: String) -> Bool { name.utf8.contains(UInt8(ascii: ".")) }
+
     /// The names of the entries for a record.
     func entries(_ keys: [EncodedKey], of record: EncodedKey) -> [EncodedKey] {
         isUnique ? keys : keys.map { $0.followed(by: record) }

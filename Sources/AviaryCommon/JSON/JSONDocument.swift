@@ -37,16 +37,21 @@ final class JSONDocument {
         if type == Data.self, let data = usualString(at: index).flatMap({ Data(base64Encoded: $0) }) as? Value {
             return data
         }
-        if type == Data.self || type == URL.self || type == Decimal.self { return try unusual(type, at: index) }
+        if type == Data.self || type == URL.self || type == Decimal.self {
+            return try unusual(type, type == Decimal.self ? .number : .string, at: index)
+        }
         return try Value(from: JSONValueDecoder(document: self, index: index))
     }
 
     func boolean(at index: Int) throws -> Bool {
         let kind = tokens[index].kind
-        return try kind == .yes || kind != .no && unusual(Bool.self, at: index)
+        guard kind == .yes || kind == .no else { throw mismatch(Bool.self, at: index) }
+        return kind == .yes
     }
 
-    func string(at index: Int) throws -> String { try usualString(at: index) ?? unusual(String.self, at: index) }
+    func string(at index: Int) throws -> String {
+        try usualString(at: index) ?? unusual(String.self, .string, at: index)
+    }
 
     @inline(__always)
     func integer<Value: FixedWidthInteger & Decodable>(at index: Int) throws -> Value {
@@ -54,7 +59,7 @@ final class JSONDocument {
             if !isNegative, let value = Value(exactly: magnitude) { return value }
             if isNegative, let value = Int64(exactly: magnitude).flatMap({ Value(exactly: -$0) }) { return value }
         }
-        return try unusual(Value.self, at: index)
+        return try unusual(Value.self, .number, at: index)
     }
 
     @inline(__always)
@@ -63,7 +68,7 @@ final class JSONDocument {
         if let digits = usualNumber(at: index), let value = Value(digits), value.isNormal || digits == "0" {
             return value
         }
-        return try unusual(Value.self, at: index)
+        return try unusual(Value.self, .number, at: index)
     }
 
     private func usualString(at index: Int) -> String? {
@@ -127,7 +132,8 @@ final class JSONDocument {
         return String(decoding: number, as: UTF8.self)
     }
 
-    private func unusual<Value: Decodable>(_ type: Value.Type, at index: Int) throws -> Value {
+    private func unusual<Value: Decodable>(_ type: Value.Type, _ kind: JSONToken.Kind, at index: Int) throws -> Value {
+        guard tokens[index].kind == kind else { throw mismatch(type, at: index) }
         do {
             return try Self.foundation.decode(type, from: Data(text[tokens[index].range]))
         } catch let error as DecodingError {
@@ -176,18 +182,21 @@ final class JSONDocument {
         }
     }
 
-    /// - Complexity: O(size of the text), so that decoding need not keep a path.
     func codingPath(of index: Int) -> [any CodingKey] {
-        var path = rootPath
-        var parent = 0
-        while parent < index,
-            let (offset, item) = items(of: parent).enumerated().first(where: { index < tokens[$1].next })
-        {
-            let isMember = tokens[parent].kind == .object
-            path.append(isMember ? JSONKey(stringValue: usualString(at: item - 1) ?? "?") : JSONKey(intValue: offset))
-            parent = item
-        }
-        return path
+        guard index > 0 else { return rootPath }
+        let token = tokens[index]
+        let isMember = tokens[token.parent].kind == .object
+        let key = isMember ? JSONKey(stringValue: usualString(at: index - 1) ?? "?") : JSONKey(intValue: token.position)
+        return codingPath(of: token.parent) + [key]
+    }
+
+    func mismatch(_ type: Any.Type, at index: Int) -> DecodingError {
+        let kind = tokens[index].kind
+        let found = kind == .yes || kind == .no ? "Boolean" : "\(kind)"
+        let context = DecodingError.Context(
+            codingPath: codingPath(of: index),
+            debugDescription: "Expected to decode \(type), but found a value of type \(found).")
+        return kind == .null ? .valueNotFound(type, context) : .typeMismatch(type, context)
     }
 }
 

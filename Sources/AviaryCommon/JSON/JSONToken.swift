@@ -13,6 +13,9 @@ struct JSONToken {
     var next: Int
     /// The number of members or elements.
     var count = 0
+    /// The index of the object or array that holds a value, and the value's position there.
+    var parent = 0
+    var position = 0
 
     /// The nesting limit of Foundation's coders.
     static let depthMax = 512
@@ -68,7 +71,10 @@ private struct Scanner {
                 guard peek() == UInt8(ascii: "\""), string(), take(":") else { return false }
                 token.isPlain = token.isPlain && tokens[tokens.count - 1].isPlain
             }
+            let item = tokens.count
             guard value(depth: depth + 1), take(",") || peek() == UInt8(ascii: end) else { return false }
+            tokens[item].parent = index
+            tokens[item].position = token.count
             token.count += 1
         }
         token.range = token.range.lowerBound..<position

@@ -7,24 +7,16 @@ struct JSONValueDecoder: Decoder, SingleValueDecodingContainer {
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        guard document.tokens[index].kind == .object else { throw mismatch([String: Any].self, "an object") }
+        guard document.tokens[index].kind == .object else { throw document.mismatch([String: Any].self, at: index) }
         return KeyedDecodingContainer(try Members(document, index))
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        guard document.tokens[index].kind == .array else { throw mismatch([Any].self, "an array") }
+        guard document.tokens[index].kind == .array else { throw document.mismatch([Any].self, at: index) }
         return Elements(document: document, index: index, next: index + 1)
     }
 
     func singleValueContainer() -> any SingleValueDecodingContainer { self }
-
-    private func mismatch(_ type: Any.Type, _ expected: String) -> DecodingError {
-        let kind = document.tokens[index].kind
-        let found = kind == .yes || kind == .no ? "Boolean" : "\(kind)"
-        let context = DecodingError.Context(
-            codingPath: codingPath, debugDescription: "Expected \(expected), but found a value of type \(found).")
-        return kind == .null ? .valueNotFound(type, context) : .typeMismatch(type, context)
-    }
 
     func decodeNil() -> Bool { document.tokens[index].kind == .null }
     func decode<Value: Decodable>(_ type: Value.Type) throws -> Value { try document.value(type, at: index) }
@@ -123,7 +115,7 @@ private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func decode(_: UInt128.Type, forKey key: Key) throws -> UInt128 { try document.integer(at: member(key)) }
 }
 
-/// The protocol's methods for numbers and strings call the generic one.
+/// The protocol's methods for other numbers and for strings call the generic one.
 private struct Elements: UnkeyedDecodingContainer {
     let document: JSONDocument
     let index: Int
@@ -155,6 +147,8 @@ private struct Elements: UnkeyedDecodingContainer {
     }
 
     mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value { try take { try $0.decode(type) } }
+    mutating func decode(_ type: Int128.Type) throws -> Int128 { try take { try $0.decode(type) } }
+    mutating func decode(_ type: UInt128.Type) throws -> UInt128 { try take { try $0.decode(type) } }
 
     mutating func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) throws -> KeyedDecodingContainer<Nested>
     {

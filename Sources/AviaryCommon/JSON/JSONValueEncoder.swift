@@ -94,7 +94,7 @@ private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
     func encode(_ value: UInt128, forKey key: Key) { add(key) { output.set(integer: value, at: $0) } }
 }
 
-/// The protocol's methods for numbers and strings call the generic one.
+/// The protocol's methods for other numbers and for strings call the generic one.
 private struct Elements: UnkeyedEncodingContainer {
     let output: JSONOutput
     let node: Int
@@ -103,6 +103,8 @@ private struct Elements: UnkeyedEncodingContainer {
     var count: Int { output.itemCount(of: node) }
 
     func encodeNil() { output.addItem(to: node) { output.setNull(at: $0) } }
+    func encode(_ value: Int128) { output.addItem(to: node) { output.set(integer: value, at: $0) } }
+    func encode(_ value: UInt128) { output.addItem(to: node) { output.set(integer: value, at: $0) } }
 
     func encode(_ value: some Encodable) throws {
         try output.addItem(to: node) { try output.set(value: value, at: $0) }

@@ -2,8 +2,8 @@
 ///
 /// ```swift
 /// let election = LeaderElection(store, "/leader", name: "host-7")
-/// try await election.run { term in
-///     try await schedule(fencedBy: term)
+/// try await election.lead { term in
+///     try await term.set("/schedule", plan)
 /// }
 /// ```
 public struct LeaderElection: Sendable {
@@ -26,16 +26,19 @@ public struct LeaderElection: Sendable {
     /// Waits until this candidate is elected, then runs a closure. When the closure returns, leadership passes on and
     /// this call returns.
     ///
-    /// - Parameter body: receives a fencing token that increases with each leader. If leadership is lost, its task is
+    /// - Parameter body: receives the term, whose writes commit only while this candidate leads. If leadership is lost, its task is
     ///   cancelled and this candidate rejoins the election. The closure runs again when the candidate is next elected.
     /// - Throws: the error that `body` throws, or an error from joining the election.
-    public func run(_ body: @escaping @Sendable (_ term: Int64) async throws -> Void) async throws {
+    public func lead(_ body: @escaping @Sendable (_ term: ZnodeLock.Holding) async throws -> Void) async throws {
         while true {
             let holding = try await lock.acquire(text: name)
-            if let result = await holding.runUnlessLost({ try await body($0.fencingNumber) }) {
-                return try result.get()
-            }
+            if let result = await holding.runUnlessLost(body) { return try result.get() }
         }
+    }
+
+    /// Like `lead`, but the closure receives only the term's fencing token, which increases with each leader.
+    public func run(_ body: @escaping @Sendable (_ term: Int64) async throws -> Void) async throws {
+        try await lead { try await body($0.fencingNumber) }
     }
 
     /// Returns the name of the current leader according to a local read, or nil if there is no leader.

@@ -6,7 +6,7 @@ internal import Synchronization
 /// ```swift
 /// let lock = ZnodeLock(store, "/locks/report")
 /// try await lock.withLock { holding in
-///     try await write(report, fencedBy: holding.fencingToken)
+///     try await holding.set("/report", text)
 /// }
 /// ```
 ///
@@ -14,8 +14,8 @@ internal import Synchronization
 /// ephemeral znode with its own session. It is released when its program ends, or has been partitioned for longer than
 /// the session timeout.
 ///
-/// No lock can stop a suspended program from resuming after it has lost the lock. To guard against that, make the
-/// protected resource reject any `fencingToken` that is lower than one it has already seen.
+/// No lock can stop a suspended program from resuming after it has lost the lock, or a delayed write from arriving. So write to the
+/// store through the ``Holding``, and make any other resource reject a `fencingToken` that is lower than one it has already seen.
 ///
 /// The znodes are named like those of kazoo's locks, so kazoo clients can share the lock.
 public struct ZnodeLock: Sendable {
@@ -125,7 +125,7 @@ public struct ZnodeLock: Sendable {
     {
         do throws(AviaryError) {
             let znode = try await session.create(prefix, Array(text.utf8), mode: .ephemeralSequential, access: [.open])
-            return Holding(session, path: znode.path, fencingNumber: znode.stat.createdZxid)
+            return Holding(session, of: store, path: znode.path, fencingNumber: znode.stat.createdZxid)
         } catch {
             if error.code == .noNode { return nil }
             throw error
@@ -166,13 +166,16 @@ public struct ZnodeLock: Sendable {
     /// A handle for an acquired lock.
     public final class Holding: Sendable {
         let session: any CoordinationSession
-        fileprivate let path: String
+        let store: any CoordinationStore
+        /// The znode, which exists until the lock passes on.
+        let path: String
         private let isReleased = Atomic<Bool>(false)
 
         /// The fencing token, which is higher than that of every earlier holder. The same as `fencingToken`.
         public let fencingNumber: Int64
 
-        init(_ session: any CoordinationSession, path: String, fencingNumber: Int64) {
+        init(_ session: any CoordinationSession, of store: any CoordinationStore, path: String, fencingNumber: Int64) {
+            self.store = store
             self.session = session
             self.path = path
             self.fencingNumber = fencingNumber

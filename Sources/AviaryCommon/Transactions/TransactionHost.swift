@@ -13,6 +13,12 @@ package protocol TransactionHost: Sendable {
     func submitCommit(_ body: ByteBuilder) async throws(AviaryError) -> ResultBody?
     /// Submits a write without waiting for it. Neither the chroot nor priority applies.
     func post(_ operation: OpCode, _ body: [UInt8])
+    /// By how much the tree can grow before the disk refuses writes; nil if that is unknown.
+    func growthByteCountMax() async -> Int?
+}
+
+extension TransactionHost {
+    package func growthByteCountMax() async -> Int? { nil }
 }
 
 /// The view and the commit of one attempt. Only an attempt that has the turn may use its host's pipeline.

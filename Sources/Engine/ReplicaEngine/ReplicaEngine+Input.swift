@@ -59,6 +59,9 @@ extension ReplicaEngine {
         sessions.attach(attachment, to: session, password: password, timeoutMilliseconds: timeoutMilliseconds)
     }
 
+    /// See `WriteCapacity.growthByteCountMax`.
+    package var growthByteCountMax: Int { capacity.growthByteCountMax }
+
     /// Whether a session must not be served, because a replica may have answered it from a wrong tree.
     package func isRevoked(_ session: SessionID) -> Bool { revocations.bars(session) }
 

@@ -1,13 +1,13 @@
+import Aviary
 import AviaryCommon
 import CoreTypes
 import ReplicaEngine
-import ZnodeTransactions
 import ZnodeTree
 import ZooKeeperWire
 
-/// Connects the real transaction scheduler to a replica's engine, as the threads of an embedded store do.
+/// Connects the real transaction scheduler and its attempts to a replica's engine, as the threads of an embedded store do.
 // Only the world's thread uses it.
-final class EmbeddedHost: TransactionHost, @unchecked Sendable {
+final class EmbeddedHost: TransactionHost, EmbeddedEngine, @unchecked Sendable {
     let transactions: TransactionScheduler
     let dataByteCountMax = Limits.frameByteCountDefault
     unowned let replica: SimulatedReplica
@@ -18,11 +18,10 @@ final class EmbeddedHost: TransactionHost, @unchecked Sendable {
     private let runtime: SimulatedRuntime
     private let tickets: TransactionPriority
     private var sequence: UInt64 = 0
-    private var waiting: [(sequence: UInt64, call: LimitedCall<(ResultBody, Int64)>)] = []
-    private var pipeline = TransactionPipeline()
-    /// The sequence numbers of the commits in `pipeline`.
-    private var predicted: [UInt64] = []
-    private var commitCount = 0
+    private var waiting: [(sequence: UInt64, call: LimitedCall<(ResultBody, Zxid)>)] = []
+    let pipeline = EmbeddedPipeline()
+    let isReplica = true
+    let activatesVersions = false
 
     private static let ended = AviaryError(.outcomeUnknown, "the program has ended")
 
@@ -52,13 +51,13 @@ final class EmbeddedHost: TransactionHost, @unchecked Sendable {
 
     func applied(_ result: CommandResult, body: RawSpan) {
         for (sequence, call) in waiting where sequence == result.sequence {
-            call.end(result.error == .ok ? (ResultBody(copying: body), result.zxid.wireValue) : nil)
+            call.end(result.error == .ok ? (ResultBody(copying: body), result.zxid) : nil)
         }
         waiting.removeAll { $0.sequence == result.sequence }
     }
 
     /// Returns nil if the engine takes no command now.
-    private func submit(_ operation: OpCode, _ body: RawSpan) -> LimitedCall<(ResultBody, Int64)>? {
+    private func submit(_ operation: OpCode, _ body: RawSpan) -> LimitedCall<(ResultBody, Zxid)>? {
         guard let engine, !replica.isPaused, session != .none else { return nil }
         replica.setClocks(replica.world.now)
         let result = engine.submit(
@@ -91,52 +90,36 @@ final class EmbeddedHost: TransactionHost, @unchecked Sendable {
         }
     }
 
-    func makeAttempt() -> any AttemptBackend { Attempt(self) }
+    func makeAttempt() -> any AttemptBackend { EmbeddedAttempt(self) }
 
-    private final class Attempt: AttemptBackend {
-        private let host: EmbeddedHost
-        private var view: LocalView?
-        let isViewCurrent = false
+    // MARK: EmbeddedEngine
 
-        init(_ host: EmbeddedHost) { self.host = host }
+    func openTree() throws(AviaryError) -> SharedTree {
+        guard let engine, engine.read({ $0.session(session) != nil }) else { throw Self.ended }
+        return engine.shared
+    }
 
-        func begin(isInTurn: Bool, awaitsCommits: Bool) async throws(AviaryError) -> WriteTransaction {
-            if awaitsCommits { await host.sync() }
-            guard let engine = host.engine, let next = engine.read({ $0.session(host.session)?.nextSequence }) else {
-                throw EmbeddedHost.ended
-            }
-            let view = host.replica.openView(of: engine.shared)
-            self.view = view
-            var draft = TransactionDraft(view)
-            if isInTurn {
-                let settledCount = host.predicted.count { $0 < next }
-                host.predicted.removeFirst(settledCount)
-                let former = exchange(&host.commitCount, with: engine.read { $0.transactionCounts.commits })
-                draft = host.pipeline.begin(view, settledCount: settledCount, commitCount: host.commitCount - former)
-            }
-            return WriteTransaction(draft, zxid: view.zxid, dataByteCountMax: host.dataByteCountMax)
-        }
+    func openView(in tree: inout ZnodeTree) -> TreeView { replica.openView(in: &tree) }
 
-        func closeView() { view?.close() }
-
-        func commit(_ transaction: WriteTransaction, as body: ByteBuilder, isReadOnly: Bool, turn: TransactionTurn?)
-            async throws(AviaryError) -> (reply: ResultBody, zxid: Int64)
-        {
-            guard let call = host.submit(.multi, body.bytes) else { throw EmbeddedHost.ended }
-            if let turn {
-                host.pipeline.append(&transaction.draft)
-                host.predicted.append(host.sequence)
-                turn.end()
-            }
-            guard let result = await call.value() else { throw EmbeddedHost.ended }
-            return result
-        }
+    func submit(
+        _ body: ByteBuilder, as tracked: TrackedWrite, isReadOnly: Bool, mayBlock: Bool, afterQueueing: () -> Void
+    ) async throws(AviaryError) -> ResultBody {
+        let call = submit(.multi, body.bytes)
+        if call != nil { tracked.accepted(in: session, sequence: sequence) } else { tracked.end() }
+        afterQueueing()
+        defer { tracked.end() }
+        guard let (reply, zxid) = await call?.value() else { throw Self.ended }
+        tracked.applied(at: zxid)
+        return reply
     }
 }
 
 extension SimulatedReplica {
     func openView(of tree: SharedTree) -> LocalView {
-        let deadline = face.tick.adding(milliseconds: 2_000)
-        return LocalView(tree.withLock { $0.openView(until: deadline, byteCountMax: 400_000) }, of: tree)
+        LocalView(tree.withLock { openView(in: &$0) }, of: tree)
+    }
+
+    func openView(in tree: inout ZnodeTree) -> TreeView {
+        tree.openView(until: face.tick.adding(milliseconds: 2_000), byteCountMax: 400_000)
     }
 }

@@ -2,12 +2,18 @@ import AviaryClient
 import AviaryCommon
 import CoreTypes
 
-/// Programs that share a real `ZnodeLock`. No two may believe that they hold it in conflicting modes, and fencing tokens grow.
+/// Programs that share a real `ZnodeLock`. No two may believe that they hold it in conflicting modes, fencing tokens grow, and no
+/// fenced write of a former holder follows a write of the next.
 final class LockPrograms {
     private unowned let world: World
     private let runtime: SimulatedRuntime
     private var holders: [(holding: ZnodeLock.Holding, isShared: Bool)] = []
     private var exclusiveToken: Int64 = 0
+    /// The highest token whose write was acknowledged.
+    private var writtenToken: Int64 = 0
+
+    /// Exclusive holders store their tokens in it.
+    private static let path = "\(Tenant.root)/lock"
 
     init(_ world: World, runtime: SimulatedRuntime) {
         self.world = world
@@ -27,18 +33,42 @@ final class LockPrograms {
 
     private func contend() async throws {
         let timeout = Int(world.plan.sessionTimeoutMilliseconds)
-        let lock = ZnodeLock(try await runtime.connect(), "\(Tenant.root)/lock", sessionTimeoutMilliseconds: timeout)
+        let client = try await runtime.connect()
+        let lock = ZnodeLock(client, Self.path, sessionTimeoutMilliseconds: timeout)
         while world.phase == .safety {
             let isShared = runtime.random.oneIn(3)
             let holding = try await lock.acquire(shared: isShared || world.options.mutant == .lockAlwaysShared)
             check(holding, isShared: isShared)
             holders.append((holding, isShared))
             defer { holders.removeAll { $0.holding === holding } }
+            if !isShared { try await write(as: holding, client) }
             // Some holders outlast their sessions.
             try await runtime.letTimePass(
                 microseconds: runtime.random.around(runtime.random.oneIn(8) ? UInt64(timeout) * 1_000 : 100_000))
             try await holding.release()
+            guard !isShared, runtime.random.oneIn(2) else { continue }
+            // A write that was delayed until the next holder has the lock.
+            runtime.spawn { [self] in
+                try await runtime.letTimePass(microseconds: runtime.random.around(50_000))
+                if world.phase == .safety { try await write(as: holding, client) }
+            }
         }
+    }
+
+    private func write(as holding: ZnodeLock.Holding, _ client: ZooKeeperClient) async throws {
+        let text = "\(holding.fencingNumber)"
+        if world.options.mutant == .lockWritesUnfenced {
+            try await client.set(Self.path, text)
+        } else if runtime.random.oneIn(2) {
+            try await holding.set(Self.path, text)
+        } else {
+            try await holding.write { try await $0.set(Self.path, text) }
+        }
+        writtenToken = max(writtenToken, holding.fencingNumber)
+        let least = writtenToken
+        guard let stored = try await client.get(Self.path, .linearizable).text.flatMap({ Int64($0) }), stored < least
+        else { return }
+        world.fail(.safety, "the write of the holder \(stored) has followed that of the holder \(least)")
     }
 
     private func check(_ holding: ZnodeLock.Holding, isShared: Bool) {

@@ -155,6 +155,8 @@ package enum Mutant: String, CaseIterable, Sendable {
     case predecessorAssumed
     /// An exclusive contender for the library's lock does not wait for others.
     case lockAlwaysShared
+    /// A lock's holder writes without the check of its znode.
+    case lockWritesUnfenced
 
     // Injected bugs: the library loses the wake-ups of one kind of `TransactionWait`.
     case lostTurnWakeUp, lostReservationWakeUp, lostOwnClaimWakeUp, lostForeignClaimWakeUp, lostClosureWakeUp
@@ -197,7 +199,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     var needsTransactions: Bool {
         [
             .viewSeesNewData, .viewSeesNewChildren, .absenceUnchecked, .childrenUnchecked, .rangesUnchecked,
-            .statsUnchecked, .predecessorAssumed, .lockAlwaysShared,
+            .statsUnchecked, .predecessorAssumed, .lockAlwaysShared, .lockWritesUnfenced,
         ]
         .contains(self) || self == .lostPriorityWakeUp || lostTransactionWakeUp != nil
     }

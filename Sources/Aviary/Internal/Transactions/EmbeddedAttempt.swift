@@ -1,17 +1,20 @@
-internal import CoreTypes
+package import AviaryCommon
+package import CoreTypes
 internal import DequeModule
-internal import ReplicaEngine
+package import ReplicaEngine
 internal import Synchronization
 internal import ZnodeTransactions
-internal import ZnodeTree
+package import ZnodeTree
 internal import ZooKeeperWire
 
 /// The commits of one store that are in flight. The transaction lock guards it.
-final class EmbeddedPipeline: @unchecked Sendable {
+package final class EmbeddedPipeline: @unchecked Sendable {
     fileprivate var predictions = TransactionPipeline()
     /// One for each transaction in `predictions`.
     fileprivate var commits: Deque<TrackedWrite> = []
     private var treeCommitCount = 0
+
+    package init() {}
 
     /// Removes the commits that are no longer in flight, and returns the arguments for `TransactionPipeline.begin`.
     fileprivate func settle(in tree: borrowing ZnodeTree) -> (count: Int, commitCount: Int?) {
@@ -25,66 +28,72 @@ final class EmbeddedPipeline: @unchecked Sendable {
     }
 }
 
+/// What an attempt needs from an embedded store, whose threads the simulator replaces.
+package protocol EmbeddedEngine: Sendable {
+    var pipeline: EmbeddedPipeline { get }
+    var isReplica: Bool { get }
+    /// Whether a commit activates the command version that it needs.
+    var activatesVersions: Bool { get }
+    var dataByteCountMax: Int { get }
+
+    func sync() async throws(AviaryError)
+    /// - Throws: if the store is closed.
+    func openTree() throws(AviaryError) -> SharedTree
+    func openView(in tree: inout ZnodeTree) -> TreeView
+    /// Submits a multi, and returns its reply. Calls `afterQueueing` once, even if the multi is refused.
+    ///
+    /// - Parameter mayBlock: whether this thread may do the sync.
+    func submit(
+        _ body: ByteBuilder, as tracked: TrackedWrite, isReadOnly: Bool, mayBlock: Bool, afterQueueing: () -> Void
+    ) async throws(AviaryError) -> ResultBody
+}
+
 /// One attempt of a transaction on an embedded store.
-final class EmbeddedAttempt: AttemptBackend {
-    private let store: MetadataStore
+package final class EmbeddedAttempt: AttemptBackend {
+    private let store: any EmbeddedEngine
     private var view: LocalView?
 
-    init(_ store: MetadataStore) { self.store = store }
+    package init(_ store: any EmbeddedEngine) { self.store = store }
 
-    var isViewCurrent: Bool { !store.isReplica }
+    package var isViewCurrent: Bool { !store.isReplica }
 
-    func begin(isInTurn: Bool, awaitsCommits: Bool) async throws(AviaryError) -> WriteTransaction {
+    package func begin(isInTurn: Bool, awaitsCommits: Bool) async throws(AviaryError) -> WriteTransaction {
         if isInTurn, awaitsCommits, !store.pipeline.commits.isEmpty { try await store.sync() }
-        if store.isClosed.load(ordering: .acquiring) { throw .closed }
-        return begin(after: isInTurn ? store.pipeline : nil)
+        return begin(on: try store.openTree(), after: isInTurn ? store.pipeline : nil)
     }
 
-    private func begin(after pipeline: EmbeddedPipeline?) -> WriteTransaction {
+    private func begin(on shared: SharedTree, after pipeline: EmbeddedPipeline?) -> WriteTransaction {
         var (settled, version) = ((count: 0, commitCount: Int?.none), UInt16(0))
-        let opened = store.tree.withLock { tree in
+        let opened = shared.withLock { tree in
             if let pipeline { settled = pipeline.settle(in: tree) }
             version = tree.commandVersion
-            return store.viewLimits.open(in: &tree)
+            return store.openView(in: &tree)
         }
-        let view = LocalView(opened, of: store.tree)
+        let view = LocalView(opened, of: shared)
         self.view = view
         var draft =
             pipeline?.predictions.begin(view, settledCount: settled.count, commitCount: settled.commitCount)
             ?? TransactionDraft(view)
-        // A standalone store activates the version when a commit needs it, unless it holds upgrades.
-        draft.checksRanges = version >= CommandVersion.sixth || !store.isReplica && !store.options.holdsUpgrades
-        return WriteTransaction(draft, zxid: view.zxid, dataByteCountMax: store.options.dataByteCountMax)
+        draft.checksRanges = version >= CommandVersion.sixth || store.activatesVersions
+        return WriteTransaction(draft, zxid: view.zxid, dataByteCountMax: store.dataByteCountMax)
     }
 
-    func closeView() { view?.close() }
+    package func closeView() { view?.close() }
 
-    func commit(
+    package func commit(
         _ transaction: WriteTransaction, as body: ByteBuilder, isReadOnly: Bool, turn: TransactionTurn?
     ) async throws(AviaryError) -> (reply: ResultBody, zxid: Int64) {
-        let (store, tracked, isLimited) = (store, TrackedWrite(), CallLimit.isSet)
+        let tracked = TrackedWrite()
         if turn != nil {
             store.pipeline.predictions.append(&transaction.draft)
             store.pipeline.commits.append(tracked)
         }
-        // Driving would block this thread, which the successor can use to join the same sync.
-        let mayDrive = !isLimited && turn?.hasSuccessor != true
-        var shouldYield = false
-        func submit(_ waiter: WriteCompletion) {
-            shouldYield = store.driver.submit(
-                kind: OpCode.multi.rawValue, session: store.own, completion: tracked.completion(resuming: waiter),
-                mayDrive: mayDrive, body: { $0.append(body.bytes) }, afterQueueing: { turn?.end() })
+        // The successor can use this thread to join the same sync.
+        let reply = try await store.submit(
+            body, as: tracked, isReadOnly: isReadOnly, mayBlock: turn?.hasSuccessor != true
+        ) {
+            turn?.end()
         }
-        let outcome: WriteOutcome?
-        if isLimited || store.isReplica {
-            outcome = await LimitedCall.run(grace: CallLimit.writeGrace, holding: store.own) { submit(.limited($0)) }
-        } else {
-            outcome = .some(await withUnsafeContinuation { submit(.writer($0)) })
-        }
-        if shouldYield { await store.driver.yield() }
-        if outcome == nil, isReadOnly { throw CallLimit.error("transaction") }
-        if case .applied(.marshallingError, _) = outcome { throw .transactionsNeedUpgrade }
-        let known = outcome ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")
-        return (try known.body(of: "transaction"), tracked.zxid)
+        return (reply, tracked.zxid)
     }
 }

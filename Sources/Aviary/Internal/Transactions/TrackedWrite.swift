@@ -1,10 +1,10 @@
-internal import CoreTypes
+package import CoreTypes
 internal import Synchronization
 internal import ZnodeTree
 
 /// Follows a write through the driver, so that another thread can tell whether a view includes it.
 // `waiter` never changes after the write is submitted, and the other state is atomic.
-final class TrackedWrite: @unchecked Sendable {
+package final class TrackedWrite: @unchecked Sendable {
     private var waiter: WriteCompletion?
     private let session = Atomic<UInt64>(0)
     /// Zero until the engine has accepted the write.
@@ -18,18 +18,20 @@ final class TrackedWrite: @unchecked Sendable {
         return .tracked(.passRetained(self))
     }
 
-    func accepted(in session: LocalSession) {
-        self.session.store(session.id.rawValue, ordering: .relaxed)
-        sequence.store(session.nextSequence, ordering: .releasing)
+    package func accepted(in session: SessionID, sequence: UInt64) {
+        self.session.store(session.rawValue, ordering: .relaxed)
+        self.sequence.store(sequence, ordering: .releasing)
     }
 
-    func applied(at zxid: Zxid) { appliedZxid.store(zxid.wireValue, ordering: .relaxed) }
+    package func applied(at zxid: Zxid) { appliedZxid.store(zxid.wireValue, ordering: .relaxed) }
+
+    package func end() { finished.store(true, ordering: .releasing) }
 
     /// Valid once the waiter is resumed with a result.
     var zxid: Int64 { appliedZxid.load(ordering: .relaxed) }
 
     func finish(_ outcome: WriteOutcome) {
-        finished.store(true, ordering: .releasing)
+        end()
         waiter?.resume(returning: outcome)
     }
 

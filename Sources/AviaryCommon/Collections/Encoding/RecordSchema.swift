@@ -49,7 +49,8 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
 
     /// The names of a record's entries in one index.
     func entries(of record: Record, named name: EncodedKey, in number: Int) -> [EncodedKey] {
-        layout.indexes[number].entries(indexKeys[number](record), of: name)
+        let declared = layout.declared(number)
+        return layout.indexes[declared].entries(indexKeys[declared](record), of: name)
     }
 
     func data(of json: [UInt8]) -> [UInt8] { VersionedJSON(json, version: layout.version).data }
@@ -70,8 +71,9 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     /// Whether an entry is the only one that a record has in an index.
     @inline(__always)
     func isOnlyEntry(_ entry: EncodedKey, of record: Record, named name: EncodedKey, in number: Int) -> Bool {
-        let keys = indexKeys[number](record)
-        return keys.count == 1 && layout.indexes[number].isEntry(entry, for: keys[0], of: name)
+        let declared = layout.declared(number)
+        let keys = indexKeys[declared](record)
+        return keys.count == 1 && layout.indexes[declared].isEntry(entry, for: keys[0], of: name)
     }
 
     func decode(_ json: [UInt8], at path: String) throws -> Record {

@@ -56,6 +56,20 @@ struct Batches {
         }
     }
 
+    /// Passes all records to `body`, each page from a view of its own. A page whose view expires is passed again.
+    func readRecords(_ body: ([ZnodeValue], ReadView) async throws -> Void) async throws {
+        var cursor: PassCursor?
+        try await run { limit in
+            let view = try await store.openView()
+            defer { view.close() }
+            var next = if let cursor { cursor } else { try await PassCursor(over: layout.records, in: view) }
+            let values = try await next.next(limit, of: layout.records, in: view)
+            if !values.isEmpty { try await body(values, view) }
+            cursor = next
+            return values.count == limit
+        }
+    }
+
     /// The ACLs of the records that may move. A record that is not committed yet has none.
     func acls(of paths: [String]) async throws -> [String: ACL] {
         let lists = try await paths.readInParallel { path throws(AviaryError) -> [AccessRule]? in

@@ -12,17 +12,29 @@ struct IndexBuilder<Record: Codable & Sendable> {
 
     func build(progress: (String, Int) -> Void) async throws {
         try await batches.checkAccess()
-        for number in layout.indexes.indices { try await build(number, progress: progress) }
-    }
-
-    func build(_ number: Int, progress: (String, Int) -> Void) async throws {
-        let name = layout.indexes[number].name
-        try await batches.write(progress: { progress(name, $0) }, { try await buildStep(number, limit: $1, in: $0) })
+        for (number, index) in layout.indexes.enumerated() {
+            try await batches.write(
+                progress: { progress(index.name, $0) }, { try await buildStep(number, limit: $1, in: $0) })
+            try await dropStandIns(of: index.name) { $0.version <= index.version }
+        }
     }
 
     func drop(_ name: String) async throws {
         guard IndexDefinition(name: name, isUnique: false).hasValidName else { return }
         try await batches.write { try await dropStep(name, limit: $1, in: $0) }
+        try await dropStandIns(of: name) { _ in true }
+    }
+
+    private func dropStandIns(of name: String, where isObsolete: @Sendable (IndexDefinition) -> Bool) async throws {
+        try await batches.write { transaction, limit in
+            let catalog = try layout.catalog(from: await transaction.find(layout.catalog.path)?.data ?? [])
+            guard
+                let (standIn, _) = catalog.entries.first(where: {
+                    $0.index.original?.name == name && isObsolete($0.index)
+                })
+            else { return nil }
+            return try await dropStep(standIn.name, limit: limit, in: transaction)
+        }
     }
 
     private func buildStep(_ number: Int, limit: Int, in transaction: WriteTransaction) async throws -> Int? {
@@ -54,7 +66,7 @@ struct IndexBuilder<Record: Codable & Sendable> {
         return records.count
     }
 
-    private func addEntries(of records: [ZnodeValue], to number: Int, in transaction: WriteTransaction) async throws {
+    func addEntries(of records: [ZnodeValue], to number: Int, in transaction: WriteTransaction) async throws {
         let writer = CollectionWriter(schema: schema)
         let entries = try records.map {
             schema.entries(of: try writer.readForMaintenance($0).record, named: EncodedKey(name: $0.name), in: number)
@@ -64,7 +76,8 @@ struct IndexBuilder<Record: Codable & Sendable> {
             try await transaction.edit(record.path) { draft in
                 if try draft.isEphemeral(Array(record.path.utf8)) {
                     throw AviaryError(
-                        .badArguments, "\(record.path.short): an ephemeral record cannot be indexed; call dropIndex")
+                        .badArguments,
+                        "\(record.path.short): an ephemeral record cannot be indexed; remove the index with dropIndex")
                 }
                 var change = RecordChange(schema, indexes: [])
                 for entry in entries { try change.claim(entry, in: number, for: EncodedKey(name: record.name), &draft) }
@@ -73,7 +86,7 @@ struct IndexBuilder<Record: Codable & Sendable> {
         }
     }
 
-    private func dropStep(_ name: String, limit: Int, in transaction: WriteTransaction) async throws -> Int? {
+    func dropStep(_ name: String, limit: Int, in transaction: WriteTransaction) async throws -> Int? {
         var catalog = try layout.catalog(from: await transaction.find(layout.catalog.path)?.data ?? [])
         let parent = CollectionDirectory(layout.catalog.path.appendingName(name))
         guard catalog.keyIndex != name else {

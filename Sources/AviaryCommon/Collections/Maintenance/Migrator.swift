@@ -11,74 +11,29 @@ struct Migrator<Record: Codable & Sendable> {
 
     func run(progress: (String, Int) -> Void) async throws {
         try await batches.checkAccess()
-        let builder = IndexBuilder(schema: schema, store: store)
-        try await batches.run { limit in
-            // A duplicate of the new primary key must show while `dropIndex` can still readmit older programs.
-            if let keyIndex = try await store.read(.local, { try await rehearse(countPerEnd: (limit + 1) / 2, in: $0) })
-            {
-                try await builder.build(keyIndex) { progress("building index \($0)", $1) }
-            }
-            try await store.write { try await begin(in: $0) }
+        try await batches.run { _ in
+            _ = try await store.read { try await KeyCheck(schema: schema).run(countPerEnd: 4, in: $0) }
             return false
         }
-        try await builder.build { progress("building index \($0)", $1) }
+        let report = try await check(progress: progress)
+        // Another program may have migrated meanwhile, and moved records that the check then saw twice.
+        if let first = report.problems.first, try await plan() != nil {
+            let others = report.problemCount > 1 ? "; checkMigration lists \(report.problemCount - 1) more" : ""
+            throw AviaryError(first.kind == .duplicateKey ? .nodeExists : .damaged, first.message + others)
+        }
+        try await Preparation(schema: schema, store: store).run { progress("preparing indexes", $0) }
+        try await IndexBuilder(schema: schema, store: store).build { progress("building index \($0)", $1) }
         try await batches.write(
             progress: { progress("converting records", $0) }, { try await convert(limit: $1, in: $0) })
     }
 
-    /// Tries the declaration on a sample, because `begin` shuts out older programs for good.
-    ///
-    /// - Returns: the index of a new primary key, if it can be built before that.
-    private func rehearse(countPerEnd: Int, in view: ReadView) async throws -> Int? {
-        let catalog = try await layout.readCatalog(in: view)
-        let isPending = catalog.version < layout.version
-        let sample = try await KeyCheck(schema: schema).run(countPerEnd: isPending ? countPerEnd : 4, in: view)
-        guard isPending else { return nil }
-        let keyIndex = try pendingKeyIndex(in: catalog)
-        for value in sample {
-            let record = try CollectionWriter(schema: schema).readForMaintenance(value).record
-            try checkKey(of: record, at: value.path, in: keyIndex)
-        }
-        guard let index = keyIndex.map({ layout.indexes[$0] }) else { return nil }
-        return catalog[index.name]?.index ?? index == index ? keyIndex : nil
+    func check(progress: (String, Int) -> Void) async throws -> CollectionReport {
+        guard let plan = try await plan() else { return CollectionReport() }
+        return try await MigrationCheck.run(plan, schema, in: store, progress: progress)
     }
 
-    private func pendingKeyIndex(in catalog: IndexCatalog) throws -> Int? {
-        let pending = layout.migrations.filter { $0.version > catalog.version }
-        guard let name = pending.compactMap(\.keyIndex).last ?? catalog.keyIndex else { return nil }
-        guard let number = layout.indexes.firstIndex(where: { $0.name == name && $0.isUnique }) else {
-            throw AviaryError(
-                .badArguments,
-                "\(layout.path.short): the new primary key needs the index \(name.short); declare it as unique, with indexed(by:)"
-            )
-        }
-        return number
-    }
-
-    private func checkKey(of record: Record, at path: String, in keyIndex: Int?) throws {
-        guard let keyIndex, schema.indexKeys[keyIndex](record) != [schema.key(record)] else { return }
-        throw AviaryError(
-            .badArguments,
-            "\(path.short): the primary key differs from the key in the index \(layout.indexes[keyIndex].name); give both the same key"
-        )
-    }
-
-    /// Stores all declared versions at once. From then on, older programs cannot write.
-    private func begin(in transaction: WriteTransaction) async throws {
-        let stored = try await transaction.edit(layout.path) { try layout.openCatalog(&$0) }
-        var catalog = stored
-        for index in layout.indexes where stored[index.name]?.index.version ?? .max < index.version {
-            catalog.set(index, .dropping)
-        }
-        if stored.version < layout.version {
-            catalog.version = layout.version
-            catalog.isMigrating = true
-            catalog.keyIndex = try pendingKeyIndex(in: stored).map { layout.indexes[$0].name }
-            try await transaction.deleteTree(layout.paths.migrationCursor)
-        }
-        guard catalog.data != stored.data else { return }
-        _ = try layout.maintainedIndexes(in: catalog)
-        try await transaction.set(layout.catalog.path, catalog.data)
+    private func plan() async throws -> MigrationPlan? {
+        try await store.read(.linearizable) { try await MigrationPlan(from: layout.readCatalog(in: $0), to: layout) }
     }
 
     private func convert(limit: Int, in transaction: WriteTransaction) async throws -> Int? {

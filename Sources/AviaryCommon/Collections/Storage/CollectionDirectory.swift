@@ -44,24 +44,28 @@ struct CollectionDirectory {
     nonisolated(nonsending) func values(
         _ bounds: NameBounds = NameBounds(), limit: Int, descending: Bool = false, in reader: any ZnodeReader
     ) async throws -> [ZnodeValue] {
-        try await rows(bounds, limit: limit, descending: descending, in: reader).map(value)
+        try await rows(bounds, limit: limit, descending: descending, in: reader).rows.map(value)
     }
 
+    /// `end` is the last name, unless the range has ended before the limit.
     nonisolated(nonsending) func rows(_ bounds: NameBounds, limit: Int, descending: Bool, in reader: any ZnodeReader)
-        async throws -> [Row]
+        async throws -> (rows: [Row], end: EncodedKey?)
     {
-        guard let view = reader as? ReadView else {
+        // The reader reports an invalid limit.
+        guard let view = reader as? ReadView, limit > 0 else {
             let names = try await names(bounds, limit: limit, descending: descending, in: reader)
-            return try await rows(named: names.map(EncodedKey.init(name:)), in: reader).compactMap { $0 }
+                .map(EncodedKey.init(name:))
+            return (try await rows(named: names, in: reader).compactMap { $0 }, names.count == limit ? names.last : nil)
         }
         let range = ChildRange(
             after: bounds.after, before: bounds.before, limit: limit, isDescending: descending, detail: .data)
         do throws(any Error) {
-            return try await view.all(of: path, range, omitsUnreadable: false).children.map { name, znode in
+            let rows = try await view.all(of: path, range, omitsUnreadable: false).children.map { name, znode in
                 Row(name: EncodedKey(bytes: name), data: znode?.data)
             }
+            return (rows, rows.count == limit ? rows.last?.name : nil)
         } catch AviaryError.Code.noNode {
-            return []
+            return ([], nil)
         }
     }
 

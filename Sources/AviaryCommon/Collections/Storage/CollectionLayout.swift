@@ -30,8 +30,10 @@ final class CollectionLayout: Sendable {
     let records: CollectionDirectory
     /// Its data is the catalog.
     let catalog: CollectionDirectory
-    /// One for each of `indexes`.
+    /// One for each of `indexes`, and then one for each of their stand-ins. An index's *number* is its position here.
     let entries: [CollectionDirectory]
+    /// Has a child for each record that has changed during the preparation of a migration.
+    let changes: CollectionDirectory
     /// The usual catalog, which need not be parsed.
     let complete: (catalog: IndexCatalog, data: [UInt8])
     private let problem: AviaryError?
@@ -52,7 +54,8 @@ final class CollectionLayout: Sendable {
         keyVersion = migrations.last { $0.keyIndex != nil }?.version ?? 1
         records = CollectionDirectory(paths.records)
         catalog = CollectionDirectory(paths.catalog)
-        entries = indexes.map { CollectionDirectory(paths.catalog.appendingName($0.name)) }
+        entries = (indexes + indexes.map(\.standIn)).map { CollectionDirectory(paths.catalog.appendingName($0.name)) }
+        changes = CollectionDirectory(paths.catalog.appendingName(IndexCatalog.changes.name))
         let ready = IndexCatalog(version: version, ready: indexes)
         complete = (ready, ready.data)
         let reason: String? =
@@ -75,6 +78,14 @@ final class CollectionLayout: Sendable {
         CollectionLayout(
             path, indexes: indexes + more, migrations: migrations + later, isEphemeral: isEphemeral, acl: acl)
     }
+
+    var declaredEntries: ArraySlice<CollectionDirectory> { entries.prefix(indexes.count) }
+
+    func standIn(for number: Int) -> Int { number + indexes.count }
+    func isStandIn(_ number: Int) -> Bool { number >= indexes.count }
+
+    /// The position in `indexes` of an index, or of the one for which it stands in.
+    func declared(_ number: Int) -> Int { isStandIn(number) ? number - indexes.count : number }
 
     func check() throws(AviaryError) { if let problem { throw problem } }
 
@@ -125,7 +136,7 @@ final class CollectionLayout: Sendable {
             if try draft.exists(Array(path.utf8)) { break }
             missing.insert(Array(path.utf8), at: 0)
         }
-        for path in [Array(path.utf8)] + entries.map(\.bytes) { _ = try draft.exists(path) }
+        for path in [Array(path.utf8)] + declaredEntries.map(\.bytes) { _ = try draft.exists(path) }
         let isEmpty = try missing.count > 0 || draft.childNames(of: records.bytes, in: ChildRange(limit: 1)).isEmpty
         let created = isEmpty ? complete.catalog : IndexCatalog(version: 1, ready: [])
         for bytes in missing {
@@ -133,11 +144,11 @@ final class CollectionLayout: Sendable {
             _ = try draft.create(bytes, [], mode: .persistent, acl: isAncestor ? .worldAnyoneAll : acl)
         }
         try draft.perform(creation(created.data), at: catalog.bytes)
-        for parent in entries where isEmpty { try draft.perform(creation([]), at: parent.bytes) }
+        for parent in declaredEntries where isEmpty { try draft.perform(creation([]), at: parent.bytes) }
         return created
     }
 
-    /// The indexes that a write must maintain, as positions in `indexes`.
+    /// The indexes that a write must maintain. A stand-in may lack entries, so it does not count as ready.
     ///
     /// - Throws: unless this program declares the stored versions of the collection and of those indexes.
     func maintainedIndexes(in stored: IndexCatalog) throws -> [(number: Int, isReady: Bool)] {
@@ -149,14 +160,14 @@ final class CollectionLayout: Sendable {
             if state == .dropping, !indexes.contains(where: { $0.name == index.name && $0.version < index.version }) {
                 return nil
             }
-            return (try number(of: index), state == .ready)
+            return (try number(of: index), state == .ready && index.original == nil)
         }
     }
 
-    /// The position of an index in `indexes`.
     func number(of index: IndexDefinition) throws(AviaryError) -> Int {
         try check()
         if let number = indexes.firstIndex(of: index) { return number }
+        if let original = index.original { return try standIn(for: number(of: original)) }
         if let declared = indexes.first(where: { $0.name == index.name })?.version, declared != index.version {
             let path = catalog.path.appendingName(index.name)
             throw declared < index.version
@@ -175,11 +186,14 @@ final class CollectionLayout: Sendable {
             """)
     }
 
-    /// The position in `indexes` of an index that can serve queries.
+    /// The number of an index, or of its stand-in, that can serve queries.
     func readyIndex(named name: String, in stored: IndexCatalog) throws(AviaryError) -> Int {
         if let (index, state) = stored[name] {
             let number = try number(of: index)
             if state == .ready { return number }
+        }
+        if let (standIn, _) = stored.entries.first(where: { $0.index.original?.name == name && $0.state == .ready }) {
+            return try number(of: standIn)
         }
         throw AviaryError(.notReady, "\(path.short): the index \(name) is not built; call migrate or buildIndexes")
     }

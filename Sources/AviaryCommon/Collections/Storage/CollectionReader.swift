@@ -144,7 +144,9 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
     {
         let source = try await open(query.index, in: reader)
         var count = 0
-        if source.index != nil, try await reader.find(layout.paths.repairMark) != nil || hasManyKeys {
+        if let number = source.index,
+            try await reader.find(layout.paths.repairMark) != nil || hasManyKeys || layout.isStandIn(number)
+        {
             // The keys of an undecodable record are unknown, so it appears at each of its entries.
             var undecodable: Set<EncodedKey> = []
             try await visit(query, source, limit: .max, for: .counting, in: reader) { page in
@@ -207,9 +209,9 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
             page.end = names.count == count ? page.places.last?.name : nil
             return page
         }
-        let rows = try await parent.rows(bounds, limit: count, descending: query.isDescending, in: reader)
+        let (rows, end) = try await parent.rows(bounds, limit: count, descending: query.isDescending, in: reader)
         var page = Page(capacity: rows.count)
-        page.end = rows.count == count ? rows.last?.name : nil
+        page.end = end
         guard let number = source.index else {
             for row in rows { try add(row, to: &page) }
             return page

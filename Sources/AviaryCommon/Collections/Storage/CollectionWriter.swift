@@ -40,6 +40,7 @@ struct CollectionWriter<Record: Codable & Sendable> {
                     layout.creation(data, isEphemeral: layout.isEphemeral), at: name, in: layout.records, &draft)
             }
             try change.replaceEntries(of: former, named: name, with: record.indexKeys, &draft)
+            try change.trace(name, exists: true, under: catalog, &draft)
             try change.apply(to: &draft)
         }
     }
@@ -90,11 +91,13 @@ struct CollectionWriter<Record: Codable & Sendable> {
 
     private func delete(_ name: EncodedKey, _ draft: inout TransactionDraft) throws -> Bool {
         guard try draft.exists(layout.records.bytes(of: name), wantsData: true) else { return false }
-        let indexes = try layout.maintainedIndexes(in: layout.openCatalog(&draft))
+        let catalog = try layout.openCatalog(&draft)
+        let indexes = try layout.maintainedIndexes(in: catalog)
         var change = Change(schema, indexes: indexes)
         let former = indexes.isEmpty ? nil : try change.former(named: name, &draft)
         try change.add(.delete, at: name, in: layout.records, &draft)
         try change.replaceEntries(of: former, named: name, with: nil, &draft)
+        try change.trace(name, exists: false, under: catalog, &draft)
         try change.apply(to: &draft)
         return true
     }
@@ -118,9 +121,8 @@ struct CollectionWriter<Record: Codable & Sendable> {
             return try await layout.readCatalog(in: transaction)
         }
         // While records move, the name of a new one may be taken, which only makes the first try fail.
-        guard (try? layout.maintainedIndexes(in: catalog))?.count == layout.indexes.count, !records.isEmpty else {
-            return
-        }
+        let numbers = (try? layout.maintainedIndexes(in: catalog))?.map(\.number).sorted()
+        guard numbers == Array(layout.indexes.indices), !catalog.tracesChanges, !records.isEmpty else { return }
         schema.expectedCatalog.withLock { $0 = catalog.data }
     }
 
@@ -184,6 +186,7 @@ struct CollectionWriter<Record: Codable & Sendable> {
                 try change.add(.set(data), at: name, in: layout.records, &draft)
             }
             try change.completeEntries(of: record, named: name, renamed: newName, &draft)
+            try change.trace(newName, exists: true, under: catalog, &draft)
             try change.apply(marks: marks, to: &draft)
             return newName
         }
@@ -204,7 +207,7 @@ struct CollectionWriter<Record: Codable & Sendable> {
         _ names: [EncodedKey], and others: @autoclosure () -> [[UInt8]] = [], in transaction: WriteTransaction
     ) async {
         guard transaction.isRemote else { return }
-        let parents = [layout.records, layout.catalog] + layout.entries
+        let parents = [layout.records, layout.catalog] + layout.declaredEntries
         await transaction.prefetch(names.map(layout.records.bytes(of:)) + parents.map(\.bytes) + others())
         guard !layout.indexes.isEmpty else { return }
         let values = try? await transaction.unvalidatedReader().find(names.map(layout.records.path(of:)))

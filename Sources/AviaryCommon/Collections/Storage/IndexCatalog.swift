@@ -16,6 +16,15 @@ package struct IndexCatalog: Sendable {
     var keyIndex: String?
     private(set) var entries: [(index: IndexDefinition, state: State)] = []
 
+    /// Releases up to 0.5 take it for an index that is being dropped, and ignore it.
+    static let changes = IndexDefinition(name: ".changes", isUnique: false)
+
+    /// Whether writers must note the records that they change, because a migration is preparing its indexes.
+    var tracesChanges: Bool {
+        get { self[Self.changes.name] != nil }
+        set { set(Self.changes, newValue ? .dropping : nil) }
+    }
+
     init(version: Int, ready indexes: [IndexDefinition]) {
         self.version = version
         for index in indexes { set(index, .ready) }

@@ -14,7 +14,7 @@ struct IndexEntry<Record: Codable & Sendable> {
     enum Cause {
         /// The entry was made from the record's present data, so its writer had another key function.
         case changedKey
-        /// The collection is marked for repair, or the entry is older than the record's znode.
+        /// The collection is marked for repair, or the entry is in a stand-in, or is older than the record's znode.
         case leftover
         case unknown
     }
@@ -24,6 +24,7 @@ struct IndexEntry<Record: Codable & Sendable> {
     let recordName: EncodedKey?
     let record: ZnodeValue?
     let verdict: Verdict
+    private let isOfStandIn: Bool
 
     init(
         _ entry: ZnodeValue, named name: EncodedKey, record value: ZnodeValue?, in number: Int,
@@ -31,6 +32,7 @@ struct IndexEntry<Record: Codable & Sendable> {
     ) {
         self.name = name
         path = entry.path
+        isOfStandIn = schema.layout.isStandIn(number)
         record = value
         recordName = value == nil ? nil : entry.data.map(EncodedKey.init(bytes:))
         guard let value, let recordName else {
@@ -58,7 +60,7 @@ struct IndexEntry<Record: Codable & Sendable> {
     }
 
     nonisolated(nonsending) func cause(_ layout: CollectionLayout, _ reader: any ZnodeReader) async throws -> Cause {
-        guard let record, let stat = try await reader.stat(record.path),
+        guard !isOfStandIn, let record, let stat = try await reader.stat(record.path),
             let zxid = try await reader.stat(path)?.modifiedZxid
         else { return .leftover }
         if zxid == stat.modifiedZxid { return .changedKey }

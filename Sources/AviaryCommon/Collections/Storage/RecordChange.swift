@@ -69,6 +69,14 @@ struct RecordChange<Record: Codable & Sendable> {
         writes.append((path, write))
     }
 
+    /// Tells a migration that is preparing its indexes to visit a record again, or that it need not.
+    mutating func trace(_ name: EncodedKey, exists: Bool, under catalog: IndexCatalog, _ draft: inout TransactionDraft)
+        throws
+    {
+        guard catalog.tracesChanges, try draft.exists(layout.changes.bytes(of: name)) != exists else { return }
+        try add(exists ? layout.creation([]) : .delete, at: name, in: layout.changes, &draft)
+    }
+
     /// Plans the changes of the indexes for an application's write.
     ///
     /// - Parameter keys: those of the new record in each declared index; nil for a deletion.
@@ -78,7 +86,8 @@ struct RecordChange<Record: Codable & Sendable> {
         // A migration may have changed the keys of an unconverted record.
         let isCurrent = former.map { VersionedJSON(stored: $0.value.data ?? []).version == layout.version } ?? true
         for (number, isReady) in indexes {
-            let wanted = layout.indexes[number].entries(keys?[number] ?? [], of: name)
+            let declared = layout.declared(number)
+            let wanted = layout.indexes[declared].entries(keys?[declared] ?? [], of: name)
             guard let former else {
                 for entry in wanted { try claim(entry, in: number, for: name, &draft) }
                 continue
@@ -136,7 +145,8 @@ struct RecordChange<Record: Codable & Sendable> {
         }
         guard try holder(of: entry, in: number, &draft) != name else { return }
         if let owner = try owner(of: entry, in: number, &draft) {
-            throw AviaryError.duplicateKey(at: parent.path(of: entry), owner.name, name)
+            throw AviaryError.duplicateKey(
+                at: layout.entries[layout.declared(number)].path(of: entry), owner.name, name)
         }
         try add(.set(name.bytes), at: entry, in: parent, &draft)
     }

@@ -10,7 +10,6 @@ struct MultiCommit {
 
     /// A multi of fewer steps is not worth the before-images.
     static let stepCountMin = 16
-    static let imageByteCountMax = 64 * 1_048_576
 }
 
 extension ZnodeTree {

@@ -55,8 +55,10 @@ extension ZnodeTree {
 
     private mutating func beginCommit(ofCount count: Int, _ output: ApplyOutput) -> MultiCommit {
         var commit = MultiCommit(exceededQuota: output.exceededQuota)
-        if count / MultiCommit.stepCountMin >= large.stepSize, large.trial.isRunning, mayPause {
-            commit.view = views.openInternally(at: meta.lastZxid, byteCountMax: MultiCommit.imageByteCountMax, large)
+        if count / MultiCommit.stepCountMin >= large.stepSize, let byteCount = large.trial.multi?.imageByteCount,
+            large.trial.isRunning, mayPause
+        {
+            commit.view = views.open(at: meta.lastZxid, ifFitting: byteCount, large)
         }
         beginUndo(output)
         return commit

@@ -57,7 +57,8 @@ package struct ViewHistory {
     private var generationCount: UInt64 = 0
     /// The memory of all before-images.
     package private(set) var byteCount = 0
-    private var byteCountMax = 0
+    /// The limit of the view that opened last.
+    private var byteCountMax = 64 * 1_048_576
 
     /// Whether any view is open.
     package var isRecording: Bool { !generations.isEmpty }
@@ -80,9 +81,10 @@ package struct ViewHistory {
         return view
     }
 
-    /// Opens a view without a deadline. The memory limit applies only if no other view has set one.
-    mutating func openInternally(at zxid: Zxid, byteCountMax: Int, _ large: borrowing LargeWrites) -> TreeView {
-        open(at: zxid, until: Tick(rawValue: .max), byteCountMax: isRecording ? self.byteCountMax : byteCountMax, large)
+    /// Opens a view without a deadline, unless before-images of this size could make it expire.
+    mutating func open(at zxid: Zxid, ifFitting imageByteCount: Int, _ large: borrowing LargeWrites) -> TreeView? {
+        guard imageByteCount <= byteCountMax / 2 else { return nil }
+        return open(at: zxid, until: Tick(rawValue: .max), byteCountMax: byteCountMax, large)
     }
 
     /// Opens another view of the state that an open view of the newest generation sees.

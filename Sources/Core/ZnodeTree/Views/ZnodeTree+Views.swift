@@ -46,7 +46,9 @@ extension ZnodeTree {
         guard let view = large.commit?.view else {
             return try readable(path, identities, wantsData: wantsData).view.copy(withData: wantsData)
         }
-        guard let znode = try znode(at: path, in: view, identities: identities, wantsData: wantsData) else {
+        guard (try? checkPath(path)) != nil,
+            let znode = try znode(at: path, in: view, identities: identities, wantsData: wantsData)
+        else {
             throw .refused(.noNode)
         }
         return znode

@@ -56,6 +56,9 @@ final class WriteCapacity {
         return room < 0 ? -1 : jobs.disk.appliedByteCount + room / 3
     }
 
+    /// By how much the tree can grow, as far as this replica knows.
+    var growthByteCountMax: Int { needsShortPeer ? 0 : max(scheduler.space.room(for: .growth) / 3, 0) }
+
     /// Whether the disk reserve admits a write, after `queuedByteCount` bytes that have no slot yet.
     @inline(__always)
     func admits(_ operation: OpCode, _ body: RawSpan, behind queuedByteCount: Int, tree: SharedTree) -> Bool {

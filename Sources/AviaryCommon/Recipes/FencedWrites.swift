@@ -1,0 +1,54 @@
+internal import ZooKeeperWire
+
+/// Writes that commit only while no other program can have the lock. The store checks that in the same transaction.
+///
+/// A write on the store itself has no such check. It can wait in a partition, and replace the data of the next holder.
+extension ZnodeLock.Holding {
+    /// Sets the data of a znode, unless the lock is lost or released.
+    ///
+    /// - Throws: `sessionExpired` if it is, and nothing was written; the errors of `CoordinationStore.commit`.
+    public func set(_ path: String, _ data: [UInt8]?) async throws {
+        try await transaction { $0.set(path, data) }
+    }
+
+    /// Sets the data of a znode to UTF-8 text, unless the lock is lost or released.
+    public func set(_ path: String, _ text: String) async throws { try await set(path, Array(text.utf8)) }
+
+    /// Builds a transaction, and commits it unless the lock is lost or released. It also works with Apache ZooKeeper.
+    ///
+    /// - Throws: the errors of `set`, or the error that `build` throws.
+    @discardableResult
+    public nonisolated(nonsending) func transaction(_ build: (inout Transaction) throws -> Void) async throws
+        -> [Transaction.Outcome]
+    {
+        var own = Transaction()
+        try build(&own)
+        do throws(AviaryError) {
+            return Array(try await store.commit(own.checking(path)).dropFirst())
+        } catch {
+            throw error.message == AviaryError(ErrorCode.noNode, path: path).message ? lost : error
+        }
+    }
+
+    /// Like `TransactionalStore.write`, but commits only if the lock is neither lost nor released.
+    ///
+    /// - Throws: `sessionExpired` if it is, and nothing was written; the errors of `write`.
+    @discardableResult
+    public nonisolated(nonsending) func write<Value>(
+        _ options: TransactionOptions = TransactionOptions(),
+        _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value {
+        guard let store = store as? any TransactionalStore else {
+            throw AviaryError(
+                .unsupported, "\(type(of: store)) has no read-write transactions; use transaction instead")
+        }
+        return try await store.write(options) { transaction in
+            guard try await transaction.exists(path) else { throw lost }
+            return try await body(transaction)
+        }
+    }
+
+    private var lost: AviaryError {
+        AviaryError(.sessionExpired, "\(path.short): not written, because the lock is no longer held; acquire it again")
+    }
+}
