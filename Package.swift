@@ -158,7 +158,7 @@ let network: [Target] = [
 
 let facade: [Target] = [
     .target(
-        name: "AviaryCommon", dependencies: ["CoreTypes", "ZooKeeperWire", "ZnodeTransactions", deque],
+        name: "AviaryCommon", dependencies: ["CoreTypes", "ZooKeeperWire", "ZnodeTransactions", "PosixIO", deque],
         path: "Sources/AviaryCommon",
         swiftSettings: standard),
     .target(

@@ -65,16 +65,13 @@ struct LostLockTests {
                 await stores[0].waitForEnd(ofSession: owner)
                 hasEnded.add()
             }
-            @Sendable func wait(until isDone: () throws -> Bool) async throws {
-                while try !isDone() { try await Task.sleep(for: .milliseconds(20)) }
-            }
             try await stores[0].withRegistration("/program", sessionTimeoutMilliseconds: 2_000) {
                 try await stores[1].sync()
                 #expect(try stores[1].exists("/program") != nil && hasEnded.value == 0)
                 cluster.network.isolate(1)
-                try await wait { try stores[1].exists("/program") == nil && stores[1].exists("/plain") == nil }
+                _ = try await stores[1].observe { try await $0.childNames(of: "/") }.first { $0 == ["zookeeper"] }
                 cluster.network.rejoin(1)
-                try await wait { try stores[1].exists("/program") != nil }
+                _ = try await stores[1].observe { try await $0.childNames(of: "/") }.first { $0.contains("program") }
             }
             await waiter.value
             #expect(try await stores[0].exists("/program", .linearizable) == nil)

@@ -1,8 +1,3 @@
-internal import Dispatch
-
-/// Has a thread even while the program's tasks occupy every core.
-private let watchdogQueue = DispatchQueue(label: "aviary-watchdog")
-
 extension CoordinationSession {
     /// Runs a closure in a task that is cancelled when the session ends. The task is not cancelled if `isWanted`
     /// returns true, which means that the caller ended the session on purpose.
@@ -17,11 +12,8 @@ extension CoordinationSession {
         }
         defer { guardian.cancel() }
         // The guardian is quicker, but needs a free task thread.
-        let watchdog = DispatchSource.makeTimerSource(queue: watchdogQueue)
-        watchdog.schedule(deadline: .now() + .milliseconds(50), repeating: .milliseconds(50), leeway: .milliseconds(10))
-        watchdog.setEventHandler { @Sendable [self] in if !isOpen, !isWanted() { work.cancel() } }
-        watchdog.activate()
-        defer { watchdog.cancel() }
+        let check = Watchdog.add { [self] in if !isOpen, !isWanted() { work.cancel() } }
+        defer { Watchdog.remove(check) }
         return await withTaskCancellationHandler {
             await work.result
         } onCancel: {
