@@ -1,6 +1,5 @@
 import Aviary
 import CoreTypes
-import Synchronization
 import Testing
 
 /// Version 2 of the application lowercases the addresses of its users.
@@ -23,9 +22,13 @@ struct MigrationFailureTests {
     }
 
     /// Stops after the first batch of a stage.
-    private func interrupt(at last: String, in store: Deployment.Store) async {
-        let task = Task { [new] in
-            try await new.migrate(in: store) { stage, _ in if stage == last { withUnsafeCurrentTask { $0?.cancel() } } }
+    private func interrupt(
+        _ collection: RecordCollection<User, Int> = lowercased, at last: String, in store: Deployment.Store
+    ) async {
+        let task = Task {
+            try await collection.migrate(in: store) { stage, _ in
+                if stage == last { withUnsafeCurrentTask { $0?.cancel() } }
+            }
         }
         await expectError(.cancelled) { try await task.value }
     }
@@ -62,23 +65,9 @@ struct MigrationFailureTests {
     func lateConflict(deployment: Deployment) async throws {
         try await deployment.run { store, _ in
             try await User.all.insert(contentsOf: users, into: store)
-            let isWritten = Atomic(false)
-            let writer = Mutex<Task<Void, any Error>?>(nil)
             await expectError(.nodeExists, saying: "email/u140") {
-                try await new.migrate(in: store) { stage, _ in
-                    guard stage == "preparing indexes", !isWritten.exchange(true, ordering: .relaxed) else { return }
-                    // The preparation has passed this record, and waits here until it is changed.
-                    let done = Count()
-                    writer.withLock {
-                        $0 = Task.detached(executorPreference: OneThread()) {
-                            defer { done.add() }
-                            try await put(User(id: 1, email: "u140"), User.all, store)
-                        }
-                    }
-                    while done.value == 0 {}
-                }
+                try await migrate(in: store) { try await put(User(id: 1, email: "u140"), User.all, store) }
             }
-            try await writer.withLock { $0 }?.value
             try await expectNoLeftovers(store)
             try await put(users[1], User.all, store)
         }
@@ -138,11 +127,87 @@ struct MigrationFailureTests {
             try await User.all.insert(User(id: 200, email: "New"), into: store)
             let golden = ".changes multiple dropping\ncity multiple ready\nemail unique ready\n"
             #expect(try await store.get("/users/indexes").text == golden)
-            let purpose = "version 2 migrating;city multiple ready;email unique dropping 2;email.2 unique ready 2;"
-            #expect(try await store.get("/users/indexes/.changes").text == purpose + "\nc149 c127")
+            let target = "version 2 migrating\ncity multiple ready\nemail unique dropping 2\nemail.2 unique ready 2\n"
+            #expect(try await store.get("/users/indexes/.changes").text == "0 c149 c127\n" + target)
             #expect(try await store.childNames(of: "/users/indexes/.changes", limit: 9) == ["c200"])
             try await User.all.cancelMigration(in: store)
             try await expectNoLeftovers(store)
+        }
+    }
+
+    /// Runs `body` between two batches of the preparation.
+    private func migrate(in store: Deployment.Store, meanwhile body: @escaping @Sendable () async throws -> Void)
+        async throws
+    {
+        let done = Count()
+        try await new.migrate(in: store) { stage, _ in
+            guard stage == "preparing indexes", done.value == 0 else { return }
+            Task.detached(executorPreference: OneThread()) {
+                await #expect(throws: Never.self) { try await body() }
+                done.add()
+            }
+            while done.value == 0 {}
+        }
+    }
+
+    @Test("a preparation that another program cancels is not restarted")
+    func cancelledElsewhere() async throws {
+        try await Deployment.standalone.run { store, _ in
+            try await User.all.insert(contentsOf: users, into: store)
+            await expectError(.conflict, saying: "cancelled") {
+                try await migrate(in: store) { try await User.all.cancelMigration(in: store) }
+            }
+            try await expectNoLeftovers(store)
+        }
+    }
+
+    @Test("a preparation visits the records again after an edit by another tool")
+    func outsideEdit() async throws {
+        try await Deployment.standalone.run { store, _ in
+            try await User.all.insert(contentsOf: users, into: store)
+            await expectError(.nodeExists) {
+                try await migrate(in: store) {
+                    try await store.put("/users/records/a1", json: User(id: 1, email: "u140", city: "c"))
+                    try await store.create("/users/needs-repair")
+                }
+            }
+            try await put(User(id: 200, email: "Old"), User.all, store)
+        }
+    }
+
+    @Test("a preparation does not keep the keys of a closure that was corrected")
+    func correctedClosure() async throws {
+        try await Deployment.standalone.run { store, _ in
+            try await User.all.insert(contentsOf: users, into: store)
+            let wrong = RecordCollection("/users", key: \User.id).indexed(by: Self.byEmail).indexed(by: User.byCity)
+                .migration(to: 2)
+            await interrupt(wrong, at: "preparing indexes", in: store)
+            await interrupt(at: "building index email", in: store)
+            #expect(try await new.find("u1", by: Self.byEmail, in: store.openView())?.id == 1)
+        }
+    }
+
+    @Test("migrate removes a preparation that buildIndexes has overtaken, but not that of a newer program")
+    func obsoletePreparation() async throws {
+        try await Deployment.standalone.run { store, _ in
+            let plain = RecordCollection("/users", key: \User.id)
+            try await plain.insert(contentsOf: users, into: store)
+            await interrupt(User.all, at: "preparing indexes", in: store)
+            try await plain.migrate(in: store)
+            #expect(try await store.exists("/users/indexes/.changes") != nil)
+            try await User.all.buildIndexes(in: store)
+            try await User.all.migrate(in: store)
+            try await expectNoLeftovers(store)
+        }
+    }
+
+    @Test("a repair mark hides no duplicate in an index that stays")
+    func markedCollection() async throws {
+        try await Deployment.standalone.run { store, _ in
+            try await User.all.insert(contentsOf: users + [User(id: 200, email: "u75")], into: store)
+            try await store.create("/users/needs-repair")
+            let unraised = User.all.migration(to: 2) { (old: Address) in Address(email: old.email.lowercased()) }
+            #expect(try await unraised.checkMigration(in: store).problems.map(\.kind) == [.duplicateKey])
         }
     }
 

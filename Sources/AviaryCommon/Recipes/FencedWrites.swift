@@ -1,6 +1,6 @@
 internal import ZooKeeperWire
 
-/// Writes that commit only while no other program can have the lock. The store checks that in the same transaction.
+/// Writes that commit only while no conflicting holder can have the lock. The store checks that in the same transaction.
 ///
 /// A write on the store itself has no such check. It can wait in a partition, and replace the data of the next holder.
 extension ZnodeLock.Holding {

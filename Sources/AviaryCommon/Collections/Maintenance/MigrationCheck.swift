@@ -24,7 +24,12 @@ struct MigrationCheck<Record: Codable & Sendable> {
 
     private var layout: CollectionLayout { schema.layout }
     private var batches: Batches { Batches(layout: layout, store: store) }
-    private var uniqueIndexes: [Int] { plan.unready.filter { layout.indexes[$0].isUnique } }
+    /// In a marked collection, a missing entry does not show a changed key, so the indexes that stay count too.
+    private var uniqueIndexes: [Int] {
+        layout.indexes.indices.filter {
+            layout.indexes[$0].isUnique && (plan.convertsRecords || plan.unready.contains($0))
+        }
+    }
 
     static func run(
         _ plan: MigrationPlan, _ schema: RecordSchema<Record>, in store: any TransactionalStore,
@@ -52,14 +57,14 @@ struct MigrationCheck<Record: Codable & Sendable> {
         if plan.convertsRecords, try await view.find(layout.paths.repairMark) == nil {
             try await checkKeptIndexes(records, in: view)
         }
-        for number in plan.unready {
-            for converted in records {
-                for entry in entries(of: converted, in: number) {
-                    // The index is built twice.
-                    addedByteCount += 2 * (Self.znodeByteCount + entry.bytes.count + converted.name.bytes.count)
-                    if layout.indexes[number].isUnique { hashes.append(Self.hash(of: entry, in: number)) }
-                }
+        for converted in records {
+            for entry in plan.unready.flatMap({ entries(of: converted, in: $0) }) {
+                // The index is built twice.
+                addedByteCount += 2 * (Self.znodeByteCount + entry.bytes.count + converted.name.bytes.count)
             }
+        }
+        for number in uniqueIndexes {
+            hashes += records.flatMap { entries(of: $0, in: number) }.map { Self.hash(of: $0, in: number) }
         }
     }
 

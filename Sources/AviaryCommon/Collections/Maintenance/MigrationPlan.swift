@@ -8,6 +8,8 @@ struct MigrationPlan {
     /// The index of a new primary key.
     let keyIndex: Int?
 
+    var text: String { String(utf8: target.data) }
+
     /// Returns nil if no such step is due.
     ///
     /// - Throws: if the program could not write to the collection afterwards.

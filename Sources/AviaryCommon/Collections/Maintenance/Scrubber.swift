@@ -97,8 +97,10 @@ struct Scrubber<Record: Codable & Sendable> {
         if repairs { _ = try layout.maintainedIndexes(in: catalog) }
         // A build may have passed the place of a restored record, so a repair fills unfinished indexes too.
         let indexes = try catalog.entries.filter { index, state in
-            let isReplaced = layout.indexes.contains { $0.name == index.name && $0.version > index.version }
-            return !isReplaced && index.original == nil && (state == .ready || repairs && state == .building)
+            let isReplaced = layout.indexes.contains {
+                $0.name == (index.original ?? index).name && $0.version > index.version
+            }
+            return !isReplaced && (state == .ready || repairs && state == .building)
         }.map { try layout.number(of: $0.index) }
         guard let index else { return try await problems(ofRecords: values, indexes, catalog, in: reader) }
         guard indexes.contains(index) else { return [] }

@@ -67,6 +67,14 @@ package struct IndexCatalog: Sendable {
         self[name].map { $0.state != .dropping && $0.index == other[name]?.index } ?? false
     }
 
+    /// Whether a migration that would commit another catalog has become unnecessary.
+    func hasReached(_ target: IndexCatalog) -> Bool {
+        version >= target.version
+            && target.entries.compactMap(\.index.original).allSatisfy {
+                self[$0.name]?.index.version ?? 0 >= $0.version
+            }
+    }
+
     /// - Parameter state: nil removes the index.
     mutating func set(_ index: IndexDefinition, _ state: State?) {
         entries.removeAll { $0.index.name == index.name }
