@@ -59,14 +59,13 @@ package final class SharedTree: @unchecked Sendable {
     private func locked<Result, Failure: Error>(
         _ body: (inout ZnodeTree) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        lock._unsafeLock()
-        defer { lock._unsafeUnlock() }
-        while tree.isWithinCommand {
-            lock._unsafeUnlock()
+        while true {
+            let result = try lock.withLock { _ throws(Failure) -> Result? in
+                tree.isWithinCommand ? .none : .some(try body(&tree))
+            }
+            if let result { return result }
             commandLock.withLock { _ in }
-            lock._unsafeLock()
         }
-        return try body(&tree)
     }
 
     /// Calls `ZnodeTree.getData` under the lock. This avoids calling the unspecialized generic `withLock` from another
