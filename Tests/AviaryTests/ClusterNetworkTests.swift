@@ -41,6 +41,20 @@ struct ClusterNetworkTests {
         }
     }
 
+    @Test("a replica that serves clients closes")
+    func closesWithServer() async throws {
+        var options = StoreOptions()
+        options.clientPort = 0
+        try await withScratchDirectory { directory in
+            let stores = try await FreePorts.run(2) { ports in
+                let places = configurations(ports, nil).map { ("\(directory)/\($0.replica)-\(ports[0])", $0) }
+                return try await StoreCluster.openAll(places, options: options)
+            }
+            for store in stores { try await store.close() }
+            #expect(throws: AviaryError.self) { try stores[0].get("/") }
+        }
+    }
+
     @Test("an abandoned open stops waiting for its own host name")
     func cancelledWaitForName() async throws {
         try await withScratchDirectory { directory in

@@ -135,7 +135,10 @@ final class EmbeddedReplica {
     func takeMessages() { queues.deliver(to: member) }
 
     /// Disconnects from the peers. This call blocks.
-    func stop() { queues.stop() }
+    func stop() {
+        // The driver may be on the event loop of the store's server, where SwiftNIO forbids waiting for another loop.
+        DedicatedThread(name: "aviary-stop") { [queues] in queues.stop() }.join()
+    }
 
     static func diskProblem(of engine: ReplicaEngine) -> String? {
         let condition = engine.checkHealth().conditions.first {

@@ -288,7 +288,8 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         try await Migrator(schema: schema, store: store).check(progress: progress)
     }
 
-    /// Removes what an interrupted `migrate` has prepared before its commit. Any version of the program can call it.
+    /// Removes what an interrupted `migrate` has prepared before its commit. Any version of the program can call it. After the
+    /// commit, it does nothing.
     public func cancelMigration(in store: any TransactionalStore) async throws {
         try await Preparation(schema: schema, store: store).cancel()
     }

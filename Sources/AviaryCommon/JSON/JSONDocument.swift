@@ -138,8 +138,10 @@ final class JSONDocument {
             return try Self.foundation.decode(type, from: Data(text[tokens[index].range]))
         } catch let error as DecodingError {
             throw error.changingContext { context in
+                // Foundation calls the whole text invalid if a number does not fit its type.
                 DecodingError.Context(
-                    codingPath: codingPath(of: index) + context.codingPath, debugDescription: context.debugDescription,
+                    codingPath: codingPath(of: index) + context.codingPath,
+                    debugDescription: kind == .number ? "The number is not a valid \(type)." : context.debugDescription,
                     underlyingError: context.underlyingError)
             }
         }
