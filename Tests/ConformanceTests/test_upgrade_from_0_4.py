@@ -100,16 +100,20 @@ def test_an_upgrade_without_space_changes_nothing(server, former, tmp_path):
         server.kill()
 
 
+def share_a_collection(programs, former, old):
+    """Both programs check records and indexes against a model. Program 1 also rebuilds an index."""
+    for number in (1, 2):
+        programs.start(number, former if number == old else None)
+        programs.wait_for_more("rebuilt", 2)
+    wait_until(lambda: programs.journal.read_text().count("committed p2.") > 80, 60, "program 2 has written")
+    programs.stop()
+    assert programs.lines("failed") == []
+
+
 @pytest.mark.parametrize("old", [1, 2])
 def test_its_programs_share_a_collection_until_a_migration(former, server, tmp_path, old):
-    """Both programs check records and indexes against a model. Program 1 also rebuilds an index."""
     with Programs("records", 2, tmp_path, server.start()) as programs:
-        for number in (1, 2):
-            programs.start(number, former if number == old else None)
-            programs.wait_for_more("rebuilt", 2)
-        wait_until(lambda: programs.journal.read_text().count("committed p2.") > 80, 60, "program 2 has written")
-        programs.stop()
-        assert programs.lines("failed") == []
+        share_a_collection(programs, former, old)
 
         programs.kind = "migrate-records"
         programs.start(1)

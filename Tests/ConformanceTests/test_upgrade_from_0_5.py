@@ -14,6 +14,7 @@ from test_collections import Application, Model, converted
 from test_sample_programs import Programs
 from test_sustained_load import SYNC_TIME, check_bystander
 from test_upgrade_from_0_3 import make_leader
+from test_upgrade_from_0_4 import share_a_collection
 
 SECONDS = 8
 
@@ -50,14 +51,8 @@ def test_a_mixed_cluster_keeps_the_order_of_pipelined_requests(former, tmp_path,
 
 @pytest.mark.parametrize("old", [1, 2])
 def test_its_programs_share_a_collection(former, server, tmp_path, old):
-    """Both programs check records and indexes against a model. Program 1 also rebuilds an index."""
     with Programs("records", 2, tmp_path, server.start()) as programs:
-        for number in (1, 2):
-            programs.start(number, former if number == old else None)
-            programs.wait_for_more("rebuilt", 2)
-        wait_until(lambda: programs.journal.read_text().count("committed p2.") > 80, 60, "program 2 has written")
-        programs.stop()
-        assert programs.lines("failed") == []
+        share_a_collection(programs, former, old)
 
 
 def test_a_client_queries_a_former_server(former, server, tmp_path):
