@@ -1,5 +1,6 @@
 """Writes whose preparation and clean-up run in steps: the end of a large session, and the initial count of a quota."""
 
+import concurrent.futures
 import socket
 import struct
 import time
@@ -77,8 +78,12 @@ def test_a_watcher_is_served_between_deliveries_that_all_pause(server):
         wire.exists("/elsewhere", watch=True)
         writer.submit_together(*[(Op.MULTI, multi_body(*[multi_set("/hot", b"")] * 4_200))] * 20)
         versions = set()
-        while 20 * 4_200 not in versions:
-            versions.add(wire.exists("/hot").body.version)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            # A slow server takes no further writes from a client that leaves its replies unread.
+            errors = pool.submit(lambda: [writer.receive().error for _ in range(20)])
+            while not errors.done():
+                versions.add(wire.exists("/hot").body.version)
+        assert errors.result() == [0] * 20 and wire.exists("/hot").body.version == 20 * 4_200
         assert len(versions) >= 10
 
 
