@@ -55,6 +55,8 @@ struct ScaleCommand: ParsableCommand {
               space       the store's size during scrubs and snapshots, and after
                           90 % of the znodes are deleted (2000000; 100; 240)
               rejoin      the return of a wiped server (2000000; 1024; 10)
+              writes      the bytes written and the space used under light,
+                          moderate and full load (100000,1000000; 1024; 5)
 
             They run one round (three for huge-tree) and repeat none, unless --rounds or --repeats is set. Only \
             large-tree supports ZooKeeper, and only space accepts --workload.

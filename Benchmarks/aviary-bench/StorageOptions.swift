@@ -47,6 +47,7 @@ struct StorageOptions: ParsableArguments {
                     try experiment.space($0, znodeCount: $1, workload: workload, quietSeconds: quietSeconds ?? 15)
                 }
             case .rejoin: try everywhere { try experiment.rejoin($0, znodeCount: $1) }
+            case .writes: try everywhere { try experiment.writes($0, znodeCount: $1) }
             }
         var findings = found.reduce(into: Findings()) { $0.add($1) }
         part.labelKeys(in: &findings, workload: workload)

@@ -22,11 +22,26 @@ public struct StoreOptions: Sendable {
     /// The maximum time between two snapshots.
     public var snapshotIntervalSeconds = 24 * 3_600
     /// The number of verified snapshots to retain. The recovery window can need more.
-    public var snapshotCountKept = 3
+    ///
+    /// Unless this or the recovery window is set, a standalone store keeps older snapshots only within 1 MiB, or if the program has
+    /// asked for them since opening.
+    public var snapshotCountKept: Int {
+        get { givenSnapshotCount ?? 3 }
+        set { givenSnapshotCount = newValue }
+    }
     /// How far back every point in time can be restored without an archive. Zero disables the window.
-    public var recoveryWindowSeconds = 3_600
+    ///
+    /// Unless this or ``recoveryWindowByteCount`` is set, the window of a standalone store without an archive follows the store's
+    /// size: it needs only the last 1 MiB of log, or a sixteenth of the store if that is more.
+    public var recoveryWindowSeconds: Int {
+        get { givenWindowSeconds ?? 3_600 }
+        set { givenWindowSeconds = newValue }
+    }
     /// The disk space for the recovery window, in bytes. The oldest history is removed to stay within it.
-    public var recoveryWindowByteCount = 64 * 1_048_576
+    public var recoveryWindowByteCount: Int {
+        get { givenWindowByteCount ?? 64 * 1_048_576 }
+        set { givenWindowByteCount = newValue }
+    }
     /// A directory in which to archive transaction log segments, for point-in-time recovery with `aviaryctl snapshot
     /// --archive`. Nil disables archiving.
     public var archiveDirectory: String?
@@ -67,6 +82,9 @@ public struct StoreOptions: Sendable {
     public var metrics: (any MetricsFactory)?
     /// Set for an in-memory store.
     var memoryDirectory: MemoryDirectory?
+    private var givenSnapshotCount: Int?
+    private var givenWindowSeconds: Int?
+    private var givenWindowByteCount: Int?
 
     /// Creates the default options.
     public init() {}
@@ -159,6 +177,12 @@ extension StoreOptions {
             (made.log.segmentDoublingCount, made.log.retainedTailByteCount) = (1, 0)
             (made.logByteCountPerSnapshot, made.snapshotCountKept) = (8 * 1_048_576, 1)
             made.recoveryWindowMilliseconds = 0
+        } else if archiveDirectory == nil, givenWindowSeconds == nil, givenWindowByteCount == nil {
+            made.sizesHistoryByStore = true
+            made.recoveryWindowByteCount = nil
+            made.log.keepsSegmentsSmall = true
+            made.log.retainedTailByteCount = 0
+            if givenSnapshotCount == nil { made.olderSnapshotByteCountMax = 1_048_576 }
         }
         made.writtenByteCountPerSnapshotMin = made.logByteCountPerSnapshot
         return made

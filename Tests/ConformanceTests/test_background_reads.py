@@ -180,24 +180,18 @@ def test_a_cluster_member_answers_a_close_that_arrives_with_the_end_of_input(tmp
             assert wire.receive().error == 0
 
 
-def test_runs_are_not_merged_ahead_of_schedule_under_a_moderate_write_load(server):
-    """Merging each run by itself would rewrite the whole store each time."""
+def test_a_few_scattered_writes_do_not_rewrite_the_store(server):
     fill(server.start())
     aviaryctl("compact", server.data)
-    with connect(server) as wire, concurrent.futures.ThreadPoolExecutor() as pool:
-        wire.create("/hot")
+    before = server.figure("store_written_bytes")
+    with connect(server) as wire:
         for start in range(0, 10_000, 500):
             wire.multi(*(multi_set(path(number * 9), value(number * 9)) for number in range(start, start + 500)))
-        # The load begins at once, because waiting for a slow snapshot would be a lull.
-        snapshot = pool.submit(aviaryctl, "snapshot", server.data)
-        end = time.monotonic() + 8
-        while time.monotonic() < end or not snapshot.done():
-            wire.submit_together(*[multi_set("/hot", b"")] * 500)
-            assert all(wire.receive().error == 0 for _ in range(500))
-            time.sleep(0.1)
-        snapshot.result()
-        assert server.figure("store_runs") > 0
-    wait_until(lambda: server.figure("store_runs") == 0, 60, "the merge of all runs")
+    aviaryctl("snapshot", server.data)
+    # Release 0.5 merged all runs after five idle seconds.
+    time.sleep(6)
+    assert server.figure("store_runs") > 0
+    assert server.figure("store_written_bytes") - before < server.figure("store_live_bytes") / 3
 
 
 @pytest.mark.disk

@@ -114,6 +114,13 @@ def test_space_is_compared_with_a_restored_store(bench):
     assert bounds(document) == [2, 1, 2, 10]
 
 
+def test_written_bytes_are_reported_for_each_load(bench):
+    document = bench(f"scale writes --sizes 3000 {BRIEF}")
+    log, total = figures(document, "log"), figures(document, "total")
+    assert len(log) == 3 and all(total[case] >= log[case] > 1 for case in log)
+    assert log["3000 znodes, light (100/s)", "aviaryd"] > log["3000 znodes, full", "aviaryd"]
+
+
 def test_a_wiped_server_rejoins_next_to_a_steady_client(bench):
     document = bench(f"scale rejoin --sizes 1500 {BRIEF}")
     assert figures(document, "p99")["1500 znodes, steady client during the rejoin", "aviaryd"] > 0

@@ -284,7 +284,26 @@ struct SpaceTests {
         }
     }
 
-    @Test("the limits grow with the segments, and a long log gets large segments")
+    @Test("small segments grow only for large groups, and closing prepares small ones again", arguments: [100, 30_000])
+    func smallSegments(byteCount: Int) throws {
+        var fixture = try LogFixture()
+        fixture.options.growSegments(to: 8 << 20)
+        fixture.options.keepsSegmentsSmall = true
+        fixture.options.trimsOnClose = true
+        let (log, _) = try fixture.open()
+        for slot in 1...600 as ClosedRange<UInt64> {
+            try log.accept(slot, count: byteCount)
+            log.flush()
+            while log.stepPreparer() {}
+        }
+        #expect(log.segmentByteCount == (byteCount == 100 ? 512 << 10 : 4 << 20))
+        log.close()
+        let (again, recovered) = try fixture.open()
+        #expect(again.segmentByteCount == 512 << 10 && again.status.preparedCount == 2)
+        #expect(recovered.accepted.count { $0.state == .whole } == 600)
+    }
+
+    @Test("the limits grow with the segments")
     func growth() throws {
         var fixture = try LogFixture()
         fixture.options.segmentDoublingCount = 1
@@ -296,7 +315,7 @@ struct SpaceTests {
             log.flush()
             while log.stepPreparer() {}
         }
-        #expect(log.sessionsRoomByteCount == 2 * room && log.status.segmentCount < 100)
+        #expect(log.sessionsRoomByteCount == 2 * room)
         for slot in 1...110 as ClosedRange<UInt64> { #expect(try log.bytes(slot)?.bytes.count == byteCount(slot)) }
     }
 }

@@ -30,7 +30,7 @@ private final class SampleFile {
         let builder = try FileBuilder(path.string, databaseCount: 1, byteCountMax: 1 << 26)
         try builder.beginDatabase(named: "rows")
         for (key, value) in rows.map({ ($0[0], $0[1]) }) { try builder.append(key.span.bytes, value.span.bytes) }
-        try builder.finish()
+        try builder.commit()
         let bytes = try directory.read("file")
         let metas = [0, pageByteCount].compactMap { MetaPage(bytes.span.bytes.extracting(droppingFirst: $0)) }
         let meta = try #require(metas.max { $0.transaction < $1.transaction })
@@ -144,7 +144,7 @@ struct LMDBFileTests {
             return fstat(descriptor, &opened) == 0 && opened.st_dev == file.st_dev && opened.st_ino == file.st_ino
         }
         #expect(Set(descriptors.map { fcntl($0, F_GETFD) }) == [FD_CLOEXEC])
-        try builder.finish()
+        try builder.commit()
     }
 
     @Test("takes no key out of order")

@@ -176,18 +176,30 @@ struct MaintenanceSchedulerTests {
         #expect(causesScrub == [false, false, true, false])
     }
 
-    @Test("a merge that is not owed waits longer the less it yields", arguments: [10, 1_000])
-    func idleMerge(commandsPerSecond: UInt64) {
-        let seconds = [2, 0.1, 0.01].map { yield in
-            let scheduler = MaintenanceScheduler()
-            scheduler.shape.backlog.runCount = 1
-            scheduler.shape.backlog.yield = yield
-            return (1...4_000).first { (second: UInt64) in
-                scheduler.note(commandCount: second * commandsPerSecond, now: tick(second * 1_000))
-                return scheduler.nextStep(now: tick(second * 1_000))?.step == .merge
-            }
+    @Test("time alone starts no merge, and one that is only paid for waits for a snapshot")
+    func unowedMerge() {
+        let scheduler = MaintenanceScheduler()
+        let merges = { scheduler.nextStep(now: tick(86_400_000))?.step == .merge }
+        scheduler.shape.backlog.runCount = 1
+        #expect(!merges())
+        scheduler.shape.backlog.isPaid = true
+        #expect(merges())
+        scheduler.began(.snapshot, now: tick(1))
+        #expect(!merges())
+        scheduler.shape.backlog.isOwed = true
+        #expect(merges())
+    }
+
+    @Test("a large store takes its snapshots early if that keeps the window", arguments: [(4, 2), (1, 6)])
+    func snapshotsFitBudget(budgetGibibytes: Int, logGibibytes: Int) {
+        let scheduler = MaintenanceScheduler(used: 6 << 30)
+        let policy = RetentionPolicy(windowMilliseconds: 1, byteCountMax: budgetGibibytes << 30, snapshotCountKept: 3)
+        scheduler.fitSnapshots(to: policy, segmentByteCount: 32 << 20)
+        let due = (1...9).first { (_: Int) in
+            scheduler.load.noteWritten(byteCount: 1 << 30)
+            return scheduler.isDue(.snapshot, now: tick(1))
         }
-        #expect(seconds == [1, commandsPerSecond == 10 ? 5 : 3_600, 3_600])
+        #expect(due == logGibibytes)
     }
 
     @Test("a merge and a compaction get their shares although checkpoints leave no gap", arguments: 1...20)
@@ -242,7 +254,7 @@ struct MaintenanceSchedulerTests {
         let due = { [Job.compaction, .snapshot].filter { scheduler.isDue($0, now: tick(9_000)) } }
         scheduler.space = space
         scheduler.requestSnapshotForSpace(applied: scheduler.checkpointSlot, now: tick(1))
-        #expect(due() == [] && space.logBudget(isCopying: true).mayGrow)
+        #expect(due() == [] && space.logBudget(beside: .snapshot).mayGrow)
         space.freeByteCount = 1_150 << 20
         scheduler.space = space
         scheduler.requestSnapshotForSpace(applied: scheduler.checkpointSlot, now: tick(1))
@@ -250,9 +262,11 @@ struct MaintenanceSchedulerTests {
         scheduler.began(.snapshot, now: tick(1))
         #expect(
             due() == []
-                && space.logBudget(isCopying: true)
+                && space.logBudget(beside: .snapshot)
                     == LogBudget(optionalSegmentCount: 0, mayGrow: false, keepsUnarchived: false)
         )
+        // A compaction needs room only for its steps.
+        #expect(space.logBudget(beside: .compaction).mayGrow)
     }
 
     @Test("overwrites do not take the space of the segments that the log has postponed")

@@ -55,6 +55,23 @@ struct RetentionTests {
         #expect(plan(files, window: 0, count: 2) == (40, [10, 20]))
     }
 
+    @Test("a window that follows the store advances, and always has its log")
+    func sufficientLog() {
+        var snapshots: [UInt64] = []
+        var start: UInt64 = 0
+        var policy = RetentionPolicy(windowMilliseconds: 1_000, byteCountMax: 100_000, snapshotCountKept: 1)
+        policy.sufficientLog = (byteCount: 50, slot: nil)
+        policy.requestedSnapshots = [Slot(rawValue: 7)]
+        for now in UInt64(1)...60 {
+            snapshots.append(now)
+            let plan = policy.plan(files(snapshots, logStart: start), newest: Slot(rawValue: now), now: point(now).time)
+            start = plan.logStart.rawValue
+            snapshots.removeAll { plan.obsoleteSnapshots.contains(Slot(rawValue: $0)) }
+            #expect((min(now, 5)...10).contains(now - start) && snapshots.count <= 4)
+        }
+        #expect(snapshots.contains(7))
+    }
+
     @Test("the log for peers is not charged when a full disk turns it into history")
     func tail() {
         let all = files([10, 20, 30, 40])

@@ -25,7 +25,7 @@ final class Workload {
     init(_ directory: FilePath) throws {
         var options = ZnodeStoreOptions()
         options.tuning.tableByteCountMin = 24_000
-        options.tuning.combinedRunByteCounts = 8_000...8_000
+        options.tuning.combinedRunCount = 3
         store = try ZnodeStore.open(directory, options: options)
         tree = try ZnodeTree.open(store)
         let body = ByteBuilder()
@@ -88,10 +88,12 @@ for round in 0..<3 {
         try workload.run(.setData) { $0.append(setDataRequest: name, data: [UInt8(round)], version: -1) }
     }
     try workload.run(.delete) { $0.append(deleteRequest: "/d/5-\(130 + round)", version: -1) }
-    let runCount = workload.store.status.runCount
     try workload.checkpoint()
-    if workload.store.status.runCount == runCount { combinedCount += 1 }
-    try workload.store.perform(.merge)
+    for _ in 0..<3 {
+        let runCount = workload.store.status.runCount
+        try workload.store.perform(.merge)
+        if workload.store.status.runCount <= runCount - 2 { combinedCount += 1 }
+    }
 }
 while try workload.store.perform(.compact).compaction == nil {}
 exit(combinedCount > 0 && workload.store.status.runCount == 0 ? 0 : 1)

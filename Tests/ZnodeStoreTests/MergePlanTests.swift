@@ -1,38 +1,135 @@
+import CoreTypes
+import Glibc
 import LMDB
 import Testing
 import ZnodeTree
 
 @testable import ZnodeStore
 
-@Suite("The plan of the merge")
-struct MergePlanTests {
-    private func table(_ number: Int, mebibytes: Int) -> Manifest.Table {
-        var table = Manifest.Table(number: number, rowByteCount: mebibytes << 20)
-        table.geometry.pageCount = mebibytes << 8
+/// The sizes of a store's tables under scattered writes, without any rows. No write replaces one that is still in a run, which
+/// is the worst case.
+private struct StoreModel {
+    private(set) var manifest: Manifest
+    private(set) var checkpointByteCount = 0
+    private(set) var writtenByteCount = 0
+    private(set) var runCountMax = 0
+    private(set) var runByteCountMax = 0
+    /// The most that the steps between two checkpoints have written.
+    private(set) var burstByteCountMax = 0
+    private var queue = CombinationQueue()
+    private var nextNumber = 1_000
+    private let tuning = StoreTuning()
+
+    init(byteCount: Int, partitionCount: Int) {
+        let tables = (1...partitionCount).map { Self.table($0, byteCount: byteCount / partitionCount) }
+        manifest = Manifest(partitions: tables.map { Manifest.Partition(table: $0) })
+    }
+
+    private static func table(_ number: Int, byteCount: Int) -> Manifest.Table {
+        var table = Manifest.Table(number: number, rowByteCount: byteCount)
+        table.geometry.pageCount = byteCount / 4_096
         return table
     }
 
-    @Test(
-        "spreads its steps evenly over scattered checkpoints, and bounds the runs and the bytes written",
-        arguments: [4, 24], [false, true])
-    func steadyState(runMebibytes: Int, isOverloaded: Bool) {
-        var manifest = Manifest(partitions: (1...64).map { Manifest.Partition(table: table($0, mebibytes: 8)) })
-        let runsPerPass = min(MergePlan.runCountDue, 384 / runMebibytes)
-        var stepCounts: [Int] = []
-        for number in 100..<250 {
-            manifest.runs.insert(table(number, mebibytes: runMebibytes), at: 0)
-            for index in 0..<64 { manifest.partitions[index].pendingByteCount += runMebibytes << 14 }
-            stepCounts.append(0)
-            while case let plan = MergePlan(manifest, StoreTuning()), let next = plan.next,
-                isOverloaded ? plan.backlog.overdueByteCount > 0 : plan.backlog.isDue
-            {
-                manifest.partitions[next].pendingByteCount = 0
-                manifest.dropMergedRuns()
-                stepCounts[stepCounts.count - 1] += 1
-            }
-            #expect(manifest.runs.count <= runsPerPass * 11 / 10)
+    var factor: Double { Double(writtenByteCount) / Double(checkpointByteCount) }
+
+    /// Writes a checkpoint, and then the steps that are due. An overloaded store takes only the overdue ones.
+    mutating func checkpoint(byteCount: Int, isOverloaded: Bool, hasRoom: Bool = true) {
+        nextNumber += 1
+        manifest.runs.insert(Self.table(nextNumber, byteCount: byteCount), at: 0)
+        for index in manifest.partitions.indices {
+            manifest.partitions[index].pendingByteCount += byteCount / manifest.partitions.count
         }
-        #expect(stepCounts.allSatisfy { $0 <= 2 * 64 / runsPerPass }, "\(stepCounts)")
-        #expect(stepCounts.reduce(0, +) <= 150 * 64 / runsPerPass * 11 / 10)
+        queue.noteCheckpoint(rowByteCount: byteCount)
+        checkpointByteCount += byteCount
+        writtenByteCount += byteCount
+        runCountMax = max(runCountMax, manifest.runs.count)
+        runByteCountMax = max(runByteCountMax, manifest.runs.reduce(0) { $0 + $1.rowByteCount })
+        let start = writtenByteCount
+        while true {
+            manifest.dropMergedRuns()
+            queue.removeObsolete(manifest)
+            nextNumber += 1
+            _ = queue.add(number: nextNumber, manifest, tuning) { _ in hasRoom }
+            let plan = MergePlan(manifest, queue, tuning)
+            guard let next = plan.next, isOverloaded ? plan.backlog.overdueByteCount > 0 : plan.backlog.isDue else {
+                break
+            }
+            perform(next, byteCountMax: isOverloaded ? max(queue.overdueByteCount, 8 << 20) : .max)
+        }
+        burstByteCountMax = max(burstByteCountMax, writtenByteCount - start)
+    }
+
+    private mutating func perform(_ step: MergePlan.Step, byteCountMax: Int) {
+        if case .merge(let index) = step {
+            manifest.partitions[index].pendingByteCount = 0
+            writtenByteCount += manifest.partitions[index].table.rowByteCount
+            return
+        }
+        let last = queue.combinations.count - 1
+        let combination = queue.combinations[last]
+        let byteCount = min(combination.rowByteCount - combination.readByteCount, byteCountMax)
+        queue.combinations[last].readByteCount += byteCount
+        writtenByteCount += byteCount
+        guard queue.combinations[last].readByteCount == combination.rowByteCount else { return }
+        manifest = combination.applied(
+            to: manifest, run: Self.table(combination.number, byteCount: combination.rowByteCount))
+    }
+}
+
+@Suite("The plan of the merge")
+struct MergePlanTests {
+    /// A checkpoint holds a minute's writes of 1 KB, up to the limit of the delta.
+    private func checkpointByteCount(rate: Int) -> Int { min(rate * 60 * 1_024, 24 << 20) }
+
+    @Test(
+        "keeps the budget at every rate and size", arguments: [1, 10, 140, 100_000],
+        [1, 30, 200, 1_000, 3_000, 10_000, 100_000])
+    func budget(rate: Int, mebibytes: Int) {
+        let size = mebibytes << 20
+        let byteCount = checkpointByteCount(rate: rate)
+        let space = StoreTuning().runByteCountMax(baseByteCount: size)
+        var model = StoreModel(byteCount: size, partitionCount: min(max(mebibytes / 8, 1), 24))
+        for _ in 0..<min(max(2 * space / byteCount, 100), rate < 1_000 ? 1_000 : 7_000) {
+            model.checkpoint(byteCount: byteCount, isOverloaded: rate > 1_000)
+        }
+        // The article states this budget.
+        let tierCount = max(ceil(log(Double(space / 20) / Double(byteCount)) / log(8)), 0)
+        #expect(model.factor <= 3 + tierCount, "\(model.factor) with \(tierCount) tiers")
+        #expect(model.runCountMax <= 54)
+        #expect(model.runByteCountMax <= space * 5 / 4 + byteCount)
+    }
+
+    @Test("spreads its steps evenly over the checkpoints", arguments: [1, 4, 6, 24], [false, true])
+    func steadyState(runMebibytes: Int, isOverloaded: Bool) {
+        var model = StoreModel(byteCount: 512 << 20, partitionCount: 64)
+        for _ in 0..<800 / runMebibytes { model.checkpoint(byteCount: runMebibytes << 20, isOverloaded: isOverloaded) }
+        #expect(model.burstByteCountMax <= 64 << 20)
+        #expect(model.factor <= (runMebibytes < 6 ? 4.4 : 2.8))
+    }
+
+    @Test("bounds the runs while the load changes, and without room for combinations", arguments: 1...4, [true, false])
+    func changingLoad(seed: UInt64, hasRoom: Bool) {
+        var random = SplitMix64(seed: seed)
+        var model = StoreModel(byteCount: 1 << 30, partitionCount: 32)
+        for _ in 0..<20 {
+            let byteCount = (24 << 20) >> Int.random(in: 0...9, using: &random)
+            for _ in 0..<Int.random(in: 1...70, using: &random) {
+                model.checkpoint(byteCount: byteCount, isOverloaded: seed > 2, hasRoom: hasRoom)
+            }
+        }
+        #expect(model.runCountMax < TableSet.runCountMax)
+        if hasRoom { #expect(model.factor <= 4.5) }
+    }
+
+    @Test("leaves the runs of a failed combination to the merge")
+    func failure() {
+        var manifest = Manifest(runs: (1...9).reversed().map { Manifest.Table(number: $0) })
+        var queue = CombinationQueue()
+        #expect(queue.add(number: 10, manifest, StoreTuning()) { _ in true } == true)
+        queue.abandonLast()
+        manifest.runs.insert(contentsOf: (11...18).reversed().map { Manifest.Table(number: $0) }, at: 0)
+        #expect(queue.add(number: 19, manifest, StoreTuning()) { _ in true } == true)
+        #expect(queue.combinations.map(\.sources) == [11...18])
     }
 }

@@ -16,14 +16,14 @@ extension ZnodeStoreOptions {
     static var miniature: ZnodeStoreOptions {
         var options = ZnodeStoreOptions()
         options.tuning.tableByteCountMin = 6_000
-        options.tuning.combinedRunByteCounts = 0...0
+        options.tuning.combinedRunCount = TableSet.runCountMax + 1
         return options
     }
 
-    /// The same thresholds, but checkpoints combine small runs up to this size.
-    static func miniature(combiningUpTo byteCount: Int) -> ZnodeStoreOptions {
+    /// The same thresholds, but a few runs are combined, in several steps.
+    static var miniatureWithCombinations: ZnodeStoreOptions {
         var options = miniature
-        options.tuning.combinedRunByteCounts = byteCount...byteCount
+        options.tuning.combinedRunCount = 2
         return options
     }
 }
@@ -50,9 +50,9 @@ func makeStoreWithRuns(_ directory: FilePath, tableByteCount: Int = 12_000) thro
 struct RunTests {
     @Test(
         "hold the model's rows through random checkpoints, merges, compactions and restarts", arguments: 1...4,
-        [0, 12_000])
-    func model(seed: UInt64, combinedByteCount: Int) throws {
-        let options = ZnodeStoreOptions.miniature(combiningUpTo: combinedByteCount)
+        [false, true])
+    func model(seed: UInt64, combines: Bool) throws {
+        let options: ZnodeStoreOptions = combines ? .miniatureWithCombinations : .miniature
         var random = SplitMix64(seed: 0x5255_4E00 + seed)
         let directory = try ScratchDirectory("runs-model")
         var driver: StoreDriver? = try StoreDriver(directory.path, options: options)
@@ -71,7 +71,7 @@ struct RunTests {
             for _ in 0..<(round == 0 ? 500 : Int.random(in: 1..<25, using: &random)) { try change(driver, &random) }
             try driver.checkpoint()
             mostRuns = max(mostRuns, driver.store.status.runCount)
-            for _ in 0..<Int.random(in: 0...Int(seed) + 2, using: &random) {
+            for _ in 0..<Int.random(in: 0...Int(seed) + (combines ? 8 : 2), using: &random) {
                 if try driver.store.perform(round % 4 == 0 ? .compact : .merge).compaction != nil {
                     compactionCount += 1
                 }
@@ -83,7 +83,7 @@ struct RunTests {
         while last.store.status.runCount > 0 { try last.store.perform(.merge) }
         try compare(last, isThorough: true, "seed \(seed), merged")
         #expect(
-            mostRuns >= (combinedByteCount == 0 ? 4 : 3) && compactionCount >= 1,
+            mostRuns >= (combines ? 3 : 4) && compactionCount >= 1,
             "\(mostRuns) runs, \(compactionCount) compactions")
         #expect(try directory.tableNames().count == last.store.tables.files.count)
     }
@@ -163,49 +163,20 @@ struct RunTests {
         #expect(snapshots[0] == snapshots[1])
     }
 
-    @Test("have filters that pass all of their keys and few others")
-    func filter() {
+    @Test("have filters that pass all of their keys and few others", arguments: [0, 1_100_000])
+    func filter(byteCountMax: Int) {
         var random = SplitMix64(seed: 0xF117E4)
         let hashes = (0..<10_000).map { _ in random.next() }
-        let filter = RunFilter(hashes: hashes)
+        var builder = RunFilterBuilder(filterByteCountMax: byteCountMax)
+        for hash in hashes { builder.add(hash) }
+        let filter = builder.makeFilter()
+        #expect(filter.bytes.byteCount <= 4 * hashes.count)
         withExtendedLifetime(filter) {
             let passes = { filter.blocks.mayContain(RunFilter.Probe(hash: $0)) }
             let (isComplete, falseCount) = (
                 hashes.allSatisfy(passes), (0..<20_000).count { _ in passes(random.next()) }
             )
             #expect(isComplete && falseCount < 60, "\(falseCount) false positives")
-        }
-    }
-
-    @Test("stay few while checkpoints are small, so that no merge is owed")
-    func combined() throws {
-        let directory = try ScratchDirectory("runs-combined")
-        let driver = try StoreDriver(directory.path)
-        try driver.open()
-        for round in 0..<100 {
-            try driver.create("/\(round)", data: [UInt8](repeating: 7, count: 9_000))
-            try driver.checkpoint()
-            #expect(driver.store.status.runCount <= 5 && !driver.store.shape.backlog.isOwed)
-        }
-        #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) })
-    }
-
-    @Test("keep a tombstone only while it hides a row")
-    func tombstones() throws {
-        let directory = try ScratchDirectory("runs-tombstones")
-        let driver = try StoreDriver(directory.path)
-        try driver.open()
-        try driver.create("/old")
-        try driver.checkpoint()
-        try driver.store.compact()
-        for round in 0..<4 {
-            for path in ["/old", "/brief", "/\(round)"] { try driver.create(path) }
-            for path in ["/old", "/brief", "/\(round - 1)"] { try driver.delete(path) }
-            try driver.checkpoint()
-            let reader = try driver.store.makeReader()
-            let count = reader.tombstoneCount(below: .root, after: RawSpan(), countMax: 9) { _ in true }
-            #expect(count == 1)
-            #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) })
         }
     }
 

@@ -35,7 +35,7 @@ private final class ClusterFiles {
         } else {
             try fill(directory, from: base)
         }
-        var options = ZnodeStoreOptions.miniature(combiningUpTo: directoryCount.isMultiple(of: 2) ? 3_000 : 0)
+        var options: ZnodeStoreOptions = directoryCount.isMultiple(of: 2) ? .miniatureWithCombinations : .miniature
         options.tuning.tableByteCountMin = 1_000
         let store = try ZnodeStore.open(directory, options: options)
         if store.status.runCount > 0 { counts.startsWithRuns += 1 }

@@ -91,7 +91,7 @@ extension LoadedTree {
 
     /// Waits until the store has stopped shrinking, and no file that could replace it is growing.
     ///
-    /// Metrics cannot show the end: the steady client causes further merges, and runs can stay unmerged for an hour.
+    /// Metrics cannot show the end: the steady client causes further merges, and some runs stay unmerged.
     private func waitUntilShrunk(quietNanoseconds: UInt64) {
         let path = storePath
         let folder = "\(server.dataDirectory())/store"

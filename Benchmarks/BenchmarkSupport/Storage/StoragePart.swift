@@ -3,7 +3,7 @@ package enum StoragePart: String, Sendable, CaseIterable {
     case largeTree = "large-tree"
     case coldStore = "cold-store"
     case hugeTree = "huge-tree"
-    case space, rejoin
+    case space, rejoin, writes
 
     /// The numbers of znodes. In `largeTree` and `hugeTree`, the smallest is the reference for the others.
     package var usualSizes: [Int] {
@@ -12,13 +12,14 @@ package enum StoragePart: String, Sendable, CaseIterable {
         case .coldStore: [9_000_000]
         case .hugeTree: [1_000_000, 100_000_000]
         case .space, .rejoin: [2_000_000]
+        case .writes: [100_000, 1_000_000]
         }
     }
 
     package var usualValueByteCount: Int {
         switch self {
         case .largeTree, .space: 100
-        case .coldStore, .rejoin: 1024
+        case .coldStore, .rejoin, .writes: 1024
         case .hugeTree: 16
         }
     }
@@ -29,6 +30,7 @@ package enum StoragePart: String, Sendable, CaseIterable {
         switch self {
         case .largeTree: 60
         case .coldStore, .hugeTree, .rejoin: 10
+        case .writes: 5
         case .space: 240
         }
     }

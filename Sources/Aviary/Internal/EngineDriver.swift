@@ -274,6 +274,8 @@ final class EngineDriver: @unchecked Sendable {
         let (compacted, saved) = (OneShotValue<Bool>(), OneShotValue<Bool>())
         engine.requestCompaction { _ in compacted.set(true) }
         run(until: compacted, deadline)
+        // Such a window is short already, and would keep its own snapshot beside the new one.
+        guard !engine.options.sizesHistoryByStore else { return }
         engine.requestSnapshot { _ in saved.set(true) }
         run(until: saved, deadline)
     }

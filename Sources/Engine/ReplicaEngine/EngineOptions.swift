@@ -50,6 +50,10 @@ package struct EngineOptions: Sendable {
     package var recoveryWindowMilliseconds: UInt64 = 24 * 3_600_000
     /// The budget for the files that only the recovery window needs; nil derives it from the volume.
     package var recoveryWindowByteCount: Int?
+    /// Whether the log and the window are only as long as the store's size warrants, instead of filling a budget.
+    package var sizesHistoryByStore = false
+    /// The space for the snapshots that only `snapshotCountKept` retains. Requested ones do not count.
+    package var olderSnapshotByteCountMax = Int.max
     /// Whether writes that grow the tree are refused while deletes still have room; see `DiskSpace`.
     package var reservesDiskSpace = true
     /// Whether new sessions get the password that ZooKeeper derives from their ID, so that an export can keep them.

@@ -99,9 +99,9 @@ static bool matches(const aviary_file *file, size_t page) {
     return true;
 }
 
-bool aviary_file_seal(const aviary_file *file, uint32_t *checksums) {
-    if (!is_readable(file, 0, file->page_count * file->page_size)) return false;
-    for (size_t page = 0; page < file->page_count; page++) {
+bool aviary_file_seal(const aviary_file *file, size_t first, size_t count, uint32_t *checksums) {
+    if (!is_readable(file, first * file->page_size, count * file->page_size)) return false;
+    for (size_t page = first; page < first + count; page++) {
         checksums[page] = checksum(file, page);
         mark_verified(file, page);
     }

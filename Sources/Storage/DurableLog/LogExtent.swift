@@ -27,6 +27,16 @@ package struct LogExtent: Sendable {
         segments.reduce(0) { $0 + (first < $1.lastSlot && $1.lastSlot <= last ? $1.byteCount : 0) }
     }
 
+    /// The newest slot after which the full segments have at least this size; nil if there is none.
+    package func lastSlot(followedBy byteCount: Int) -> Slot? {
+        var later = 0
+        for segment in segments.reversed() {
+            if later >= byteCount { return segment.lastSlot }
+            later += segment.byteCount
+        }
+        return later >= byteCount ? start : nil
+    }
+
     /// The size of the history that has no slot above `slot`.
     package func historyByteCount(through slot: Slot) -> Int {
         segments.reduce(0) { $0 + ($1.isHistory && $1.lastSlot <= slot ? $1.byteCount : 0) }

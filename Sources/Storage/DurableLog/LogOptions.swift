@@ -9,6 +9,8 @@ package struct LogOptions: Sendable {
     package var segmentByteCount = fullSegmentByteCount
     /// How many times the size of new segments doubles as the log gets longer.
     package var segmentDoublingCount = 0
+    /// Whether segments grow only for a long log or for large groups, and closing the log prepares small ones again.
+    package var keepsSegmentsSmall = false
     /// How groups are synced. Nil selects the fastest mode that the file system supports.
     package var syncMode: SyncMode?
     package var policy = RecoveryPolicy.alone

@@ -75,10 +75,11 @@ internal import SystemPackage
         unsafe file.deallocate()
     }
 
-    /// Accepts the pages of a file that was just written, and returns the checksums that must follow them.
-    package func seal() throws(LMDBError) -> [UInt32] {
-        var checksums = [UInt32](repeating: 0, count: geometry.pageCount)
-        if unsafe aviary_file_seal(file, &checksums) { return checksums }
+    /// Accepts pages that were just written, and computes their entries in the checksums that must follow all pages.
+    package func seal(pages: Range<Int>, checksums: inout [UInt32]) throws(LMDBError) {
+        invariant(pages.lowerBound >= 0 && pages.upperBound <= geometry.pageCount, "pages outside the file")
+        invariant(checksums.count == geometry.pageCount, "one checksum for each page")
+        if unsafe aviary_file_seal(file, pages.lowerBound, pages.count, &checksums) { return }
         throw LMDBError(.system(Errno.ioError.rawValue), "read back", path: path)
     }
 

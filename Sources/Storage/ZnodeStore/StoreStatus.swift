@@ -10,6 +10,8 @@ package struct StoreStatus: Sendable {
     package var runCount = 0
     package var mergeStepCount: UInt64 = 0
     package var compactionCount: UInt64 = 0
+    /// The size of all tables that this process has written.
+    package var writtenByteCount: UInt64 = 0
     package var readerCount = 0
     /// The age of the oldest reader's state, whose tables cannot be freed.
     package var oldestReaderNanoseconds: UInt64 = 0

@@ -33,6 +33,7 @@ package final class ZnodeStore: ZnodeBase {
         var shape: StoreShape
         var mergeStepCount: UInt64 = 0
         var compactionCount: UInt64 = 0
+        var writtenByteCount: UInt64 = 0
         var last: CheckpointCounts?
     }
 

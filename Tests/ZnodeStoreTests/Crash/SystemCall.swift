@@ -50,6 +50,8 @@ struct SystemCallReader {
         case "lseek":
             return .seek(descriptor: arguments.nextNumber(), offset: UInt64(result))
         case "fdatasync", "fsync": return .sync(descriptor: arguments.nextNumber())
+        // It makes nothing durable.
+        case "sync_file_range": return nil
         case "ftruncate":
             let descriptor = arguments.nextNumber()
             return .resize(descriptor: descriptor, byteCount: UInt64(arguments.nextNumber()))

@@ -1,6 +1,6 @@
 /// One small piece of a store's background work. It does not change the store's contents.
 package enum StoreStep: Sendable {
-    /// Merges the runs into one partition.
+    /// Merges the runs into one partition, or advances a combination of runs.
     case merge
     /// Begins or continues a compaction, which merges all runs that exist at its start.
     case compact
@@ -44,13 +44,12 @@ package struct MergeBacklog: Sendable {
     package var byteCount = 0
     /// Whether the merge must advance to keep the number and size of the runs within their limits.
     package var isOwed = false
-    /// The part of `byteCount` that must be written before the next checkpoint.
+    /// The bytes that must be written before the next checkpoint.
     package var overdueByteCount = 0
-    /// The bytes that further merging would free for each byte that it rewrites.
-    package var yield = 0.0
+    /// Whether the writes and deletes so far pay for a step that can wait.
+    package var isPaid = false
 
-    /// Whether to merge even while writes continue.
-    package var isDue: Bool { isOwed || yield >= 2 }
+    package var isDue: Bool { isOwed || isPaid }
 
     package init() {}
 }

@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
+internal import ZnodeTree
 
 /// Applies the `RetentionPolicy` to the snapshots and the log, and reports what can be restored.
 final class HistoryKeeper {
@@ -28,8 +29,13 @@ final class HistoryKeeper {
     /// Until then, the window is shorter because history has yielded its space.
     private var lossEnd = Tick(rawValue: 0)
     private var isLossRecorded = true
+    /// The newest snapshots that callers have asked for, and may be about to copy.
+    private var requested: [Slot] = []
+    /// The snapshot at which the budget last took the whole window.
+    private var resetSlot = Slot.none
 
     private static let defaultByteCountMax = 4 << 30
+    private static let sufficientLogByteCountMin = 1_048_576
     private static let retryMilliseconds: UInt64 = 10_000
     private static let warningMillisecondsRange: ClosedRange<UInt64> = 3_600_000...86_400_000
 
@@ -71,11 +77,26 @@ final class HistoryKeeper {
     }
 
     var policy: RetentionPolicy {
-        let wanted = max(Self.defaultByteCountMax, 4 * (snapshots.map(\.byteCount).max() ?? 0))
-        return RetentionPolicy(
+        // The log between two snapshots is about as large as the store.
+        let storeByteCount = scheduler.shape.usedByteCount
+        let largest = snapshots.map(\.byteCount).max() ?? 0
+        let wanted = max(Self.defaultByteCountMax, 2 * (max(storeByteCount, largest) + largest))
+        let olderCount = options.olderSnapshotByteCountMax / max(snapshots.first?.byteCount ?? 0, 1)
+        var policy = RetentionPolicy(
             windowMilliseconds: Int64(options.recoveryWindowMilliseconds),
             byteCountMax: options.recoveryWindowByteCount ?? min(wanted, (volumeByteCount ?? .max) / 4),
-            snapshotCountKept: options.snapshotCountKept, corruptLogSlot: scrubber.corruptLogSlot)
+            snapshotCountKept: min(max(options.snapshotCountKept, 1) - 1, olderCount) + 1,
+            corruptLogSlot: scrubber.corruptLogSlot)
+        if policy.snapshotCountKept < options.snapshotCountKept { policy.requestedSnapshots = requested }
+        guard options.sizesHistoryByStore else { return policy }
+        let byteCount = max(Self.sufficientLogByteCountMin, scheduler.shape.packedByteCount / 16)
+        let isNewestEnough = scheduler.load.written.sinceSnapshot >= byteCount
+        policy.sufficientLog = (byteCount, isNewestEnough ? scheduler.snapshotSlot : nil)
+        return policy
+    }
+
+    func noteRequested(_ slot: Slot) {
+        requested = (requested.filter { $0 != slot } + [slot]).suffix(max(options.snapshotCountKept, 1))
     }
 
     var metrics: [Metric] {
@@ -138,6 +159,7 @@ final class HistoryKeeper {
         let files = files()
         guard let newest = files.snapshots.first?.slot else { return false }
         let usual = policy.plan(files, newest: newest, now: wallClock())
+        if usual.logStart == newest, files.bases.count > 1, resetSlot != newest { noteReset(files, newest: newest) }
         var unmet = shortage
         for snapshot in snapshots where removing?.contains(snapshot.slot) == true {
             unmet.dataByteCount -= snapshot.byteCount
@@ -152,6 +174,17 @@ final class HistoryKeeper {
             || isRemoving && plan.obsoleteSnapshots != usual.obsoleteSnapshots
         if hasYielded { noteLoss() }
         return hasYielded
+    }
+
+    /// Reports a budget that cannot hold the log between two snapshots.
+    private func noteReset(_ files: HistoryFiles, newest: Slot) {
+        resetSlot = newest
+        var unlimited = policy
+        let budget = exchange(&unlimited.byteCountMax, with: .max)
+        guard budget > 0, unlimited.plan(files, newest: newest, now: wallClock()).logStart < newest else { return }
+        diagnostics.log(
+            "the recovery window now starts at the newest snapshot; raise its budget to twice the store's size",
+            ["budget_bytes": budget, "store_bytes": scheduler.shape.usedByteCount])
     }
 
     private func noteLoss() {

@@ -9,6 +9,10 @@ struct RetentionPolicy: Sendable {
     var snapshotCountKept: Int
     /// The log up to this slot has known corruption, which ends a replay as a gap does.
     var corruptLogSlot = Slot.none
+    /// If set, the window needs only this much log, and this slot is known to have that much after it.
+    var sufficientLog: (byteCount: Int, slot: Slot?)?
+    /// Snapshots that are kept in addition to the counted ones.
+    var requestedSnapshots: [Slot] = []
 
     struct Plan: Equatable {
         /// The log up to this slot can go.
@@ -27,10 +31,12 @@ struct RetentionPolicy: Sendable {
     /// - Parameter newest: the newest verified snapshot. `files` has no later one.
     func plan(_ files: HistoryFiles, newest: Slot, now: WallClockTime, shortage: Shortage = Shortage()) -> Plan {
         let cut = cuts(files, newest: newest, shortage)
-        let counted = Set(files.snapshots.prefix(max(snapshotCountKept, 1)).map(\.slot))
+        let counted = Set(files.snapshots.prefix(max(snapshotCountKept, 1)).map(\.slot) + requestedSnapshots)
         var bases = files.bases.drop { $0.slot < max(cut.snapshots, cut.log) }
-        let expired = bases.lastIndex {
-            windowMilliseconds == 0 || $0.time.rawValue <= now.rawValue - windowMilliseconds
+        let sufficient = sufficientLog.flatMap { $0.slot ?? files.log.lastSlot(followedBy: $0.byteCount) }
+        let expired = bases.lastIndex { base in
+            windowMilliseconds == 0 || base.time.rawValue <= now.rawValue - windowMilliseconds
+                || sufficient.map { base.slot <= $0 } == true
         }
         bases = bases[(expired ?? bases.startIndex)...]
         var steps = steps(among: bases, files)
@@ -62,7 +68,7 @@ struct RetentionPolicy: Sendable {
     private func steps(among bases: ArraySlice<HistoryPoint>, _ files: HistoryFiles) -> Set<Slot> {
         guard var last = bases.first else { return [] }
         var steps: Set = [last.slot]
-        let stepByteCount = max(byteCountMax / 8, files.snapshots.first?.byteCount ?? 0)
+        let stepByteCount = max(sufficientLog?.byteCount ?? byteCountMax / 8, files.snapshots.first?.byteCount ?? 0)
         let breaks = files.gaps.gaps.map(\.end) + [corruptLogSlot]
         for base in bases.dropFirst() {
             let followsGap = breaks.contains { last.slot < $0 && $0 <= base.slot }

@@ -175,10 +175,8 @@ final class BackgroundJobs {
         let written = log.writtenByteCount
         scheduler.load.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
         scheduler.load.noteStore(byteCount: scheduler.shape.usedByteCount)
-        if store.isWarmingUp { scheduler.endLull(now: time.now) }
         if let finding = store.tick(now: time.now) { faults.corruptionFound(finding) }
         maintainer.noteProgress()
-        scheduler.note(commandCount: diagnostics.counters.commands, now: time.now)
         if disk.isDue(logByteCount: written) { measureDisk() }
         review()
         guard !snapshotter.waiters.isEmpty || !maintainer.waiters.isEmpty else { return }
@@ -254,6 +252,7 @@ final class BackgroundJobs {
         needsReview = true
         history.note(files: files, verified: try? result.get().slot)
         if case .success(let report) = result {
+            if !snapshotter.waiters.isEmpty { history.noteRequested(report.slot) }
             records.release(checkpoint: scheduler.checkpointSlot, snapshot: max(report.slot, scheduler.snapshotSlot))
         }
         snapshotter.ended(result)

@@ -35,10 +35,11 @@ struct DiskSpace {
     }
 
     /// The space that deletes, and the jobs that return their space, may need. The deltas will enlarge both the store and its
-    /// copy. Small segments alone would leave no room for a merge step.
-    var reserveByteCount: Int {
-        copyByteCount + 2 * deltaByteCount + max(2 * segmentByteCount, min(copyByteCount, 16 * 1_048_576))
-    }
+    /// copy.
+    var reserveByteCount: Int { copyByteCount + 2 * deltaByteCount + max(2 * segmentByteCount, stepByteCount) }
+
+    /// The space for one merge step. A partition has about 8 MiB, or a thousandth of a very large store.
+    private var stepByteCount: Int { max(min(copyByteCount, 16 * 1_048_576), copyByteCount / 512) }
 
     /// By how much the free space is below the reserve, on the data directory's volume and on the log's.
     var dataDeficit: Int { reserveByteCount - freeByteCount }
@@ -83,15 +84,16 @@ struct DiskSpace {
     }
 
     /// The free space that another segment needs, so that it leaves a running snapshot or compaction its space.
-    func byteCountForSegment(isCopying: Bool) -> Int {
-        segmentByteCount + (isCopying && logFreeByteCount == nil ? nextSnapshotByteCount : 0)
+    func byteCountForSegment(beside job: Job?) -> Int {
+        guard let job, logFreeByteCount == nil else { return segmentByteCount }
+        return segmentByteCount + (job == .snapshot ? nextSnapshotByteCount : 2 * stepByteCount)
     }
 
-    /// - Parameter isCopying: whether a snapshot or a compaction is running.
-    func logBudget(isCopying: Bool) -> LogBudget {
+    /// - Parameter job: the running snapshot, or else the running compaction.
+    func logBudget(beside job: Job?) -> LogBudget {
         LogBudget(
             optionalSegmentCount: min(max(-logDeficit, 0) / segmentByteCount, LogBudget.unlimited.optionalSegmentCount),
-            mayGrow: !isCopying || logFreeByteCount != nil || freeByteCount >= byteCountForSegment(isCopying: true),
+            mayGrow: job == nil || logFreeByteCount != nil || freeByteCount >= byteCountForSegment(beside: job),
             keepsUnarchived: logHeadroom >= segmentByteCount)
     }
 }

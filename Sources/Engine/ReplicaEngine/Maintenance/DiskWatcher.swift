@@ -62,7 +62,8 @@ final class DiskWatcher {
         let isRemoving = history.isRemoving || scheduler[.snapshot].isRunning
         space.add(temporaryByteCount: temporaryByteCount, availableByteCountMax: isRemoving ? availableByteCount : .max)
         availableByteCount = space.freeByteCount + space.historyByteCount
-        let hasNewBudget = options.reservesDiskSpace && log.limit(to: space.logBudget(isCopying: scheduler.isCopying))
+        let hasNewBudget =
+            options.reservesDiskSpace && log.limit(to: space.logBudget(beside: scheduler.jobNeedingSpace))
         if hasNewBudget || !hasReleasedLog, !receiver.isInstalling {
             hasReleasedLog = true
             records.release(checkpoint: scheduler.checkpointSlot, snapshot: scheduler.snapshotSlot)
@@ -116,7 +117,7 @@ final class DiskWatcher {
         if ofLog.hasRefused && log.hasShortage
             || !log.hasRoom(forByteCount: log.sessionsRoomByteCount + segmentByteCount / 4)
         {
-            ofLog.awaitedByteCount = space.byteCountForSegment(isCopying: scheduler.isCopying)
+            ofLog.awaitedByteCount = space.byteCountForSegment(beside: scheduler.jobNeedingSpace)
         }
         // The engine also probes the log while no client writes.
         let wantedByteCount = log.takeWantedByteCount()

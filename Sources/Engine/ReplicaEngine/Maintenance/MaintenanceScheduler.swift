@@ -41,15 +41,14 @@ final class MaintenanceScheduler {
     /// The size of the store when the last snapshot began, or at startup.
     private var formerStoreByteCount = 0
     @safe @exclusivity(unchecked) private var historyStepByteCount = Int.max
+    /// Limits the log between the snapshots of a small store. Segments grow with the writes, so it is some hundred syncs.
+    @safe @exclusivity(unchecked) private var segmentStepByteCount = Int.max
     /// How often jobs have failed for lack of space.
     private(set) var spaceFailureCount = 0
 
     @safe @exclusivity(unchecked) private var checkpoint = JobState()
     private var others = (merge: JobState(), compaction: JobState(), snapshot: JobState(), scrub: JobState())
     private var lastCheckpointMilliseconds: UInt64 = 0
-    private var lastRunTick = Tick(rawValue: 0)
-    /// The start of the current period without a new run and with few commands.
-    private var lull = (since: Tick(rawValue: 0), commandCount: UInt64(0))
     /// Whether no checkpoint has followed the last compaction.
     private var isCompact = false
     /// Until then, a reader is assumed to hold the tables that merges have replaced.
@@ -57,12 +56,6 @@ final class MaintenanceScheduler {
 
     /// The bytes that may be written without paying a job its share.
     private static let toleratedByteCount = 16 * 1_048_576
-    private static let lullMilliseconds: UInt64 = 5_000
-    private static let lullCommandCountMax: UInt64 = 2_500
-    /// See `MergeBacklog.yield`.
-    private static let lullYieldMin = 1.0 / 32
-    /// After this long without a checkpoint, the last runs are merged at any cost.
-    private static let runAgeMillisecondsMax: UInt64 = 3_600_000
 
     init(_ options: EngineOptions) {
         self.options = options
@@ -73,7 +66,7 @@ final class MaintenanceScheduler {
     func reset(_ shape: StoreShape, checkpointSlot: Slot, snapshotSlot: Slot, now: Tick) {
         (self.shape, self.checkpointSlot, self.snapshotSlot) = (shape, checkpointSlot, snapshotSlot)
         (load, isCheckpointRequested, hasCheckpoint) = (WriteLoad(), false, checkpointSlot > .none)
-        (formerStoreByteCount, lastRunTick, lull.since) = (shape.usedByteCount, now, now)
+        formerStoreByteCount = shape.usedByteCount
         for job in Job.allCases { self[job] = JobState(beganAt: now) }
     }
 
@@ -151,8 +144,6 @@ final class MaintenanceScheduler {
         checkpointSlot = slot
         hasCheckpoint = true
         isCompact = false
-        lastRunTick = now
-        endLull(now: now)
         for job in [Job.compaction, .snapshot, .scrub] {
             self[job].byteCounts.written += work.byteCount
             // A request can be for a slot that this replica has yet to receive.
@@ -188,14 +179,6 @@ final class MaintenanceScheduler {
     func note(_ job: Job, doneByteCount: Int, pinsStore: Bool) {
         (self[job].byteCounts.done, self[job].pinsStore) = (doneByteCount, pinsStore)
     }
-
-    /// - Parameter commandCount: the total number of executed commands.
-    func note(commandCount: UInt64, now: Tick) {
-        if commandCount - lull.commandCount >= Self.lullCommandCountMax { lull = (now, commandCount) }
-    }
-
-    /// Postpones the merges that only an idle store needs.
-    func endLull(now: Tick) { lull.since = now }
 
     // MARK: Shares
 
@@ -277,16 +260,20 @@ final class MaintenanceScheduler {
         if state.lastFailure?.isCancellation == false { return true }
         return switch job {
         case .checkpoint: isCheckpointDue(now: now)
-        case .merge: isMergeDue(now: now)
+        case .merge: isMergeDue
         case .compaction: isCompactionDue
         case .snapshot: state.lastFailure != nil || isSnapshotDue(now: now, logDivisor: isSendingSnapshot ? 2 : 1)
         case .scrub: scrubTick.map { now >= $0 } ?? false
         }
     }
 
-    var isCopying: Bool { others.compaction.isRunning || others.snapshot.isRunning }
+    private var isCopying: Bool { others.compaction.isRunning || others.snapshot.isRunning }
 
-    /// Whether another copy of the tree fits only once the temporary files of other jobs are gone.
+    /// The job whose temporary files the log must leave room for.
+    var jobNeedingSpace: Job? { [Job.snapshot, .compaction].first { self[$0].isRunning } }
+
+    /// Whether another copy of the tree fits only once the temporary files of other jobs are gone. A compaction alone needs no
+    /// copy, but a snapshot keeps all tables that it replaces.
     private var awaitsTemporaryFiles: Bool {
         let taken = shape.retiredByteCount + (isCopying ? space.copyByteCount : 0)
         return (isCopying || taken > 0) && -space.dataDeficit < taken
@@ -294,14 +281,8 @@ final class MaintenanceScheduler {
 
     func isReleasing(now: Tick) -> Bool { shape.retiredByteCount > 0 && now >= releaseTick }
 
-    /// A merge rewrites a whole partition, so one that is not owed must be worth that.
-    private func isMergeDue(now: Tick) -> Bool {
-        let backlog = shape.backlog
-        if backlog.isOwed { return true }
-        guard backlog.runCount > 0, !isCopying else { return false }
-        return backlog.isDue || now >= lastRunTick.adding(milliseconds: Self.runAgeMillisecondsMax)
-            || backlog.yield >= Self.lullYieldMin && now >= lull.since.adding(milliseconds: Self.lullMilliseconds)
-    }
+    /// A step that can wait does so while a snapshot would keep the tables that it replaces, or a compaction replaces them anyway.
+    private var isMergeDue: Bool { shape.backlog.isOwed || shape.backlog.isPaid && !isCopying }
 
     /// The merge keeps the runs within their limit, which a tight disk cannot afford.
     private var isCompactionDue: Bool {
@@ -315,9 +296,10 @@ final class MaintenanceScheduler {
             load.written.sinceSnapshot >= writtenByteCountPerSnapshotMin ? load.written.sinceSnapshot : 0
         // A snapshot of a large store costs more than the log it frees, so wait until the log is about as large.
         // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
-        let limit = max(
-            min(options.logByteCountPerSnapshot, historyStepByteCount),
-            min(shape.usedByteCount, formerStoreByteCount) * periodPercent / 100)
+        // To keep the window, snapshots may be up to four times as frequent as that.
+        var ofStore = min(shape.usedByteCount, formerStoreByteCount) * periodPercent / 100
+        if ofStore / 4 <= historyStepByteCount { ofStore = min(ofStore, historyStepByteCount) }
+        let limit = max(min(logByteCountPerSnapshot, historyStepByteCount), ofStore)
         return max(load.logByteCountSinceSnapshot, padded) / logDivisor >= limit
             || now >= others.snapshot.beganAt.adding(milliseconds: staggered(options.snapshotIntervalMilliseconds))
     }
@@ -326,10 +308,13 @@ final class MaintenanceScheduler {
     func fitSnapshots(to policy: RetentionPolicy, segmentByteCount: Int) {
         let isUsable = policy.windowMilliseconds > 0 && policy.byteCountMax >= 2 * segmentByteCount
         historyStepByteCount = isUsable ? policy.byteCountMax / 2 : .max
+        if options.sizesHistoryByStore { segmentStepByteCount = 3 * segmentByteCount }
     }
 
+    private var logByteCountPerSnapshot: Int { min(options.logByteCountPerSnapshot, segmentStepByteCount) }
+
     private var writtenByteCountPerSnapshotMin: Int {
-        min(options.writtenByteCountPerSnapshotMin, historyStepByteCount)
+        min(options.writtenByteCountPerSnapshotMin, historyStepByteCount, segmentStepByteCount)
     }
 
     /// Requests a snapshot if that frees more than the headroom.

@@ -45,6 +45,8 @@ struct Scrub: Sendable {
                 if !rest(afterByteCount: Int(segment.byteCount)) { break }
             }
         } catch {
+            // Opening an old segment needs a descriptor.
+            if case .file(let failure) = error, failure.isTransient { return findings.obstacle = error.description }
             findings.ofLog.append(error.description)
             findings.lastCorruptSlot = nil
         }

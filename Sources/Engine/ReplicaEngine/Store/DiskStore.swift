@@ -210,6 +210,7 @@ package final class DiskStore: EngineStore {
                 "store_merge_steps", status.mergeStepCount,
                 "Steps that merged runs into a partition of the store."),
             .counter("store_compactions", status.compactionCount, "Completed compactions of the store."),
+            .counter("store_written_bytes", status.writtenByteCount, "Bytes written by checkpoints and merges."),
             .gauge("store_map_bytes", status.byteCountMax, "Limit on the store's size in bytes."),
             .gauge(
                 "store_resident_bytes", status.residentByteCount ?? 0, "Bytes of the store that are resident in memory."

@@ -54,9 +54,6 @@ package protocol EngineStore: ZnodeBase {
     /// - Returns: corruption that the store has found in the background.
     func tick(now: Tick) -> String?
 
-    /// Whether the store is reading itself into the page cache.
-    var isWarmingUp: Bool { get }
-
     /// Records that the store is corrupt, so that the next start rebuilds it.
     func requireRebuild()
 
@@ -72,7 +69,6 @@ package protocol EngineStore: ZnodeBase {
 
 extension EngineStore {
     package var warning: String? { nil }
-    package var isWarmingUp: Bool { false }
     package func tick(now: Tick) -> String? { nil }
     package func claim(for cluster: ClusterID) throws(EngineError) {}
     /// Bytes on disk.

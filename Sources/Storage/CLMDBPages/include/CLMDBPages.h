@@ -30,9 +30,9 @@ void aviary_file_close(aviary_file *file);
 /// The length of `verified`, which the caller allocates.
 size_t aviary_file_word_count(const aviary_file *file);
 
-/// Computes the checksums of a file that was just written, and marks its pages as verified. Returns false if it is
-/// unreadable.
-bool aviary_file_seal(const aviary_file *file, uint32_t *checksums);
+/// Computes the checksums of pages that were just written, and marks them as verified. `checksums` is indexed by page.
+/// Returns false if a page is unreadable.
+bool aviary_file_seal(const aviary_file *file, size_t first, size_t count, uint32_t *checksums);
 
 /// Reads and verifies consecutive pages. Returns the first one that is unreadable or corrupt, or `first + count`.
 size_t aviary_file_verify(const aviary_file *file, size_t first, size_t count);

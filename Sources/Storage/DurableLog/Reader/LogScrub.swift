@@ -34,6 +34,20 @@ package final class LogScrub {
         }
         lastOrdinal = segment.ordinal
         var finding = Finding(segmentOrdinal: segment.ordinal, byteCount: 0, damages: [])
+        // If the segment is retired during the scan, its file can be removed or overwritten. That looks like an error or
+        // corruption, but loses nothing.
+        var isLive: Bool { shared.locked { shared.catalog.live.contains { $0 === segment } } }
+        do throws(LogError) {
+            try read(segment, before: end, into: &finding)
+        } catch {
+            if isLive { throw error }
+        }
+        if !isLive { finding.damages = [] }
+        finding.lastSlot = shared.locked { target.0?.highestSlotBefore }
+        return finding
+    }
+
+    private func read(_ segment: LiveSegment, before end: UInt64, into finding: inout Finding) throws(LogError) {
         do throws(LogError) {
             let header = try LogFiles.read(segment.file, segment.ordinal)
             if let damage = header.wrongSize { finding.damages.append(damage) }
@@ -45,11 +59,6 @@ package final class LogScrub {
         let scan = try SegmentScan.of(segment.file, segment.header)
         finding.byteCount = scan.scannedByteCount
         finding.damages += damages(in: scan, of: segment, before: end)
-        // If the segment was retired during the scan, its file may have been recycled and overwritten. That looks like
-        // corruption but loses nothing, so discard the findings.
-        if !shared.locked({ shared.catalog.live.contains { $0 === segment } }) { finding.damages = [] }
-        finding.lastSlot = shared.locked { target.0?.highestSlotBefore }
-        return finding
     }
 
     /// The next segment to scrub, and an exclusive upper bound on the numbers of the durable groups that it must

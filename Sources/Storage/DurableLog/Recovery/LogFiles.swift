@@ -34,6 +34,7 @@ struct LogFiles {
     /// The faults of whole files that were tolerated, in ascending order. A run of missing segments has one entry.
     private(set) var faults: [(ordinal: UInt64, damage: LogDamage)] = []
     private let tolerance: SegmentTolerance
+    private var openFiles: [SegmentFile] = []
 
     /// Lists a directory and reads all segment headers.
     ///
@@ -94,9 +95,11 @@ struct LogFiles {
             try tolerate(LogDamage(path: missing, offset: 0, part: .missingSegment, wasDurable: false), next)
         }
         let file = try LogError.mapping { () throws(FileError) -> any File in
-            if isArchived { return try ArchivedSegment(fileSystem.open(path, [])) }
             if isSyncing { try fileSystem.open(path, .write).syncAll() }
-            return try fileSystem.open(path, [])
+            let file = try SegmentFile(path, in: fileSystem)
+            openFiles.append(file)
+            if openFiles.count > SegmentFile.openCountMax { openFiles.removeFirst().close() }
+            return isArchived ? try ArchivedSegment(file) : file
         }
         let segment: Segment
         do throws(LogError) {

@@ -59,9 +59,18 @@ struct SegmentCatalog {
         retiring.first { $0.ordinal > ordinal } ?? live.dropLast().first { $0.ordinal > ordinal }
     }
 
-    /// Drops the indexes of segments that a checkpoint covers, because those segments are rarely read.
+    /// Whether the log would need many segments of this size, or one would hold too few groups to be worth its preparation.
+    func hasOutgrown(segmentByteCount byteCount: Int) -> Bool {
+        if live.reduce(0, { $0 + $1.byteCount }) >= 16 * byteCount { return true }
+        guard let full = live.dropLast().last, let first = full.firstGroup, let end = live.last?.firstGroup, end > first
+        else { return false }
+        return Int(end - first) * byteCount < 100 * full.byteCount
+    }
+
+    /// Drops the indexes and descriptors of segments that a checkpoint covers, because those segments are rarely read.
     mutating func dropIndexes(through slot: Slot) {
         for place in live.indices.dropLast() where live[place + 1].highestSlotBefore <= slot {
+            if place < live.count - SegmentFile.openCountMax { (live[place].file as? SegmentFile)?.close() }
             if live[place].indexReprieveCount > 0 {
                 live[place].indexReprieveCount -= 1
             } else {

@@ -99,6 +99,22 @@ final class SegmentPreparer: @unchecked Sendable {
     func trim() throws(FileError) {
         while let segment = shared.locked({ takeForRetirement() }) { try retire(segment) }
         while let spare = shared.locked({ shared.catalog.spares.popLast() }) { try shared.fileSystem.remove(spare) }
+        if shared.options.keepsSegmentsSmall, named == nil { try shrinkPrepared() }
+    }
+
+    /// Replaces large prepared segments with small ones. The newest goes first, so that a crash leaves no gap in the ordinals.
+    private func shrinkPrepared() throws(FileError) {
+        let prepared = shared.locked { shared.catalog.prepared }
+        guard shared.locked({ shared.shortage == nil && shared.budget.allowsLargerSegments }),
+            prepared.contains(where: { $0.header.segmentByteCount > shared.options.segmentByteCount })
+        else { return }
+        for segment in prepared.reversed() {
+            try shared.fileSystem.remove(segment.path)
+            try syncDirectory()
+            _ = shared.locked { shared.catalog.prepared.removeLast() }
+        }
+        shared.locked { shared.shrinkSegments() }
+        for _ in 0..<Self.preparedCountWanted { try prepare() }
     }
 
     private func note(_ error: FileError) -> Outcome {

@@ -122,12 +122,20 @@ final class LogShared: @unchecked Sendable {
 
     /// Raises the size of new segments if that is due, and the disk has room.
     func growSegments() {
-        guard budget.allowsLargerSegments, shortage == nil else { return }
+        guard budget.allowsLargerSegments, shortage == nil, !isClosing else { return }
         if isSlowWithRoom, pendingByteCount >= grownByteCount / 8 {
             grownByteCount = options.segmentByteCount(ordinal: .max)
         }
+        guard !options.keepsSegmentsSmall || catalog.hasOutgrown(segmentByteCount: grownByteCount) else { return }
         grownByteCount = max(
             grownByteCount, min(2 * grownByteCount, options.segmentByteCount(ordinal: catalog.nextOrdinal)))
+    }
+
+    /// Returns to the first size. No record may follow in this process, because its limits only grow.
+    func shrinkSegments() {
+        invariant(isClosing, "segments shrink in an open log")
+        grownByteCount = options.segmentByteCount
+        longSegmentByteCount = 0
     }
 
     /// The limits for new records. They only grow. Needs no lock.
@@ -269,12 +277,7 @@ extension LogShared {
     var nextSegmentByteCount: Int { max(lacksLongSegment ? longSegmentByteCount : 0, usualSegmentByteCount) }
 
     /// The size of the next segment, unless an oversized record needs more.
-    var usualSegmentByteCount: Int {
-        // Each live segment holds a file descriptor, so a long log gets segments of the full size.
-        let isGrown = options.segmentDoublingCount > 0 && grownByteCount == options.segmentByteCount(ordinal: .max)
-        return isGrown && catalog.live.count >= 96
-            ? max(grownByteCount, LogOptions.fullSegmentByteCount) : grownByteCount
-    }
+    var usualSegmentByteCount: Int { grownByteCount }
 
     /// Whether an oversized record waits for a segment that is not yet prepared.
     var lacksLongSegment: Bool {

@@ -161,7 +161,7 @@ final class LogWriter: @unchecked Sendable {
     /// segments can be removed.
     private func begin(_ segment: PreparedSegment) throws(FileError) {
         file = nil
-        let reading = try shared.fileSystem.open(segment.path, [])
+        let reading = try SegmentFile(segment.path, in: shared.fileSystem)
         position.segment = segment
         position.offset = Layout.firstGroupOffset
 

@@ -40,6 +40,15 @@ struct Manifest: Equatable {
 
     var tables: [Table] { runs + partitions.map(\.table).filter { $0.number != 0 } }
 
+    /// The index of the partition that covers a key, for keys in ascending order.
+    ///
+    /// - Parameter previous: the result for the previous key.
+    func partition(of key: RawSpan, in section: Section, from previous: Int) -> Int {
+        var index = previous
+        while index + 1 < partitions.count, !partitions[index + 1].start.isAfter(section, key) { index += 1 }
+        return index
+    }
+
     /// Drops the runs that no partition needs.
     mutating func dropMergedRuns() {
         guard let newest = runs.first?.number else { return }

@@ -2,7 +2,7 @@ internal import CoreTypes
 
 /// A Bloom filter over the keys of one run and over their parents. All bits of a key are in one block of 32 bytes, so a
 /// test costs one cache miss. At most 0.15% of absent keys pass.
-// Safe to share: the words do not change after `init`.
+// Safe to share: only `RunFilterBuilder` changes the words, before it publishes the filter.
 @safe final class RunFilter: @unchecked Sendable {
     /// The filter's memory, without a reference count. Valid while the filter exists.
     @safe struct Blocks {
@@ -39,10 +39,10 @@ internal import CoreTypes
 
     let blocks: Blocks
 
-    private static let hashesPerBlock = 16
+    static let hashesPerBlock = 16
     static let blockByteCount = 32
 
-    private init(blockCount: Int) {
+    init(blockCount: Int) {
         let memory = UnsafeMutableRawPointer.allocate(byteCount: blockCount * Self.blockByteCount, alignment: 64)
         let words = unsafe memory.initializeMemory(as: UInt64.self, repeating: 0, count: blockCount * 4)
         blocks = unsafe Blocks(words: words, count: blockCount)
@@ -50,16 +50,24 @@ internal import CoreTypes
 
     deinit { unsafe blocks.words.deallocate() }
 
-    convenience init(hashes: [UInt64]) {
-        self.init(blockCount: hashes.count / Self.hashesPerBlock + 1)
-        for hash in hashes {
-            let probe = Probe(hash: hash)
-            let block = unsafe blocks.block(of: probe)
-            unsafe block[0] |= probe.masks.0
-            unsafe block[1] |= probe.masks.1
-            unsafe block[2] |= probe.masks.2
-            unsafe block[3] |= probe.masks.3
+    @inline(__always)
+    func insert(_ hash: UInt64) {
+        let probe = Probe(hash: hash)
+        let block = unsafe blocks.block(of: probe)
+        unsafe block[0] |= probe.masks.0
+        unsafe block[1] |= probe.masks.1
+        unsafe block[2] |= probe.masks.2
+        unsafe block[3] |= probe.masks.3
+    }
+
+    /// The filter that the same hashes would give with `factor` times fewer blocks.
+    func folded(by factor: Int) -> RunFilter {
+        invariant(blocks.count.isMultiple(of: factor), "blocks must fold evenly")
+        let small = RunFilter(blockCount: blocks.count / factor)
+        for word in 0..<blocks.count * 4 {
+            unsafe small.blocks.words[word / 4 / factor * 4 + word % 4] |= blocks.words[word]
         }
+        return small
     }
 
     /// Copies a stored filter. Returns nil if it has no block.

@@ -2,44 +2,29 @@ internal import CoreTypes
 internal import LMDB
 internal import ZnodeTree
 
-/// Writes a delta as a run. The newest runs go into it too while they are small, so that few runs accumulate.
+/// Writes a delta as a run.
 @safe struct CheckpointWriter {
-    /// The former manifest without the combined runs, and with the delta's rows pending in their partitions.
+    /// The former manifest, with the delta's rows pending in their partitions.
     private(set) var manifest: Manifest
     private(set) var counts = CheckpointCounts()
     let output: TableWriter
     private let former: TableSet
-    private let combined: UInt64
     private var section = Section.nodes
-    /// The rows of the combined runs in `section`.
-    private var older: MergedCursor?
     /// The partition of the last row.
     private var partition = 0
     /// The large data to write, which is in the delta's memory. Empty data removes the chunks.
     private var largeData: [NodeID: UnsafeRawBufferPointer] = unsafe [:]
 
     private static let rowsPerProgressUpdate = 1_024
-    /// A run of this size is always worth combining.
-    private static let smallRunByteCount = 65_536
 
-    init(_ delta: Delta, after former: TableSet, _ tuning: StoreTuning, number: Int, in folder: TableFolder)
-        throws(StoreError)
-    {
+    init(_ delta: Delta, after former: TableSet, number: Int, in folder: TableFolder) throws(StoreError) {
         self.former = former
         manifest = former.manifest
-        let limit = tuning.combinedRunByteCountMax(baseByteCount: manifest.baseByteCount)
-        var byteCount = delta.rowByteCount
-        while let size = manifest.runs.first?.rowByteCount, size <= max(2 * byteCount, Self.smallRunByteCount),
-            byteCount + size <= limit
-        {
-            byteCount += manifest.runs.removeFirst().rowByteCount
-        }
-        combined = TableSet.newestRuns(former.manifest.runs.count - manifest.runs.count)
-        output = try TableWriter(number, in: folder, isRun: true, rowByteCountMax: byteCount + delta.byteCount)
+        output = try TableWriter(
+            number, in: folder, filter: RunFilterBuilder(), rowByteCountMax: delta.rowByteCount + delta.byteCount)
     }
 
     mutating func write(_ delta: Delta, progress: WriteProgress) throws(StoreError) {
-        try begin(.nodes)
         try delta.forEachRow { row throws(StoreError) in
             try noteLargeData(of: row)
             try add(row.key, row.value)
@@ -50,13 +35,12 @@ internal import ZnodeTree
                 throw StoreError(.cancelled, former.path, "checkpoint")
             }
         }
-        try begin(.chunks)
+        section = .chunks
         try addChunks()
-        try begin(.system)
+        section = .system
         try delta.forEachSystemRow { key, value, isRemoved throws(StoreError) in
             try add(key, value.extracting(first: isRemoved ? 0 : value.byteCount))
         }
-        try copyOlderRows(before: nil)
     }
 
     /// Accounts for rows that were replaced by shorter ones, which `add` does not notice.
@@ -70,17 +54,6 @@ internal import ZnodeTree
         let added = pairs.map { $0.pendingByteCount - $1.pendingByteCount }
         let factor = Double(rest) / Double(added.reduce(1, +))
         for index in added.indices { manifest.partitions[index].removedByteCount += Int(Double(added[index]) * factor) }
-    }
-
-    private mutating func begin(_ next: Section) throws(StoreError) {
-        try copyOlderRows(before: nil)
-        section = next
-        guard combined != 0 else { return }
-        do throws(LMDBError) {
-            older = try MergedCursor(former.databases(next, runs: combined, partition: nil), at: RawSpan())
-        } catch {
-            throw StoreError(error)
-        }
     }
 
     private mutating func noteLargeData(of row: borrowing DeltaRow) throws(StoreError) {
@@ -110,54 +83,20 @@ internal import ZnodeTree
 
     /// - Parameter value: empty to delete the key.
     private mutating func add(_ key: RawSpan, _ value: RawSpan) throws(StoreError) {
-        try copyOlderRows(before: key)
-        advancePartition(to: key)
+        partition = manifest.partition(of: key, in: section, from: partition)
         // Looking up every row would cost more than a better estimate of the freed space is worth.
         if value.isEmpty || section == .chunks, let old = try find(key) {
             let freed = value.isEmpty ? key.byteCount + old.byteCount : max(old.byteCount - value.byteCount, 0)
             manifest.partitions[partition].removedByteCount += freed
         } else if value.isEmpty {
-            // The key is absent already, but possibly only through a tombstone in a combined run.
-            return combined == 0 ? () : try append(key, value)
+            return
         }
         manifest.partitions[partition].pendingByteCount += key.byteCount + value.byteCount
-        try append(key, value)
-    }
-
-    /// Copies the combined runs' rows up to a key, and skips those with that key.
-    private mutating func copyOlderRows(before limit: RawSpan?) throws(StoreError) {
-        guard var rows = older.take() else { return }
-        while rows.isAtRow {
-            let key = rows.key
-            var isReplaced = rows.isDuplicate
-            if let limit {
-                if limit.precedes(key) { break }
-                if limit.equals(key) { isReplaced = true }
-            }
-            advancePartition(to: key)
-            if !isReplaced, former.unmergedRuns(ofPartition: partition) >> rows.source & 1 == 1 {
-                try append(key, rows.value.bytes())
-            }
-            do throws(LMDBError) { try rows.advance() } catch { throw StoreError(error) }
-        }
-        older = rows
-    }
-
-    /// Omits a tombstone that hides only rows of the combined runs.
-    private func append(_ key: RawSpan, _ value: RawSpan) throws(StoreError) {
-        if value.isEmpty, combined != 0, try find(key, ignoring: combined) == nil { return }
         try output.append(section, key, value)
     }
 
-    private mutating func advancePartition(to key: RawSpan) {
-        while partition + 1 < manifest.partitions.count, !manifest.partitions[partition + 1].start.isAfter(section, key)
-        {
-            partition += 1
-        }
-    }
-
-    private func find(_ key: RawSpan, ignoring runs: UInt64 = 0) throws(StoreError) -> StoredValue? {
-        do throws(LMDBError) { return try former.find(key, in: section, ignoring: runs) } catch {
+    private func find(_ key: RawSpan) throws(StoreError) -> StoredValue? {
+        do throws(LMDBError) { return try former.find(key, in: section) } catch {
             throw StoreError(error)
         }
     }

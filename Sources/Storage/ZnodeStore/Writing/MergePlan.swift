@@ -1,55 +1,86 @@
 internal import LMDB
 internal import ZnodeTree
 
-/// Decides how much merging a manifest needs, and which partition comes next. The article *Merging* has the rules.
+/// Decides how much merging a store needs, and which step comes next. The article *Merging* has the rules.
 struct MergePlan {
+    enum Step: Equatable {
+        case merge(partition: Int)
+        /// Advances the last combination of the queue.
+        case combine
+    }
+
     private(set) var backlog = MergeBacklog()
     /// The partition that has waited longest; nil if there are no runs.
     private(set) var oldest: Int?
-    /// The partition for the next step.
-    private(set) var next: Int?
+    private(set) var next: Step?
 
-    /// A partition is due when this many runs are unmerged in it.
+    /// A partition is due when this many runs are unmerged in it that are too large to be combined.
     static let runCountDue = 48
-    /// No merge is owed in this first part of the way to a deadline. The runs of a light load stay within it.
+    /// Runs of any size count towards the deadline only in this range, which keeps them below `TableSet.runCountMax`.
+    private static let crowdedRunCounts = 40.0...56.0
+    /// No merge is owed in this first part of the way to a deadline.
     private static let grace = 1.0 / 6
     /// A merge is overdue this far beyond its deadline.
     private static let tolerance = 0.1
 
-    init(_ manifest: Manifest, _ tuning: StoreTuning) {
+    init(_ manifest: Manifest, _ queue: CombinationQueue, _ tuning: StoreTuning) {
         let partitions = manifest.partitions
         let pending = partitions.indices.filter { partitions[$0].pendingByteCount > 0 }
             .sorted { partitions[$0].mergedThrough < partitions[$1].mergedThrough }
         backlog.runCount = manifest.runs.count
         guard let densest = pending.max(by: { partitions[$0].yield < partitions[$1].yield }) else { return }
         let passCost = Double(partitions.reduce(0) { $0 + $1.cost })
-        let runByteCountMax = tuning.runByteCountMax(baseByteCount: manifest.baseByteCount)
+        let ages = Self.ages(of: manifest, tuning)
         var owed = -Double.infinity
+        var unmergedCount = manifest.runs.count
         for partition in pending.map({ partitions[$0] }) {
-            let runs = manifest.runs.prefix { $0.number > partition.mergedThrough }
-            let byteCount = runs.reduce(0) { $0 + $1.geometry.byteCount }
-            let age = max(Double(runs.count) / Double(Self.runCountDue), Double(byteCount) / Double(runByteCountMax))
+            while unmergedCount > 0, manifest.runs[unmergedCount - 1].number <= partition.mergedThrough {
+                unmergedCount -= 1
+            }
             backlog.byteCount += partition.cost
-            owed = max(owed, Double(backlog.byteCount) - passCost * (1 - age) / (1 - Self.grace))
+            owed = max(owed, Double(backlog.byteCount) - passCost * (1 - ages[unmergedCount]) / (1 - Self.grace))
         }
-        backlog.isOwed = owed > 0
-        backlog.overdueByteCount = min(Int(max(owed - passCost * Self.tolerance, 0)), backlog.byteCount)
-        let freed = manifest.runs.reduce(0) { $0 + $1.geometry.byteCount }
-        let rewritten = pending.reduce(1) { $0 + partitions[$1].table.rowByteCount }
-        let yieldOfAll = Double(freed) / Double(rewritten)
-        backlog.yield = max(yieldOfAll, partitions[densest].yield)
+        let overdueByteCount = min(Int(max(owed - passCost * Self.tolerance, 0)), backlog.byteCount)
+        let runByteCount = manifest.runs.reduce(0) { $0 + $1.geometry.byteCount }
+        let isPassPaid =
+            runByteCount >= pending.reduce(0) { $0 + partitions[$1].table.geometry.byteCount + Self.stepByteCount }
+        let isCombining = !queue.combinations.isEmpty
+        backlog.overdueByteCount = overdueByteCount + queue.overdueByteCount
+        backlog.isOwed = owed > 0 || backlog.overdueByteCount > 0
+        backlog.isPaid = isCombining || isPassPaid || partitions[densest].yield >= 1
         oldest = pending[0]
-        next = backlog.isOwed || yieldOfAll >= partitions[densest].yield ? oldest : densest
+        let prefersDensest = owed <= 0 && !isPassPaid && partitions[densest].yield >= 1
+        next =
+            isCombining && overdueByteCount == 0 ? .combine : .merge(partition: prefersDensest ? densest : pending[0])
+    }
+
+    /// What the syncs of a step cost, as bytes.
+    fileprivate static let stepByteCount = 65_536
+
+    /// How far a partition has come towards its deadline, by the number of its unmerged runs. The deadline is 1.
+    private static func ages(of manifest: Manifest, _ tuning: StoreTuning) -> [Double] {
+        let baseByteCount = manifest.baseByteCount
+        let space = tuning.runByteCountMax(baseByteCount: baseByteCount)
+        let small = tuning.smallRunByteCount(baseByteCount: baseByteCount)
+        let crowded = crowdedRunCounts
+        var byteCount = 0
+        var ages = [0.0]
+        for size in manifest.runs.map(\.geometry.byteCount) {
+            byteCount += size <= small ? size : max(size, space / runCountDue)
+            let crowding = (Double(ages.count) - crowded.lowerBound) / (crowded.upperBound - crowded.lowerBound)
+            ages.append(max(Double(byteCount) / Double(space), crowding))
+        }
+        return ages
     }
 }
 
 extension Manifest.Partition {
     /// The approximate size of the rows that its merge writes, with an allowance for the syncs.
-    var cost: Int { max(table.rowByteCount, pendingByteCount) + 65_536 }
+    var cost: Int { max(table.rowByteCount, pendingByteCount) + MergePlan.stepByteCount }
 
-    /// What its merge gains for each byte that it rewrites. Deletions count more, because they slow down lists.
+    /// What clients have paid for each byte that its merge rewrites. Deletions count more, because they slow down lists.
     fileprivate var yield: Double {
-        Double(pendingByteCount + 16 * removedByteCount) / Double(table.rowByteCount + 65_536)
+        Double(pendingByteCount + 8 * removedByteCount) / Double(table.rowByteCount + MergePlan.stepByteCount)
     }
 }
 

@@ -43,7 +43,7 @@ struct PartitionMerge {
         self.former = former
         // The last row can be as large as a file.
         let largest = former.files.reduce(0) { max($0, $1.geometry.byteCount) }
-        output = try TableWriter(number, in: folder, isRun: false, rowByteCountMax: outputByteCountMax + largest)
+        output = try TableWriter(number, in: folder, filter: nil, rowByteCountMax: outputByteCountMax + largest)
     }
 
     mutating func write(progress: WriteProgress) throws(StoreError) {

@@ -25,7 +25,7 @@ final class StoreBuilder {
         try finishTable()
         let byteCountMax = tuning.tableByteCount(baseByteCount: manifest.baseByteCount)
         let output = try TableWriter(
-            manifest.partitions.count + 1, in: folder, isRun: false, rowByteCountMax: byteCountMax + value.byteCount)
+            manifest.partitions.count + 1, in: folder, filter: nil, rowByteCountMax: byteCountMax + value.byteCount)
         let start =
             manifest.partitions.isEmpty ? RowPosition() : RowPosition(section: section, key: [UInt8](copying: key))
         current = (start, output, byteCountMax)

@@ -1,9 +1,10 @@
 internal import CoreTypes
 internal import LMDB
+internal import PosixIO
 internal import SystemPackage
 internal import ZnodeTree
 
-/// Makes all changes to an open store. Each one writes at most one table, and then replaces the manifest. The table gets new
+/// Makes all changes to an open store. Each one completes at most one table, and then replaces the manifest. The table gets new
 /// checksums, so its sources are verified again, however recently a reader did that.
 // Safe to share: the store's Mutex guards it.
 final class StoreWriter: @unchecked Sendable {
@@ -15,6 +16,9 @@ final class StoreWriter: @unchecked Sendable {
     var scale = ProgressScale()
     private let options: ZnodeStoreOptions
     private var plan: MergePlan
+    private var queue = CombinationQueue()
+    /// The combinations that have a file, by number.
+    private var writers: [Int: CombinationWriter] = [:]
     private var meta: MetaRow?
     private var nextNumber: Int
     /// A compaction merges the runs that existed when it began.
@@ -28,9 +32,10 @@ final class StoreWriter: @unchecked Sendable {
         self.tables = tables
         self.folder = folder
         self.options = options
-        plan = MergePlan(tables.manifest, options.tuning)
+        plan = MergePlan(tables.manifest, queue, options.tuning)
         meta = try StoreView(tables).meta()
         nextNumber = tables.manifest.nextNumber
+        updatePlan()
     }
 
     var shape: StoreShape {
@@ -46,9 +51,9 @@ final class StoreWriter: @unchecked Sendable {
         // This happens only if the merge has failed, or was cancelled, for many checkpoints.
         while tables.manifest.runs.count == TableSet.runCountMax { _ = try merge(plan.oldest) { _ in progress(0) } }
         var counts = CheckpointCounts()
-        let work = try commit { number throws(StoreError) in
-            var writer = try CheckpointWriter(
-                delta, after: tables.unverified(), options.tuning, number: number, in: folder)
+        var rowByteCount = 0
+        let work = try commit(takeNumber()) { number throws(StoreError) in
+            var writer = try CheckpointWriter(delta, after: tables.unverified(), number: number, in: folder)
             try writer.write(delta, progress: progress)
             let (table, open) = try writer.output.finish(progress: progress)
             writer.noteShrinkage(
@@ -64,16 +69,24 @@ final class StoreWriter: @unchecked Sendable {
                     .mapFull, tables.path, "checkpoint: the store would exceed \(options.byteCountMax) bytes")
             }
             counts = writer.counts
+            rowByteCount = table.rowByteCount
             return (manifest, open)
         }
         meta = delta.meta
         lastCheckpoint = counts
+        queue.noteCheckpoint(rowByteCount: rowByteCount)
+        updatePlan()
         return work
     }
 
     func perform(_ step: StoreStep, progress: WriteProgress) throws(StoreError) -> StoreWork {
         switch step {
-        case .merge: return try merge(plan.next, progress)
+        case .merge:
+            switch plan.next {
+            case .combine: return try combine(progress)
+            case .merge(let partition): return try merge(partition, progress)
+            case nil: return StoreWork(byteCount: 0)
+            }
         case .compact: return try compact(progress)
         case .abandonCompaction:
             compaction = nil
@@ -104,7 +117,8 @@ final class StoreWriter: @unchecked Sendable {
 
     private func merge(_ partition: Int?, _ progress: WriteProgress) throws(StoreError) -> StoreWork {
         guard let partition else { return StoreWork(byteCount: 0) }
-        return try commit { number throws(StoreError) in
+        defer { updatePlan() }
+        return try commit(takeNumber()) { number throws(StoreError) in
             var merge = try PartitionMerge(
                 partition, of: tables.unverified(), options.tuning, number: number, in: folder)
             try merge.write(progress: progress)
@@ -114,12 +128,64 @@ final class StoreWriter: @unchecked Sendable {
         }
     }
 
+    /// Any error abandons the combination.
+    private func combine(_ progress: WriteProgress) throws(StoreError) -> StoreWork {
+        defer { updatePlan() }
+        let last = queue.combinations.count - 1
+        let combination = queue.combinations[last]
+        let places = combination.places(in: tables.manifest)
+        do throws(StoreError) {
+            var writer: CombinationWriter
+            if let begun = writers.removeValue(forKey: combination.number) {
+                writer = begun
+            } else {
+                writer = try CombinationWriter(tables.manifest.runs[places], number: combination.number, in: folder)
+            }
+            let output = writer.output
+            let formerByteCount = output.writtenByteCount
+            try writer.advance(
+                by: options.tuning.tableByteCountMin, from: places, of: tables.unverified(), progress: progress)
+            if writer.isComplete {
+                _ = try commit(combination.number) { _ throws(StoreError) in
+                    let run = output.rowByteCount > 0 ? try output.finish(progress: progress) : nil
+                    return (combination.applied(to: tables.manifest, run: run?.0), run?.1)
+                }
+            } else {
+                try output.flush(progress: progress)
+                queue.combinations[last].readByteCount = writer.readByteCount
+                writers[combination.number] = writer
+            }
+            return StoreWork(byteCount: output.writtenByteCount - formerByteCount)
+        } catch {
+            queue.abandonLast()
+            if !doubtful.contains(combination.number) { folder.remove(table: combination.number) }
+            throw error
+        }
+    }
+
+    private func updatePlan() {
+        let manifest = tables.manifest
+        queue.removeObsolete(manifest)
+        for number in writers.keys where !queue.combinations.contains(where: { $0.number == number }) {
+            writers[number] = nil
+            folder.remove(table: number)
+        }
+        // A snapshot or a compaction must still fit.
+        let isTaken = queue.add(number: nextNumber, manifest, options.tuning) { byteCount in
+            byteCount <= options.tuning.tableByteCountMin
+                || (try? RealFileSystem().freeByteCount(folder.path)) ?? 0 >= byteCount + manifest.baseByteCount
+        }
+        if isTaken { nextNumber += 1 }
+        plan = MergePlan(manifest, queue, options.tuning)
+    }
+
+    private func takeNumber() -> Int { exchange(&nextNumber, with: nextNumber + 1) }
+
     /// - Parameter change: writes the table with this number, and returns the next manifest.
-    private func commit(_ change: (_ number: Int) throws(StoreError) -> (Manifest, OpenTable?)) throws(StoreError)
-        -> StoreWork
+    private func commit(_ number: Int, _ change: (_ number: Int) throws(StoreError) -> (Manifest, OpenTable?))
+        throws(StoreError) -> StoreWork
     {
         release()
-        let number = exchange(&nextNumber, with: nextNumber + 1)
         defer { if tables.tables[number] == nil, !doubtful.contains(number) { folder.remove(table: number) } }
         var (manifest, added) = try change(number)
         manifest.owner = owner ?? manifest.owner
@@ -136,7 +202,6 @@ final class StoreWriter: @unchecked Sendable {
             if let table = open.removeValue(forKey: obsolete) { retired.append(table) }
         }
         tables = TableSet(manifest, open, path: tables.path)
-        plan = MergePlan(manifest, options.tuning)
         // Under memory pressure, the kernel evicts new pages first.
         if !options.fitsInMemory(tables) { added?.file.forgetVerifiedPages() }
         return StoreWork(byteCount: added?.file.geometry.byteCount ?? 0)

@@ -11,20 +11,26 @@ final class TableWriter {
     private let file: any File
     private let builder: FileBuilder
     @safe @exclusivity(unchecked) private var section: Section?
-    /// For a run's filter: the hashes of the keys and of the znodes' parents.
-    @safe @exclusivity(unchecked) private var hashes: [UInt64]?
+    /// Receives the hashes of a run's keys and of its znodes' parents.
+    @safe @exclusivity(unchecked) private var filter: RunFilterBuilder?
     @safe @exclusivity(unchecked) private var parent: UInt64?
     @safe @exclusivity(unchecked) private var yields = YieldSchedule()
     @safe @exclusivity(unchecked) private(set) var rowByteCount = 0
+    private let salt = UInt32.random(in: .min ... .max)
+    /// Those of the pages that were sent to the disk.
+    private var checksums: [UInt32] = []
+    private(set) var writtenByteCount = 0
 
     /// One such piece is in the disk's queue at a time, so a sync of the transaction log waits for no more.
     private static let pieceByteCount = 512 * 1_024
 
-    /// - Parameter rowByteCountMax: an upper bound, which costs only address space.
-    init(_ number: Int, in folder: TableFolder, isRun: Bool, rowByteCountMax: Int) throws(StoreError) {
+    /// - Parameters:
+    ///   - filter: nil for a partition.
+    ///   - rowByteCountMax: an upper bound, which costs only address space.
+    init(_ number: Int, in folder: TableFolder, filter: RunFilterBuilder?, rowByteCountMax: Int) throws(StoreError) {
         self.folder = folder
         self.number = number
-        hashes = isRun ? [] : nil
+        self.filter = filter
         path = folder.path(ofTable: number)
         // This descriptor precedes all writes, so its sync reports every writeback error.
         do throws(FileError) { file = try RealFileSystem().open(path, [.write, .create]) } catch {
@@ -48,23 +54,36 @@ final class TableWriter {
         }
         rowByteCount += key.byteCount + value.byteCount
         yields.noteRow()
-        guard hashes != nil else { return }
-        hashes?.append(hash64(key))
+        guard filter != nil else { return }
+        filter?.add(hash64(key))
         guard section == .nodes else { return }
         let id = key.integer(at: 0, UInt64.self)
-        if exchange(&parent, with: id) != id { hashes?.append(hash64(key.extracting(first: 8))) }
+        if exchange(&parent, with: id) != id { filter?.add(hash64(key.extracting(first: 8))) }
+    }
+
+    /// Sends the rows so far to the disk, so that a table which takes many steps needs no more page cache than a small one.
+    func flush(progress: WriteProgress) throws(StoreError) {
+        try classifyingErrors {
+            try builder.commit()
+            let geometry = try MetaPage.newest(in: file).geometry
+            _ = try seal(geometry)
+            try writeOut(to: geometry.pageCount * geometry.pageByteCount, syncs: false, progress)
+        }
     }
 
     /// Adds the filter and the checksums, and syncs the file, but not its name.
     func finish(progress: WriteProgress) throws(StoreError) -> (Manifest.Table, OpenTable) {
-        do {
-            let (table, open) = try seal()
-            if folder.isTemporary {
-                folder.remove(table: number)
-            } else {
-                try writeOut(byteCount: table.geometry.byteCount, progress)
-            }
+        try classifyingErrors {
+            let (table, open) = try complete()
+            if folder.isTemporary { folder.remove(table: number) }
+            try writeOut(to: table.geometry.byteCount, syncs: true, progress)
             return (table, open)
+        }
+    }
+
+    private func classifyingErrors<Result>(_ body: () throws -> Result) throws(StoreError) -> Result {
+        do {
+            return try body()
         } catch let error as FileError {
             throw StoreError(tableFile: error)
         } catch let error as LMDBError {
@@ -74,23 +93,20 @@ final class TableWriter {
         }
     }
 
-    /// The checksums come from the page cache, before the pages are sent to the disk.
-    private func seal() throws -> (Manifest.Table, OpenTable) {
-        try builder.finish()
+    private func complete() throws -> (Manifest.Table, OpenTable) {
+        try builder.commit()
         let meta = try MetaPage.newest(in: file)
         var table = Manifest.Table(number: number, geometry: meta.geometry, rowByteCount: rowByteCount)
         let pageByteCount = meta.geometry.pageByteCount
-        let filter = hashes.map(RunFilter.init(hashes:))
+        let filter = filter?.makeFilter()
         if let filter {
             try file.write(filter.bytes, at: UInt64(meta.geometry.byteCount))
             table.filterByteCount = filter.bytes.byteCount
             table.geometry.pageCount += (table.filterByteCount - 1) / pageByteCount + 1
         }
-        var random = SystemRandomNumberGenerator()
-        table.geometry.salt = UInt32(truncatingIfNeeded: random.next())
-        try file.resize(to: UInt64(table.geometry.byteCount))
-        let mapped = try MappedFile(path.string, table.geometry)
-        let checksums = try mapped.seal()
+        let mapped = try seal(table.geometry)
+        table.geometry = mapped.geometry
+        let checksums = checksums
         unsafe try file.write(checksums.span.bytes, at: UInt64(table.geometry.pageCount * pageByteCount))
         table.roots = try Section.allCases.map {
             try mapped.root(ofDatabaseNamed: $0.name, mainRoot: meta.mainRoot) ?? 0
@@ -98,12 +114,29 @@ final class TableWriter {
         return (table, OpenTable(mapped, filter: filter))
     }
 
-    private func writeOut(byteCount: Int, _ progress: WriteProgress) throws {
-        for start in stride(from: 0, to: byteCount, by: Self.pieceByteCount) {
+    /// Computes the checksums of the new and the rewritten pages in the page cache, before they are sent to the disk.
+    private func seal(_ unsalted: MappedFile.Geometry) throws -> MappedFile {
+        var geometry = unsalted
+        geometry.salt = salt
+        try file.resize(to: UInt64(geometry.byteCount))
+        let mapped = try MappedFile(path.string, geometry)
+        let added = checksums.count..<geometry.pageCount
+        checksums += repeatElement(0, count: added.count)
+        for page in builder.takeRewrittenPages() where (0..<added.lowerBound).contains(page) {
+            try mapped.seal(pages: page..<page + 1, checksums: &checksums)
+        }
+        try mapped.seal(pages: added, checksums: &checksums)
+        return mapped
+    }
+
+    private func writeOut(to byteCount: Int, syncs: Bool, _ progress: WriteProgress) throws {
+        let first = exchange(&writtenByteCount, with: byteCount)
+        guard !folder.isTemporary else { return }
+        for start in stride(from: first, to: byteCount, by: Self.pieceByteCount) {
             let end = min(start + Self.pieceByteCount, byteCount)
-            let fraction = 0.5 + 0.5 * Double(end) / Double(byteCount)
+            let fraction = 0.5 + 0.5 * Double(end - first) / Double(byteCount - first)
             guard progress(fraction) else { throw StoreError(.cancelled, path.string, "write") }
-            if end < byteCount { try file.writeOut(start..<end) } else { try file.sync() }
+            if end == byteCount, syncs { try file.sync() } else { try file.writeOut(start..<end) }
         }
     }
 }

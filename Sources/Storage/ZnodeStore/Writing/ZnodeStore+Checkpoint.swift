@@ -11,7 +11,11 @@ extension ZnodeStore {
     package func writeCheckpoint(
         _ delta: Delta, progress: WriteProgress = { _ in true }
     ) throws(StoreError) -> StoreWork {
-        try withWriter { writer throws(StoreError) in try writer.write(delta) { progress(writer.scale.scaled($0)) } }
+        let work = try withWriter { writer throws(StoreError) in
+            try writer.write(delta) { progress(writer.scale.scaled($0)) }
+        }
+        state.withLock { $0.writtenByteCount += UInt64(work.byteCount) }
+        return work
     }
 
     /// Non-blocking and thread-safe.
@@ -26,6 +30,7 @@ extension ZnodeStore {
             try writer.perform(step) { progress(writer.scale.scaled($0)) }
         }
         state.withLock { state in
+            if step != .release { state.writtenByteCount += UInt64(work.byteCount) }
             if step == .merge { state.mergeStepCount += 1 }
             if work.compaction != nil { state.compactionCount += 1 }
         }
@@ -65,7 +70,7 @@ extension ZnodeStore {
             usedByteCount: state.shape.usedByteCount, byteCountMax: options.byteCountMax,
             residentByteCount: residency.byteCount, liveByteCount: state.shape.packedByteCount,
             runCount: state.shape.backlog.runCount, mergeStepCount: state.mergeStepCount,
-            compactionCount: state.compactionCount, readerCount: ages.count,
+            compactionCount: state.compactionCount, writtenByteCount: state.writtenByteCount, readerCount: ages.count,
             oldestReaderNanoseconds: ages.oldestNanoseconds, last: state.last)
     }
 }

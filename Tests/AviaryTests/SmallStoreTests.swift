@@ -1,0 +1,41 @@
+import Aviary
+import Foundation
+import TestSupport
+import Testing
+
+struct SmallStoreTests {
+    private func names(in directory: String) throws -> [String] {
+        try FileManager.default.subpathsOfDirectory(atPath: directory)
+    }
+
+    private func byteCount(of directory: String) throws -> Int {
+        try names(in: directory).reduce(0) {
+            try $0 + (FileManager.default.attributesOfItem(atPath: "\(directory)/\($1)")[.size] as? Int ?? 0)
+        }
+    }
+
+    /// Writes 16 MiB of log. Snapshots are taken on the way, because those of a loaded machine could lag.
+    private func setOneValue(in directory: String, options: StoreOptions) async throws {
+        let store = try await MetadataStore.open(directory + "/data", options: options)
+        for number in 0..<4_000 {
+            try await store.put("/value", "\(number)")
+            if number % 400 == 399 { _ = try await store.snapshot(to: "\(directory)/backup-\(number)") }
+        }
+        try await store.close()
+    }
+
+    @Test("the files of a small store stay small, unless the program has set the window", arguments: [false, true])
+    func size(setsWindow: Bool) async throws {
+        try await withScratchDirectory { directory in
+            var options = StoreOptions()
+            if setsWindow { options.recoveryWindowSeconds = 3_600 }
+            try await setOneValue(in: directory, options: options)
+            let byteCount = try byteCount(of: directory + "/data")
+            #expect(setsWindow ? byteCount > 16_000_000 : byteCount < 8 << 20, "\(byteCount) bytes")
+            try FileManager.default.removeItem(atPath: directory + "/data/store")
+            let rebuilt = try await MetadataStore.open(directory + "/data", options: options)
+            #expect(try rebuilt.get("/value").text == "3999")
+            try await rebuilt.close()
+        }
+    }
+}
