@@ -23,8 +23,8 @@ public struct StoreOptions: Sendable {
     public var snapshotIntervalSeconds = 24 * 3_600
     /// The number of verified snapshots to retain. The recovery window can need more.
     ///
-    /// Unless this or the recovery window is set, a standalone store keeps older snapshots only within 1 MiB, or if the program has
-    /// asked for them since opening.
+    /// Unless this or the recovery window is set, a standalone store keeps older snapshots only within 1 MiB, and the last three
+    /// that the program has asked for since opening.
     public var snapshotCountKept: Int {
         get { givenSnapshotCount ?? 3 }
         set { givenSnapshotCount = newValue }

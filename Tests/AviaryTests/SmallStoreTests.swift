@@ -24,6 +24,27 @@ struct SmallStoreTests {
         try await store.close()
     }
 
+    @Test("a backup right after a burst leaves the burst restorable")
+    func backupAfterBurst() async throws {
+        try await withScratchDirectory { directory in
+            let store = try await MetadataStore.open(directory + "/data")
+            try await store.put("/value", [UInt8](repeating: 1, count: 400_000))
+            for _ in 0..<2 { try await store.put("/value", [UInt8](repeating: 2, count: 400_000)) }
+            _ = try await store.snapshot(to: directory + "/backup")
+            let checkpoints = try await store.status().checkpointCount
+            for number in 0..<20 {
+                try await store.put("/value", "\(number)")
+                if number == 10 { _ = try await store.snapshot(to: directory + "/later") }
+            }
+            #expect(try await store.status().checkpointCount > checkpoints)
+            try await store.close()
+            #expect(
+                try names(in: directory + "/data/log").contains {
+                    $0.hasPrefix("log-") && Int($0.dropFirst(4), radix: 16) == 1
+                })
+        }
+    }
+
     @Test("the files of a small store stay small, unless the program has set the window", arguments: [false, true])
     func size(setsWindow: Bool) async throws {
         try await withScratchDirectory { directory in

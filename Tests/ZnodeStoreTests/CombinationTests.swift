@@ -1,5 +1,7 @@
 import CoreTypes
 import LMDB
+import PosixIO
+import SystemPackage
 import TestDoubles
 import TestSupport
 import Testing
@@ -88,6 +90,19 @@ struct CombinationTests {
         #expect(stepCount > 10 && reopened.tables.manifest.baseByteCount == 0)
         #expect(try reopened.verify().findings == [])
         #expect(try reopened.nodeRows() == driver.model.rows.map { StoredRow($0) })
+    }
+
+    @Test("fail if the disk changes their file between two steps")
+    func changedFile() throws {
+        let directory = try ScratchDirectory("combination-changed")
+        let driver = try makeCombiningDriver(directory)
+        let listed = driver.store.tables.files.map(\.path)
+        let name = try #require(try directory.tableNames().first { !listed.contains(directory.file($0).string) })
+        let byte: [UInt8] = [0xA5]
+        try RealFileSystem().open(directory.file(name), .write).write(byte.span.bytes, at: 3 * 4_096 + 4_000)
+        #expect(throws: StoreError.self) { try driver.store.perform(.merge) }
+        try settle(driver)
+        #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) })
     }
 
     enum Ending: CaseIterable { case cancellation, compaction, restart }

@@ -122,6 +122,15 @@ struct MergePlanTests {
         if hasRoom { #expect(model.factor <= 4.5) }
     }
 
+    @Test("does not rewrite a nearly full run for a few small ones")
+    func nearlyFull() {
+        let full = 4 * StoreTuning().smallRunByteCount(baseByteCount: 0)
+        var runs = (1...8).reversed().map { Manifest.Table(number: $0) }
+        for index in runs.indices { runs[index].geometry.pageCount = index == 7 ? full / 4_096 - 1 : 6 }
+        var queue = CombinationQueue()
+        #expect(queue.add(number: 9, Manifest(runs: runs), StoreTuning()) { _ in true } == false)
+    }
+
     @Test("leaves the runs of a failed combination to the merge")
     func failure() {
         var manifest = Manifest(runs: (1...9).reversed().map { Manifest.Table(number: $0) })

@@ -149,6 +149,24 @@ struct RunTests {
         #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) })
     }
 
+    @Test("return each large value after repeated reads and overwrites")
+    func largeValues() throws {
+        let directory = try ScratchDirectory("runs-large")
+        let driver = try StoreDriver(directory.path)
+        var random = SplitMix64(seed: 0x1A26E)
+        var values = (0..<6).map { [UInt8](repeating: $0, count: 5_000) }
+        try driver.open()
+        for (number, value) in values.enumerated() { try driver.create("/\(number)", data: value) }
+        for round: UInt8 in 10..<30 {
+            try driver.checkpoint()
+            for number in (0..<8).map({ _ in Int.random(in: values.indices, using: &random) }) {
+                #expect(try driver.data("/\(number)") == values[number])
+            }
+            values[Int(round) % 6] = [UInt8](repeating: round, count: 5_000)
+            try driver.set("/\(Int(round) % 6)", values[Int(round) % 6])
+        }
+    }
+
     @Test("do not change a snapshot")
     func layout() throws {
         let directory = try ScratchDirectory("runs-layout")

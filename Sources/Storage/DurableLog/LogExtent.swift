@@ -8,6 +8,8 @@ package struct LogExtent: Sendable {
         package var byteCount: Int
         /// Whether neither recovery nor a lagging peer needs it.
         package var isHistory: Bool
+        /// Whether it has no slot of its own, because the log has only passed through it to an oversized segment.
+        package var isEmpty = false
     }
 
     /// The log has every accepted slot after this one.
@@ -32,7 +34,7 @@ package struct LogExtent: Sendable {
         var later = 0
         for segment in segments.reversed() {
             if later >= byteCount { return segment.lastSlot }
-            later += segment.byteCount
+            if !segment.isEmpty { later += segment.byteCount }
         }
         return later >= byteCount ? start : nil
     }
@@ -51,7 +53,8 @@ extension LogExtent {
         segments = catalog.live.indices.dropLast().map { place in
             Segment(
                 lastSlot: catalog.live[place + 1].highestSlotBefore, byteCount: catalog.live[place].byteCount,
-                isHistory: place < catalog.historyCount)
+                isHistory: place < catalog.historyCount,
+                isEmpty: catalog.live[place + 1].highestSlotBefore == catalog.live[place].highestSlotBefore)
         }
         var tailByteCount = 0
         tailStart = start

@@ -12,11 +12,26 @@ package final class ZnodeBuffer {
         var longNameRange = 0..<0
         var aclRange = 0..<0
         var dataRange = 0..<0
+        /// Whether the data is in `large[current]`.
+        var isLarge = false
+    }
+
+    /// A copy of large data, which outlasts the reads of other znodes.
+    private struct LargeData {
+        let bytes = ByteBuilder(capacity: 0)
+        /// The write that the bytes belong to, once they are verified.
+        var source: (node: NodeID, zxid: Zxid, hash: UInt64)?
     }
 
     // A buffer has a single owner, so run-time exclusivity checks would only slow down reads.
     @safe @exclusivity(unchecked) private var fields = Fields()
     private let bytes = ByteBuilder(capacity: 2_048)
+    /// The watchers of a znode read the same value one after the other.
+    @safe @exclusivity(unchecked) private var large = [LargeData()]
+    @safe @exclusivity(unchecked) private var current = 0
+
+    private static let largeCountMax = 4
+    private static let keptByteCountMax = 2 * 1_048_576
 
     package var node: Znode {
         get { fields.node }
@@ -58,7 +73,7 @@ package final class ZnodeBuffer {
     /// The data. It is also empty if it is null (`node.dataByteCount` is -1) or was not read.
     package var data: RawSpan {
         @_lifetime(borrow self)
-        get { bytes.bytes(fields.dataRange, ownedBy: self) }
+        get { (fields.isLarge ? large[current].bytes : bytes).bytes(fields.dataRange, ownedBy: self) }
     }
 
     /// Empties the buffer and keeps its memory.
@@ -74,18 +89,45 @@ package final class ZnodeBuffer {
     /// Sets the complete data and clears `isDataLeftOut`.
     package func setData(_ data: RawSpan) {
         fields.dataRange = copy(data)
+        fields.isLarge = false
         isDataLeftOut = false
     }
 
-    /// Prepares to receive data that is stored outside the row in chunks. The caller then passes each chunk to
-    /// `appendData`.
-    package func beginData() { fields.dataRange = bytes.count..<bytes.count }
+    /// Supplies the large data of the row that was read, if this buffer has verified the same data recently. Otherwise it makes room
+    /// for that data, so that the other copies stay.
+    package func reuseLargeData() -> Bool {
+        let wanted = (fields.node.id, fields.node.mzxid, fields.dataHash)
+        if let index = large.firstIndex(where: { $0.source.map { $0 == wanted } == true }) {
+            current = index
+            fields.isLarge = true
+            fields.dataRange = 0..<large[index].bytes.count
+            isDataLeftOut = false
+            return true
+        }
+        // A very large copy is replaced at once.
+        guard large[current].bytes.count <= Self.keptByteCountMax else { return false }
+        if large.count < Self.largeCountMax { large.append(LargeData()) }
+        current = (current + 1) % large.count
+        return false
+    }
 
-    /// Appends the next chunk of large data. No other field may be set between chunks.
+    /// Prepares to receive data that is stored outside the row in chunks. The caller then passes each chunk to `appendData`.
+    package func beginData() {
+        large[current].source = nil
+        large[current].bytes.removeAll(keepingAtMost: max(Self.keptByteCountMax, 2 * Int(fields.node.dataByteCount)))
+        fields.isLarge = true
+        fields.dataRange = 0..<0
+    }
+
     package func appendData(_ piece: RawSpan) {
-        bytes.append(piece)
-        fields.dataRange = fields.dataRange.lowerBound..<bytes.count
+        large[current].bytes.append(piece)
+        fields.dataRange = 0..<large[current].bytes.count
         isDataLeftOut = false
+    }
+
+    /// Records that the appended data has matched its hash.
+    package func noteDataVerified() {
+        large[current].source = (fields.node.id, fields.node.mzxid, fields.dataHash)
     }
 
     private func copy(_ span: RawSpan) -> Range<Int> {

@@ -87,10 +87,11 @@ final class HistoryKeeper {
             byteCountMax: options.recoveryWindowByteCount ?? min(wanted, (volumeByteCount ?? .max) / 4),
             snapshotCountKept: min(max(options.snapshotCountKept, 1) - 1, olderCount) + 1,
             corruptLogSlot: scrubber.corruptLogSlot)
-        if policy.snapshotCountKept < options.snapshotCountKept { policy.requestedSnapshots = requested }
         guard options.sizesHistoryByStore else { return policy }
+        policy.requestedSnapshots = requested
         let byteCount = max(Self.sufficientLogByteCountMin, scheduler.shape.packedByteCount / 16)
-        let isNewestEnough = scheduler.load.written.sinceSnapshot >= byteCount
+        // Only this process's part of that count is exact.
+        let isNewestEnough = min(scheduler.load.written.sinceSnapshot, Int(log.writtenByteCount)) >= byteCount
         policy.sufficientLog = (byteCount, isNewestEnough ? scheduler.snapshotSlot : nil)
         return policy
     }

@@ -23,7 +23,7 @@ final class BackgroundJobs {
     let history: HistoryKeeper
     let disk: DiskWatcher
 
-    /// The total number of bytes written to the transaction log, as of the last tick.
+    /// The total number of bytes written to the transaction log, as of the last tick or snapshot.
     private var logByteCount: UInt64 = 0
     /// Whether a job other than a checkpoint may have become due.
     @safe @exclusivity(unchecked) private var needsReview = true
@@ -172,17 +172,21 @@ final class BackgroundJobs {
     // MARK: Starting work
 
     func tick() {
-        let written = log.writtenByteCount
-        scheduler.load.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
+        noteWrittenLog()
         scheduler.load.noteStore(byteCount: scheduler.shape.usedByteCount)
         if let finding = store.tick(now: time.now) { faults.corruptionFound(finding) }
         maintainer.noteProgress()
-        if disk.isDue(logByteCount: written) { measureDisk() }
+        if disk.isDue(logByteCount: logByteCount) { measureDisk() }
         review()
         guard !snapshotter.waiters.isEmpty || !maintainer.waiters.isEmpty else { return }
         if !records.isAppliedDurable, !records.hasRoomForValues, let shortage = records.shortage {
             failUncheckpointed(shortage)
         }
+    }
+
+    private func noteWrittenLog() {
+        let written = log.writtenByteCount
+        scheduler.load.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
     }
 
     private func review() {
@@ -210,6 +214,8 @@ final class BackgroundJobs {
         maintainer.startStep()
         let isSending = snapshotSender.status(now: time.now).step != .none
         if scheduler.isDue(.snapshot, now: time.now, isSendingSnapshot: isSending) {
+            // The window must not count this log as written after the snapshot.
+            noteWrittenLog()
             snapshotter.start(cleanUp: history.makeCleanUp())
         }
         if scheduler.isDue(.scrub, now: time.now) { scrubber.start() }

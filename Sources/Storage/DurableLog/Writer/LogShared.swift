@@ -277,7 +277,12 @@ extension LogShared {
     var nextSegmentByteCount: Int { max(lacksLongSegment ? longSegmentByteCount : 0, usualSegmentByteCount) }
 
     /// The size of the next segment, unless an oversized record needs more.
-    var usualSegmentByteCount: Int { grownByteCount }
+    var usualSegmentByteCount: Int {
+        // Releases up to 0.5 hold a file descriptor for each segment, so a long log gets segments of the full size.
+        let isGrown = options.segmentDoublingCount > 0 && grownByteCount == options.segmentByteCount(ordinal: .max)
+        return isGrown && catalog.live.count >= 96
+            ? max(grownByteCount, LogOptions.fullSegmentByteCount) : grownByteCount
+    }
 
     /// Whether an oversized record waits for a segment that is not yet prepared.
     var lacksLongSegment: Bool {

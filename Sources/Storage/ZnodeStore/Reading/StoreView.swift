@@ -30,7 +30,9 @@ struct StoreView: ~Copyable {
         } catch {
             throw StorageFault(error.description, path, "nodes", key: wanted)
         }
-        if buffer.isDataLeftOut, includingLargeData { try readLargeData(wanted, into: buffer) }
+        guard buffer.isDataLeftOut, includingLargeData, !buffer.reuseLargeData() else { return true }
+        try readLargeData(wanted, into: buffer)
+        buffer.noteDataVerified()
         return true
     }
 

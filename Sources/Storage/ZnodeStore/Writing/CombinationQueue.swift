@@ -64,7 +64,8 @@ struct CombinationQueue {
         var total = sources.reduce(0) { $0 + $1.geometry.byteCount }
         while sources.count >= tuning.combinedRunCount, let newest = sources.first, let oldest = sources.last {
             let size = oldest.geometry.byteCount
-            let grows = size < full && total >= min(tuning.combinedRunCount * size, full)
+            // Replaced rows can keep the result as small as the oldest run, so the newer ones must pay for rewriting it.
+            let grows = size < full && total >= min(tuning.combinedRunCount * size, max(full, 2 * size))
             if grows, total <= sources.count * small, hasRoom(total) {
                 let rowByteCount = sources.reduce(0) { $0 + $1.rowByteCount }
                 combinations.append(

@@ -143,8 +143,11 @@ final class StoreWriter: @unchecked Sendable {
             }
             let output = writer.output
             let formerByteCount = output.writtenByteCount
+            try output.verifyLastFlush()
+            // A table of a temporary store must lose its name within one step.
             try writer.advance(
-                by: options.tuning.tableByteCountMin, from: places, of: tables.unverified(), progress: progress)
+                by: folder.isTemporary ? .max / 2 : options.tuning.tableByteCountMin, from: places,
+                of: tables.unverified(), progress: progress)
             if writer.isComplete {
                 _ = try commit(combination.number) { _ throws(StoreError) in
                     let run = output.rowByteCount > 0 ? try output.finish(progress: progress) : nil

@@ -20,6 +20,8 @@ final class TableWriter {
     /// Those of the pages that were sent to the disk.
     private var checksums: [UInt32] = []
     private(set) var writtenByteCount = 0
+    /// The file as of the last `seal`, and the pages that it has covered.
+    private var lastSeal: (file: MappedFile, pages: [Range<Int>])?
 
     /// One such piece is in the disk's queue at a time, so a sync of the transaction log waits for no more.
     private static let pieceByteCount = 512 * 1_024
@@ -71,6 +73,18 @@ final class TableWriter {
         }
     }
 
+    /// Call this before adding rows after a pause. LMDB will copy some pages of the last flush, which the kernel may have evicted.
+    func verifyLastFlush() throws(StoreError) {
+        guard let (mapped, ranges) = lastSeal.take() else { return }
+        for pages in ranges {
+            let expected = Array(checksums[pages])
+            try classifyingErrors { try mapped.seal(pages: pages, checksums: &checksums) }
+            guard checksums[pages].elementsEqual(expected) else {
+                throw StoreError(.ioError, path.string, "merge: the disk has changed a page that was just written")
+            }
+        }
+    }
+
     /// Adds the filter and the checksums, and syncs the file, but not its name.
     func finish(progress: WriteProgress) throws(StoreError) -> (Manifest.Table, OpenTable) {
         try classifyingErrors {
@@ -105,6 +119,7 @@ final class TableWriter {
             table.geometry.pageCount += (table.filterByteCount - 1) / pageByteCount + 1
         }
         let mapped = try seal(table.geometry)
+        lastSeal = nil
         table.geometry = mapped.geometry
         let checksums = checksums
         unsafe try file.write(checksums.span.bytes, at: UInt64(table.geometry.pageCount * pageByteCount))
@@ -122,10 +137,10 @@ final class TableWriter {
         let mapped = try MappedFile(path.string, geometry)
         let added = checksums.count..<geometry.pageCount
         checksums += repeatElement(0, count: added.count)
-        for page in builder.takeRewrittenPages() where (0..<added.lowerBound).contains(page) {
-            try mapped.seal(pages: page..<page + 1, checksums: &checksums)
-        }
-        try mapped.seal(pages: added, checksums: &checksums)
+        let rewritten = builder.takeRewrittenPages().filter { (0..<added.lowerBound).contains($0) }
+        let ranges = rewritten.map { $0..<$0 + 1 } + [added]
+        for pages in ranges { try mapped.seal(pages: pages, checksums: &checksums) }
+        lastSeal = (mapped, ranges)
         return mapped
     }
 
