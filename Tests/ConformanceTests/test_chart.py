@@ -208,6 +208,22 @@ def test_stopping_pods_keep_the_quorum(release):
     assert "data-aviary-1 may hold" in release.refusal("kubectl exec aviary-0 -- aviary-pod restore")
 
 
+def test_an_upgrade_takes_no_pod_that_the_quorum_needs(release):
+    release.scale(3)
+    release.helm("--set maintenance={aviary-0}")
+    release.shell("kubectl delete pod aviary-0")
+    ready = "kubectl get statefulset aviary -o jsonpath={.status.readyReplicas}"
+    release.wait(lambda: release.shell(ready).strip() == "2", "two pods are ready")
+    change = "--set resources.limits.memory=2Gi"
+    assert "the quorum needs all others" in release.refusal(f"helm upgrade aviary {CHART} --reuse-values {change}")
+    patch = re.search(r"^kubectl patch statefulset.*OnDelete.*", MANUAL.read_text(), re.M)[0]
+    release.shell(patch)
+    release.helm(change)
+    release.shell("kubectl delete pod aviary-0")
+    limits = "kubectl get pods -o jsonpath={.items[*].spec.containers[0].resources.limits.memory}"
+    release.wait(lambda: release.shell(limits).split() == ["2Gi", "1Gi", "1Gi"], "only pod 0 is replaced")
+
+
 def test_raising_replicas_undoes_a_scale_down_that_lost_its_quorum(release):
     release.scale(3)
     release.shell("kubectl exec aviary-0 -- aviaryctl create /kept hello")
@@ -345,6 +361,7 @@ def test_the_chart_replaces_a_zookeeper_subchart(release):
         json.dumps({"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": dependencies})
     )
     values = {"fullnameOverride": "aviary", "replicaCount": 1, "containerPorts": {"client": 2182}, "heapSize": "1024"}
+    values |= {"resources": {"requests": {"memory": "1.25Gi"}}, "jvmFlags": "-Xss1m -Djute.maxbuffer=4000000"}
     (parent / "values.yaml").write_text(json.dumps({"zookeeper": values | {"persistence": {"size": "2Gi"}}}))
     for wrong, text in (("auth.client.enabled=true", "no effect"), ("image.repository=bitnami/zookeeper", "image")):
         assert text in release.refusal(f"helm template app parent --set zookeeper.{wrong}")
@@ -354,6 +371,7 @@ def test_the_chart_replaces_a_zookeeper_subchart(release):
         f"kubectl exec aviary-0 -- aviaryctl ls --server aviary.{release.nodes.namespace}.svc.cluster.local:2182"
     )
     assert "2Gi" in release.shell("kubectl get pvc")
+    assert "jute.maxbuffer=4000000" in release.shell("kubectl exec aviary-0 -- cat /tmp/zoo.cfg")
     # Kubernetes would refuse another class for the existing volumes.
     release.shell("helm upgrade app parent --set global.storageClass=other")
 

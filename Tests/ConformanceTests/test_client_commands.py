@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from support.clients import kazoo
 from support.control import aviaryctl
 from support.server import Aviary, free_port, wait_until
 
@@ -63,3 +64,25 @@ def test_changes_are_told(server):
 def test_nobody_answers():
     said = aviaryctl("get", "/", "--server", f"127.0.0.1:{free_port()}", "--timeout", 0.5, status=UNAVAILABLE)
     assert "127.0.0.1" in said and "Connection refused" in said
+
+
+def test_an_empty_login_file_is_refused_and_blanks_are_reported(server, tmp_path):
+    login = tmp_path / "login"
+    options = ["--server", server.start().hosts, "--login", login]
+    login.write_text("\n")
+    assert "holds no login" in aviaryctl("create", "/guarded", "--acl", "auth::cdrwa", *options, status=64)
+    arguments = ["import-zookeeper", "--live", server.hosts, tmp_path / "copy", "--auth-file", login]
+    assert "holds no login" in aviaryctl(*arguments, status=64)
+    login.write_text("user:password \n")
+    assert "count as part of the login" in aviaryctl("ls", "/", *options)
+
+
+def test_a_tree_of_small_directories_is_deleted_in_batches(server):
+    with kazoo(server.start()) as client:
+        transaction = client.transaction()
+        for path in ["/topic", *(f"/topic/{number}{end}" for number in range(300) for end in ("", "/a", "/a/state"))]:
+            transaction.create(path)
+        transaction.commit()
+        before = client.set("/", b"").mzxid
+        assert "901 znodes deleted" in aviaryctl("rm", "-r", "/topic", "--server", server.hosts)
+        assert client.set("/", b"").mzxid - before < 30

@@ -78,3 +78,78 @@ def test_a_quorum_of_the_disks_is_enough_for_a_clone(clusters, keeps_a_line):
     change(one, "remove", 3)
     wait_for_new_addresses(one, two)
     aviaryctl("cluster", "health", original[3].data, "--wait", 60)
+
+
+def wait_for_records(replicas):
+    wait_until(lambda: all((replica.data / "addresses").exists() for replica in replicas), 30, "the lines are recorded")
+
+
+def test_a_clone_of_a_cluster_without_a_stored_list_leaves_its_original_and_its_archive_alone(tmp_path):
+    settings = {"aviary.archiveDir": tmp_path / "archive", "aviary.archiveIntervalSeconds": 1}
+    with Cluster(tmp_path / "original", 3, settings=settings) as original, Cluster(tmp_path / "clone", 3, settings=settings) as clone:
+        wait_for_records(original.start())
+        wait_until(lambda: len(list(tmp_path.glob("archive/*/identity.copy"))) == 3, 30, "all servers have an archive")
+        for replica in original:
+            replica.kill()
+        one, two, _ = clone
+        for source, copy in zip(original, (one, two), strict=False):
+            shutil.copytree(source.data, copy.data, ignore=shutil.ignore_patterns("socket"))
+            copy.named = [one, two, original[3]]
+        original.start()
+        # The second start finds the new lines unchanged.
+        for _ in range(2):
+            with kazoo(clone.start(one, two)[1], timeout=40) as client:
+                client.retry(client.ensure_path, "/rehearsal")
+            one.wait_for_output("server 1 has new addresses", seconds=60)
+            one.wait_for_output("written under other server addresses", seconds=60)
+            one.kill()
+            two.kill()
+        aviaryctl("cluster", "health", original[3].data, "--wait", 60)
+        assert not any(b"rehearsal" in path.read_bytes() for path in tmp_path.glob("archive/*/log-*"))
+        with kazoo(original[3]) as client:
+            assert not client.exists("/rehearsal")
+
+
+def respell(cluster, reader):
+    """Gives one server's configuration other names for the same addresses."""
+    lines = [replica.server_line(reader).removeprefix("server.").replace("127.0.0.1", "localhost") for replica in cluster]
+    reader.options = [word for line in lines for word in ("--server", line)]
+
+
+@pytest.mark.parametrize("has_list", [False, True])
+def test_respelled_servers_stay_healthy_and_restart_together(tmp_path, has_list):
+    with Cluster(tmp_path, 3) as cluster:
+        aviaryctl("cluster", "health", cluster.start()[1].data, "--wait", 60)
+        if has_list:
+            change(cluster[1], "add", *map(entry, cluster))
+        wait_for_records(cluster)
+        for replica in cluster:
+            replica.stop()
+            respell(cluster, replica)
+            aviaryctl("cluster", "health", cluster.start(replica)[replica.number].data, "--wait", 60)
+            record = replica.data / "addresses"
+            wait_until(lambda record=record: "localhost" in record.read_text(), 30, "the new lines are recorded")
+            assert "generation 0\nmoves 0\nmoving 0" in record.read_text()
+        for replica in cluster:
+            replica.kill()
+        for replica in cluster.start():
+            aviaryctl("cluster", "health", replica.data, "--wait", 60)
+
+
+def test_servers_whose_lines_name_only_former_members_restart_together(tmp_path):
+    with Cluster(tmp_path, 5) as cluster:
+        olds, news = cluster.replicas[:3], cluster.replicas[3:]
+        for replica in olds:
+            replica.named = olds
+        aviaryctl("cluster", "health", cluster.start(*olds)[1].data, "--wait", 60)
+        for new in news:
+            new.named = [*olds, new]
+            respell(new.named, new)
+            new.launch()
+        change(olds[0], "add", *map(entry, news))
+        aviaryctl("cluster", "health", olds[0].data, "--wait", 60)
+        change(news[0], "remove", 1, 2, 3)
+        wait_for_records(news)
+        for replica in cluster:
+            replica.kill()
+        aviaryctl("cluster", "health", cluster.start(*news)[4].data, "--wait", 60)

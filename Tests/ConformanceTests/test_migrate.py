@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import subprocess
 import threading
 import time
 
@@ -89,6 +90,7 @@ def test_a_standalone_server_returns_after_a_failure_and_is_fenced_after_the_mov
             (new, "initLimit=30", "java.security.auth.login.config=/etc/passwd", "aviaryd --check failed"),
             (new, "initLimit=30", "dataLogDir=/var/lib/log", "cannot write there"),
             (new, "initLimit=30", "aviary.auditFile=/dev/null", "ReadWritePaths"),
+            (new, "initLimit=30", "aviary.noSuchFile=/home/operator/secret", "hides /home"),
             (new, "=0.0.0.0", "=127.0.0.1", "from network to loopback"),
             (new, "initLimit=30", "dataDir=/var/lib/zookeeper", "is ZooKeeper's"),
             (new, "=2182", "=22", "could not listen"),
@@ -97,6 +99,13 @@ def test_a_standalone_server_returns_after_a_failure_and_is_fenced_after_the_mov
             with changed(path, line, replacement):
                 assert text in site.run(command, [1])
         assert "not installed" in site.run(command + " --start-zookeeper no-such-program", [1])
+        site.run("ssh zk1 cp /etc/aviary/zoo.cfg /etc/aviary/other.cfg")
+        assert "reads /etc/aviary/zoo.cfg" in site.run(command + " --aviary-config /etc/aviary/other.cfg", [1])
+        with changed(machine.etc / "aviary/command", "exec setpriv", "exec sleep 600 #"):
+            site.start("aviary", [machine])
+        assert "running already" in site.run(command + " --rehearse", [1])
+        assert "ActiveState=active" in site.run("ssh zk1 systemctl show aviary")
+        site.run("ssh zk1 systemctl stop aviary")
         assert "restored:" in site.run(command + " --start-aviary false", [1])
         assert "incomplete restore" in site.run("ssh zk1 sh /etc/aviary/command", [73])
         site.run(command)
@@ -120,6 +129,67 @@ def test_mistakes_in_a_cluster_are_found_while_zookeeper_serves(tmp_path):
         assert "does not fit" in site.run(manual("move"), [1])
         site.witness.verify()
         assert site.witness.client.last_zxid >> 32 == site.witness.client.exists("/lock").czxid >> 32, "no election"
+
+
+def test_a_service_with_another_configuration_starts_no_separate_trees(tmp_path):
+    with serving_site(tmp_path) as site:
+        for machine in site.new:
+            lines = (machine.etc / "aviary/zoo.cfg").read_text().splitlines(keepends=True)
+            machine.write("etc/aviary/alone.cfg", "".join(line for line in lines if not line.startswith("server.")))
+            machine.write("etc/aviary/command", (machine.etc / "aviary/command").read_text().replace("zoo.cfg", "alone.cfg"))
+        assert "restored:" in site.run(manual("move") + " --timeout 20", [1])
+        assert "prepared this copy for the servers [1,2,3]" in (site.new[0].lib / "aviary.log").read_text()
+        site.witness.verify()
+
+
+@pytest.mark.campaign
+def test_connections_that_break_during_the_pause_are_made_again(tmp_path):
+    with serving_site(tmp_path) as site:
+        site.hold_step("start", "zk2")
+        move = site.launch(manual("move"))
+        wait_until((tmp_path / "reached").exists, 240, "the copies are complete")
+        site.hold_step(None)
+        site.run("ssh zk2 pkill -f migrate-agent", [0, 255])
+        site.release_step("deliver")
+        output = move.communicate(timeout=240)[0]
+        assert move.returncode in (0, 1) and "reconnecting" in output, output
+        site.witness.verify()
+
+
+@pytest.mark.campaign
+def test_a_zookeeper_that_is_slow_to_stop_does_not_count_as_restarted(tmp_path):
+    command = "ssh zk1 aviaryctl migrate localhost --reach env --timeout 10 --stop-zookeeper true"
+    with serving_site(tmp_path, old="zk1") as site:
+        assert "has not ended" in site.run(command, [69])
+        site.run("ssh zk1 systemctl stop zookeeper")
+        assert "restored:" in site.run(command.replace("--timeout 10", "--timeout 60"), [1])
+        site.witness.verify()
+
+
+@pytest.mark.campaign
+def test_the_rehearsal_finds_the_settings_that_a_copied_file_changes(tmp_path):
+    with serving_site(tmp_path) as site:
+        for machine in site.old:
+            for name in ("zookeeper/conf", "aviary"):
+                lines = (machine.etc / name / "zoo.cfg").read_text().splitlines(keepends=True)
+                machine.write("etc/zookeeper/conf/servers", "".join(line for line in lines if line.startswith("server.")))
+                kept = [line for line in lines if not line.startswith(("server.", "admin.enableServer"))]
+                machine.write(f"etc/{name}/zoo.cfg", "".join(kept) + "dynamicConfigFile=/etc/zookeeper/conf/servers\n")
+        assert "dynamicConfigFile is ZooKeeper's" in site.run(manual("rehearse"), [1])
+        assert "only on loopback" in site.run(manual("rehearse") + " --accept dynamicConfigFile")
+
+
+@pytest.mark.parametrize("copies", [False, True])
+def test_the_rollback_keeps_the_fence_until_the_snapshots_have_arrived(tmp_path, copies):
+    fence = tmp_path / "version-2/log.7fffffffffffffff"
+    fence.parent.mkdir()
+    fence.touch()
+    copy = "touch $2/snapshot.1" if copies else "false"
+    stand_ins = f'scp() {{ {copy}; }}; chown() {{ :; }}; systemctl() {{ echo "$*"; }}\n'
+    script = stand_ins + manual("rollback").replace("/var/lib/zookeeper", str(tmp_path))
+    output = subprocess.run(["bash", "-c", script], capture_output=True, text=True, timeout=60).stdout
+    assert "disable aviary" in output and fence.exists() != copies
+    assert ("start zookeeper" in output) == (tmp_path / "version-2/snapshot.1").exists() == copies
 
 
 def watch_systems(site, stopped):

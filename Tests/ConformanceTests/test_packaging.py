@@ -11,7 +11,8 @@ import subprocess
 import pytest
 
 from support.clients import kazoo
-from support.cluster import free_ports
+from support.cluster import Cluster, free_ports
+from support.control import aviaryctl
 from support.network import Network
 from support.server import CHECKOUT, Aviary, wait_until
 
@@ -284,6 +285,22 @@ def test_service(tmp_path):
     unit.write_text((PACKAGE / "aviary.service").read_text().replace("/usr/bin/aviary", f"{Aviary.find().parent}/aviary"))
     run = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True, timeout=60)
     assert run.returncode == 0 and "aviary.service" not in run.stderr, run.stderr
+
+
+@pytest.mark.parametrize("has_spare_voter", [True, False])
+def test_a_package_upgrade_restarts_only_with_permission(tmp_path, has_spare_voter):
+    with Cluster(tmp_path / "cluster", 3) as cluster:
+        aviaryctl("cluster", "health", cluster.start()[1].data, "--wait", 60)
+        if not has_spare_voter:
+            cluster[3].stop()
+            wait_until(lambda: "away" in aviaryctl("cluster", "status", cluster[1].data, status=(0, 1)), 30, "a voter is away")
+        script = (PACKAGE / "postinst").read_text().replace("--wait 60", "--wait 3").replace("/run/systemd/system", "/")
+        script = script.replace("/etc/aviary/zoo.cfg", str(cluster[1].folder / "zoo.cfg")).replace("/var/lib/aviary", "/")
+        stand_ins = 'getent() { :; }; systemctl() { echo "systemctl $*"; }\n'
+        command = ["sh", "-c", stand_ins + script, "postinst", "configure", "0.5"]
+        run = subprocess.run(command, env=os.environ | {"PATH": programs()}, capture_output=True, text=True, timeout=60)
+        assert run.returncode == 0 and ("try-restart" in run.stdout) == has_spare_voter, run.stdout + run.stderr
+        assert ("restart it later" in run.stdout) != has_spare_voter
 
 
 class Machine(Aviary):

@@ -1,4 +1,5 @@
 import CoreTypes
+import ReplicaEngine
 import Testing
 
 @testable import PeerTransport
@@ -90,6 +91,19 @@ struct VersionTests {
         let builder = ByteBuilder()
         read.append(to: builder)
         #expect([UInt8](copying: builder.bytes) == bytes)
+    }
+
+    @Test("a rank other than the first follows the hints")
+    func rank() {
+        var moving = facts(2)
+        moving.cluster = Identifier128(high: 1, low: 2)
+        let original = moving
+        moving.announcedRank = AddressRank(generation: 3, isMoving: true)
+        let builder = ByteBuilder()
+        moving.append(to: builder)
+        #expect([UInt8](copying: builder.bytes).suffix(15) == [2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 3, 0, 0, 0])
+        #expect(PeerInfo(builder.bytes, lowest: moving.versions)?.rank == moving.rank)
+        #expect(moving.hasMoved(from: original) && !original.hasMoved(from: moving))
     }
 
     @Test("an extended server ID follows the versions in the offer, and must fit the replica number")

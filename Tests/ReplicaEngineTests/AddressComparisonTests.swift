@@ -12,16 +12,6 @@ struct AddressComparisonTests {
         return AddressComparison(configured: lists[0], stored: lists[1], own: ReplicaID(rawValue: 1))
     }
 
-    @Test(
-        "a server is displaced if it and most voters have new addresses",
-        arguments: [
-            ("a b c", false), ("A y z", false), ("x b c", false), ("0.0.0.0", true), ("x y c", true), ("x y z", true),
-            ("0.0.0.0 y z", true),
-        ])
-    func displacement(configured: String, isDisplaced: Bool) throws {
-        #expect(try compare(configured).isDisplaced == isDisplaced)
-    }
-
     @Test("only a complete set of addresses replaces the stored ones, and adds no server")
     func relocation() throws {
         #expect(try compare("w x y z").relocation?.joining.count == 3)

@@ -52,7 +52,11 @@ struct ServerOptions: ParsableArguments {
             guard let lines = try SecretFile(login).lines() else {
                 throw ValidationError("\(source): the file \(login) does not exist")
             }
-            options.credentials += [("digest", lines.first ?? "")]
+            guard let line = lines.first else {
+                throw ValidationError("\(source): \(login) holds no login; write user:password on its first line")
+            }
+            SecretFile(login).warnOfBlanks(around: line)
+            options.credentials += [("digest", line)]
         }
         return options
     }

@@ -1,3 +1,4 @@
+import Aviary
 import AviaryClient
 import ToolOutput
 
@@ -10,6 +11,8 @@ struct TreeRemoval {
 
     /// The size of one transaction, far below a server's default limit for a request.
     private static let batchByteCount = 32_768
+    /// The lists that are requested together, and the most names that each may have.
+    private static let smallListCount = 128
 
     init(_ client: ZooKeeperClient, _ server: ServerOptions) {
         self.client = client
@@ -33,17 +36,48 @@ struct TreeRemoval {
         // Stop after as many children as there were at the start, in case another client keeps appending.
         var leftCount = Int(try await server.timed { [client] in try await client.exists(path) }?.childCount ?? 0)
         while leftCount > 0, let names = try await server.timed({ try await pages.next() }) {
-            try await delete(names, in: path)
+            try await delete(all: names.map { Self.child($0, of: path) })
             leftCount -= names.count
         }
     }
 
-    private mutating func delete(_ names: [String], in path: String) async throws {
-        let longest = path.utf8.count + (names.lazy.map(\.utf8.count).max() ?? 0)
-        for batch in names.pages(of: max(Self.batchByteCount / (longest + 20), 1)) {
-            let paths = batch.map { (path == "/" ? "/" : path + "/") + $0 }
-            if try await delete(leaves: paths, mayFail: true) { continue }
-            for path in paths { try await delete(path) }
+    private static func child(_ name: String, of path: String) -> String { (path == "/" ? "/" : path + "/") + name }
+
+    /// Deletes subtrees level by level, so that small directories share their transactions.
+    private mutating func delete(all paths: [String]) async throws {
+        let longest = paths.lazy.map(\.utf8.count).max() ?? 0
+        for batch in paths.pages(of: max(Self.batchByteCount / (longest + 20), 1)).map(Array.init) {
+            if try await delete(leaves: batch, mayFail: true) { continue }
+            for parents in batch.pages(of: Self.smallListCount) {
+                var children: [String] = []
+                for (parent, names) in await smallLists(of: parents) {
+                    guard let names else {
+                        try await deleteChildren(of: parent)
+                        continue
+                    }
+                    children += names.map { Self.child($0, of: parent) }
+                }
+                try await delete(all: children)
+            }
+            if try await delete(leaves: batch, mayFail: true) { continue }
+            for path in batch { try await delete(path) }
+        }
+    }
+
+    /// The children of each znode; nil if they are many. Omits a znode that cannot be read, whose deletion then reports the cause.
+    private func smallLists(of paths: ArraySlice<String>) async -> [(parent: String, names: [String]?)] {
+        await withTaskGroup(of: (parent: String, names: [String]?)?.self) { [client, timeout = server.timeout] group in
+            for path in paths {
+                group.addTask {
+                    try? await MetadataStore.withTimeout(.seconds(timeout)) {
+                        guard let count = try await client.exists(path)?.childCount, count > 0 else {
+                            return (path, [])
+                        }
+                        return (path, count > Self.smallListCount ? nil : try await client.children(of: path))
+                    }
+                }
+            }
+            return await group.reduce(into: []) { if let list = $1 { $0.append(list) } }
         }
     }
 

@@ -38,6 +38,9 @@ struct ServerService {
     private func serveUnlessMember(on eventLoop: any EventLoop) async throws {
         let directory = FilePath(settings.dataDirectory)
         try SecondTreeRecord(in: directory).refuseIfPresent()
+        if let refusal = RehearsedServers(in: directory).refusal(of: settings.cluster?.servers?.servers ?? []) {
+            throw StartFailure(.configuration, refusal)
+        }
         do {
             try await awaitOwnHost(on: eventLoop)
         } catch is CancellationError {

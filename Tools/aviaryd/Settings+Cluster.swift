@@ -23,6 +23,12 @@ extension Settings {
             sources.myidPath = "\(dataDirectory)/myid"
             sources.myid = try Self.myid(sources.myidPath)
             sources.secret = try secret(options, file)
+            if let path = options.peerSecretFile ?? file?.peerSecretFile, sources.secret?.hasOuterBlanks == true {
+                let text =
+                    "the peer secret begins or ends with a blank or an empty line, which counts as part of it; every server "
+                    + "needs exactly the same file"
+                warnings.append(ConfigurationNote(file: path, line: 0, text: text))
+            }
         }
         if sources.servers.count == 1 {
             // Ignore errors from reading the peer secret, because a standalone server must start even if that file is

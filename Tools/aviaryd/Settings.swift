@@ -22,6 +22,8 @@ struct Settings {
     let valueHashes: [String: Int]
     /// Whether the server listens only on loopback because no client address was configured.
     var isLocalByDefault = false
+    /// The same for the admin port, which ZooKeeper opens on all addresses.
+    var isAdminPortLocalByDefault = false
 
     init(
         place: StorageOptions, clients: ClientOptions, cluster options: ClusterOptions, isUnsafe: Bool
@@ -77,6 +79,7 @@ struct Settings {
         server.dataDirectory = dataDirectory
         server.logDirectory = engine.logDirectory ?? dataDirectory
         server.environment = ProcessEnvironment.entries
+        isAdminPortLocalByDefault = file?.namesAdminAddress != true
         if clients.remoteProbes, file?.namesAdminAddress != true {
             server.administration?.address = Settings.wildcardAddress
             server.administration?.servesOnlyProbesRemotely = true

@@ -28,9 +28,13 @@ struct StartCheck {
         if let path = settings.engine.logDirectory { print("dataLogDir=\(path)") }
         if let cluster = settings.cluster {
             print("myid=\(cluster.ownID)")
+            if let path = cluster.listPath { print("dynamicConfigFile=\(path)") }
             for entry in cluster.servers?.servers ?? [] { print(entry.text) }
         }
         print("aviary.zookeeperSessionPasswords=\(settings.engine.derivesSessionPasswords)")
+        if settings.isAdminPortLocalByDefault, let port = settings.server.administration?.port {
+            print("localAdminPort=\(port)")
+        }
         for case let path? in written { print("writes=\(path)") }
         for endpoint in settings.server.clientEndpoints { print("listen=\(endpoint.address):\(endpoint.port)") }
         for line in ClientBehavior(settings.server, enforcesQuotas: settings.engine.enforcesQuotas).lines {

@@ -1,5 +1,5 @@
 package import CoreTypes
-import ReplicaEngine
+package import ReplicaEngine
 
 /// What a transport needs from the configuration and the server list.
 package struct AddressBook: Sendable {
@@ -9,6 +9,8 @@ package struct AddressBook: Sendable {
     package private(set) var listedHosts: [ReplicaID: String] = [:]
     /// See `AddressComparison.knownAddressHashes`; empty without a server list.
     package private(set) var knownHashes: [UInt64] = []
+    /// This server's own; nil if any peer may accept its connections.
+    package internal(set) var rank: AddressRank?
     private let own: ReplicaID
     private let configured: ServerList?
 
@@ -19,15 +21,8 @@ package struct AddressBook: Sendable {
     }
 
     mutating func follow(_ list: ServerList, isDisplaced: Bool) {
-        if isDisplaced {
-            // A line that the operator has not changed leads to the original too.
-            let stored = list.servers.map { PeerAddress(host: $0.member.host, port: $0.member.peerPort) }
-            for (server, address) in zip(list.ids, stored) where addresses[server.replica] == address {
-                addresses[server.replica] = nil
-            }
-        } else {
-            add(list)
-        }
+        if isDisplaced { addresses = [:] }
+        if let source = isDisplaced ? configured : list { add(source) }
         listedHosts = [:]
         for server in list.servers.map(\.member) where !server.isWildcard { listedHosts[server.replica] = server.host }
         knownHashes = AddressComparison(configured: configured, stored: list, own: own).knownAddressHashes

@@ -57,8 +57,10 @@ package final class ClusterMember {
     private var engine: ReplicaEngine?
     /// The connected peers, in ascending order of ID.
     private var connected: [ReplicaIdentity] = []
-    /// The highest command and message versions that each connected peer supports.
-    private var peerVersions: [ReplicaID: (commands: UInt16, messages: UInt16)] = [:]
+    /// The highest command and message versions that each connected peer supports, and the rank of its addresses.
+    private var peerVersions: [ReplicaID: (commands: UInt16, messages: UInt16, rank: AddressRank?)] = [:]
+    /// The engine's `isDisplaced` when the addresses were last adopted.
+    private var wasDisplaced = false
     /// Called once with the engine; nil afterwards.
     private var onOpened: ((Result<ReplicaEngine, any Error>) -> Void)?
     /// The last reason why this replica refused a peer; nil if there is none.
@@ -190,7 +192,7 @@ package final class ClusterMember {
     /// - Returns: the reason to close the connection; nil if the peer is accepted.
     package func peerConnected(
         _ peer: ReplicaIdentity, serverID id: ServerID? = nil, commandVersion version: UInt16,
-        messageVersion: UInt16 = PeerWire.version
+        messageVersion: UInt16 = PeerWire.version, rank: AddressRank? = nil
     ) -> String? {
         let id = id ?? ServerID(peer.replica)
         if let refusal = refusal(of: peer, as: id, commandVersion: version) {
@@ -198,7 +200,7 @@ package final class ClusterMember {
             return refusal
         }
         (peerIDs[peer.replica], checkedVersion) = (id, nil)
-        peerVersions[peer.replica] = (version, messageVersion)
+        peerVersions[peer.replica] = (version, messageVersion, rank)
         connected.removeAll { $0.replica == peer.replica }
         connected.append(peer)
         connected.sort { $0.replica < $1.replica }
@@ -210,7 +212,7 @@ package final class ClusterMember {
         }
         perform { formation, effects in formation.connected(peer, into: &effects) }
         return engine?.peerConnected(
-            peer.replica, serverID: id, commandVersion: version, messageVersion: messageVersion)
+            peer.replica, serverID: id, commandVersion: version, messageVersion: messageVersion, rank: rank)
     }
 
     /// Called when the transport has refused a peer, because another one is connected with the same server ID.
@@ -340,9 +342,10 @@ package final class ClusterMember {
             if !engine.isVoting, !record.contains(identity) { logReadmissionNeeded(record) }
             if let network { engine.connect(network) }
             for peer in connected {
-                let (commands, messages) = peerVersions[peer.replica] ?? (1, PeerWire.versionMin)
+                let (commands, messages, rank) = peerVersions[peer.replica] ?? (1, PeerWire.versionMin, nil)
                 let refusal = engine.peerConnected(
-                    peer.replica, serverID: peerIDs[peer.replica], commandVersion: commands, messageVersion: messages)
+                    peer.replica, serverID: peerIDs[peer.replica], commandVersion: commands, messageVersion: messages,
+                    rank: rank)
                 if let refusal { network?.disconnect(peer.replica, reason: refusal) }
             }
             self.engine = engine
@@ -365,7 +368,7 @@ package final class ClusterMember {
             guard let own = terms.servers, own.lines != listed.lines else { return nil }
             let effect =
                 engine.isDisplaced
-                ? "this is a clone or a renamed cluster, so no address in the list is dialled"
+                ? "this may be a clone or a renamed cluster, so only the configured addresses are dialled"
                 : "using the list, except for this server's listen addresses"
             logger.warning(
                 """
@@ -403,6 +406,7 @@ package final class ClusterMember {
     /// Before that, it may be replaying old lists, and departing servers are still needed.
     package func followServers() {
         checkPeerIDs()
+        followMove()
         guard let engine, engine.listedVersion != versions.settled, let list = engine.listedServers else { return }
         if versions.followed != list.version, let members = list.members {
             (versions.followed, configured) = (list.version, members)
@@ -438,6 +442,12 @@ package final class ClusterMember {
         }
         addresses.removeAll(notIn: list)
         network?.follow(addresses)
+    }
+
+    private func followMove() {
+        guard let engine else { return }
+        if exchange(&wasDisplaced, with: engine.isDisplaced) != engine.isDisplaced { versions = (0, 0, 0) }
+        if exchange(&addresses.rank, with: engine.addressRank) != engine.addressRank { network?.follow(addresses) }
     }
 
     private func logNotMember() {

@@ -112,12 +112,13 @@ extension ReplicaEngine {
     @discardableResult
     package func peerConnected(
         _ replica: ReplicaID, serverID: ServerID? = nil, commandVersion: UInt16 = ReplicaEngine.commandVersionMax,
-        messageVersion: UInt16 = PeerWire.version
+        messageVersion: UInt16 = PeerWire.version, rank: AddressRank? = nil
     ) -> String? {
         guard stopReason == nil else { return nil }
         if let refusal = refusal(of: replica, commandVersion: commandVersion) { return refusal }
         let id = serverID ?? ServerID(replica)
-        links.peerConnected(replica, .init(serverID: id, commands: commandVersion, messages: messageVersion))
+        links.peerConnected(
+            replica, .init(serverID: id, commands: commandVersion, messages: messageVersion, rank: rank))
         positions.remind(replica)
         directories.share(with: replica)
         profiles.peerConnected(replica)

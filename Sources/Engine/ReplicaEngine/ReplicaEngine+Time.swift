@@ -75,9 +75,7 @@ extension ReplicaEngine {
     }
 
     private func reviewAddresses() {
-        if !cluster.followsList, !cluster.isDisplaced, health(of: cluster.own) == .current {
-            cluster.followsList = true
-        }
+        addressKeeper.tick(isServing: health(of: cluster.own) == .current)
         if cluster.isDisplaced, consensus.isProposing, let plan = planner.planRelocation() { submit(plan) }
     }
 

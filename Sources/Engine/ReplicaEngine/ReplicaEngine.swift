@@ -95,6 +95,7 @@ package final class ReplicaEngine {
     let directories: KnownDirectories
     let positions: SyncedPositions
     let peerMemory: PeerMemory
+    let addressKeeper: AddressKeeper
     let admission: Admission
     let membership: MembershipTracker
     let leaderPolicy: LeaderPolicy
@@ -112,7 +113,7 @@ package final class ReplicaEngine {
         time = DriverClock(now: parts.now, monotonic: options.clock)
         consensus = ConsensusDriver(parts.consensus)
         slots = Slots(log, applied: parts.appliedSlot, chosen: parts.chosenSlot, appliedZxid: parts.appliedZxid)
-        cluster = ClusterView(parts.identity, options, consensus, links, slots)
+        cluster = ClusterView(consensus: consensus, links: links, slots: slots, parts: parts)
         gateways = Gateways(options.replica, runNumber: parts.runNumber)
         let recorder = VersionRecorder(time, faults, directory, cluster, on: maintenance.files)
         versions = CommandVersions(options, time, diagnostics, recorder, links, consensus, slots, cluster, tree: shared)
@@ -158,6 +159,8 @@ package final class ReplicaEngine {
         positions = SyncedPositions(replay, diagnostics, faults, directory, log, links, consensus, cluster)
         peerMemory = PeerMemory(
             options, time, diagnostics, directory, maintenance, cluster, versions, directories, positions)
+        addressKeeper = AddressKeeper(
+            time: time, diagnostics: diagnostics, links: links, cluster: cluster, parts: parts)
         admission = Admission(
             time, diagnostics, links, consensus, slots, cluster, versions, records, intake, reports, directories)
         membership = MembershipTracker(

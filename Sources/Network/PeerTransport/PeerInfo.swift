@@ -17,6 +17,8 @@ package struct PeerInfo: Hashable, Sendable {
     var addressHashes: [UInt64] = []
     /// The IP addresses of the replica's connected peers, and its own unless it listens on all.
     var hints: [ReplicaID: String] = [:]
+    /// See `AddressBook.rank`. Releases up to 0.5 send none, which stands for the first generation.
+    var announcedRank: AddressRank? = AddressRank()
 
     package init(
         cluster: Identifier128?, identity: ReplicaIdentity, serverID: ServerID? = nil, voters: [ReplicaID],
@@ -27,6 +29,14 @@ package struct PeerInfo: Hashable, Sendable {
         self.serverID = serverID ?? ServerID(identity.replica)
         self.voters = voters
         self.versions = versions
+    }
+
+    package var rank: AddressRank? { cluster == nil ? nil : announcedRank }
+
+    /// Whether this replica has newer addresses than the one that it has dialled, which may therefore be its original.
+    func hasMoved(from acceptor: PeerInfo) -> Bool {
+        guard let own = rank, let other = acceptor.rank else { return false }
+        return own.generation > other.generation
     }
 
     /// Whether the two replicas belong to different clusters. It is false while either replica has not bootstrapped.
@@ -52,7 +62,7 @@ package struct PeerInfo: Hashable, Sendable {
 /// u16 offer length, then the offer                see `PeerVersions`
 /// ```
 ///
-/// The offer lists the protocol versions that the replica supports. The server ID, the address hashes and the hints follow them;
+/// The offer lists the protocol versions that the replica supports. The server ID, the address hashes, the hints and the rank follow them;
 /// see the article *PeerTransport*.
 extension PeerInfo {
     /// The maximum size of the handshake field in which a replica lists its supported protocol versions.
@@ -72,7 +82,7 @@ extension PeerInfo {
         builder.append(littleEndian: UInt16(0))
         let offer = versions.offer
         builder.append(offer.span.bytes)
-        let hasAddresses = !addressHashes.isEmpty || !hints.isEmpty
+        let hasAddresses = !addressHashes.isEmpty || !hints.isEmpty || hasUnusualRank
         if serverID.isExtended || hasAddresses { builder.append(littleEndian: UInt64(serverID.rawValue)) }
         if hasAddresses { appendAddresses(to: builder) }
         builder.overwrite(at: start, littleEndian: UInt16(builder.count - start - 2))
@@ -86,7 +96,12 @@ extension PeerInfo {
             let bytes = [replica.rawValue, UInt8(address.utf8.count)] + address.utf8
             builder.append(bytes.span.bytes)
         }
+        guard hasUnusualRank else { return }
+        builder.append(littleEndian: UInt8(rank.map { $0.isMoving ? 2 : 1 } ?? 0))
+        builder.append(littleEndian: rank?.generation ?? 0)
     }
+
+    private var hasUnusualRank: Bool { cluster != nil && rank != AddressRank() }
 
     private mutating func readAddresses(_ bytes: RawSpan) throws(ByteReader.EndOfBytes) {
         guard !bytes.isEmpty else { return }
@@ -97,6 +112,10 @@ extension PeerInfo {
             let byteCount = Int(try reader.integer(UInt8.self))
             hints[replica] = String(validating: [UInt8](copying: try reader.bytes(byteCount)), as: UTF8.self)
         }
+        guard reader.remaining > 0 else { return }
+        let state = try reader.integer(UInt8.self)
+        let generation = try reader.integer(UInt32.self)
+        announcedRank = state == 0 ? nil : AddressRank(generation: generation, isMoving: state == 2)
     }
 
     /// Decodes the output of `append` from this version or a later one. Returns nil if the bytes are malformed.

@@ -194,6 +194,7 @@ extension PeerTransport {
         var facts = delegate.localPeerInfo()
         facts.addressHashes = book?.knownHashes ?? []
         facts.hints = hints
+        if let book { facts.announcedRank = book.rank }
         invariant(facts.identity.replica == ownReplica, "the delegate describes another replica")
         return Handshake.Terms(
             facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce,

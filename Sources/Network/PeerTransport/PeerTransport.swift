@@ -230,9 +230,9 @@ package final class PeerTransport {
 
     /// Updates the set of peers and their addresses. Established connections stay open.
     package func follow(_ book: AddressBook) {
+        self.book = book
         // Without a server list, the addresses of `init` stay valid.
         guard !book.knownHashes.isEmpty else { return }
-        self.book = book
         let addresses = book.addresses
         for replica in addresses.keys.sorted() where peer(replica) == nil { _ = add(replica) }
         for peer in peers where peer.listed != addresses[peer.replica] {

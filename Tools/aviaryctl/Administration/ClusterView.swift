@@ -30,7 +30,7 @@ struct ClusterView {
     }
 
     private static let displacement = """
-        this server dials no address of the server list, because its configuration has others; correct its server.N lines, \
+        this server dials no address of the server list, because its configuration has new ones; correct its server.N lines, \
         or in a clone, store the new addresses with cluster remove and cluster add
         """
 

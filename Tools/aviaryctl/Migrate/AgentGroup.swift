@@ -18,6 +18,8 @@ final class AgentGroup<Agent: MigrationAgent> {
     private var connections: [String: (pipe: MessagePipe, process: ChildProcess)] = [:]
     /// Why each connection was last dropped.
     private var failures: [String: String] = [:]
+    /// The connections that have broken after their agents had answered.
+    private(set) var lostCount = 0
 
     /// A step may run a command and then wait for its effect.
     private var stepLimit: Duration { options.limit * 2 + MessagePipe.silenceMax * 3 }
@@ -40,6 +42,8 @@ final class AgentGroup<Agent: MigrationAgent> {
                 throw MoveFailure("\(error)")
             }
         }
+        let formerCount = lostCount
+        defer { lostCount = formerCount }
         _ = try exchange(with: missing, limit: stepLimit) {
             AgentMessage(["release": Release.version, "role": Agent.role, "host": $0]).adding(
                 "argument", options.arguments)
@@ -90,6 +94,7 @@ final class AgentGroup<Agent: MigrationAgent> {
     }
 
     private func drop(_ host: String, after error: any Error) -> String {
+        lostCount += 1
         let process = connections.removeValue(forKey: host)?.process
         process?.wait(for: .milliseconds(200))
         process?.kill()

@@ -75,6 +75,7 @@ final class AviaryAgent: MigrationAgent {
         case .mark: return try await copy.ask("mark")
         case .rehearse: return try await copy.rehearse(request)
         case .plan, .cutOver:
+            if step == .cutOver { try RehearsedServers(in: path).write(settings.servers) }
             return try await copy.ask("cutover", ["dry-run": step == .plan, "fenced": true], tails: request.body)
         case .start:
             held.take()?.release()
@@ -93,22 +94,31 @@ final class AviaryAgent: MigrationAgent {
     }
 
     private func state() throws -> AgentMessage {
-        let contents: Contents =
-            switch try DataDirectory.state(in: path, fileSystem) {
-            case nil, .awaitingBootstrap: .nothing
-            case .restored: .copy
-            case .founded: .cluster
-            }
+        var contents = Contents.nothing
+        var cluster = ""
+        switch try DataDirectory.state(in: path, fileSystem) {
+        case nil, .awaitingBootstrap: break
+        case .restored: contents = .copy
+        case .founded(let identity):
+            contents = .cluster
+            cluster = "\(identity.cluster.value)"
+        }
         let id = String(decoding: (try? InputFile.bytes(of: idPath.string)) ?? [], as: UTF8.self)
         return AgentMessage(["contents": contents.rawValue, "copy": id, "id": settings.behavior["myid"] ?? ""])
+            .adding("cluster", [cluster])
+            .adding("dynamic_file", settings.values("dynamicConfigFile").map(resolvedPath))
+            .adding("local_admin_port", settings.values("localAdminPort"))
             .adding("network", [network]).adding("server", settings.servers.map(\.text)).adding(
                 "setting", settings.behavior.lines)
     }
 
     private func prepare(zooKeeperPorts: [String]) async throws {
+        try ServiceUnit(startedBy: options.startAviary, shell)?.check(config: options.aviaryConfig, settings)
         if case .awaitingBootstrap? = try DataDirectory.state(in: path, fileSystem) {
-            // Aviary was started too early, and still waits for its peers.
-            try await hold()
+            // Aviary was started too early, and has waited for its peers.
+            do { held = try lockDirectory() } catch {
+                throw EngineError(.stopped, "Aviary was started before the move; stop it: \(error)")
+            }
             try invalidate()
         }
         do {
@@ -123,8 +133,7 @@ final class AviaryAgent: MigrationAgent {
             try await PortCheck.requireFree(host: host, port: zooKeeperPorts.contains("\(port)") ? 0 : port)
         }
         try shell.check(options.startAviary)
-        if options.startAviary.hasPrefix("systemctl ") { try requireWritableInUnit() }
-        try shell.run(options.stopAviary)
+        try shell.check(options.stopAviary)
         if try fileSystem.exists(idPath) { return }
         var random = SystemRandomNumberGenerator()
         let id = Array("\(Identifier128(using: &random))".utf8)
@@ -132,16 +141,9 @@ final class AviaryAgent: MigrationAgent {
         try fileSystem.syncDirectory(path)
     }
 
-    private func requireWritableInUnit() throws {
-        let output = (try? shell.run("systemctl show --property=ProtectSystem,ReadWritePaths aviary")) ?? ""
-        guard output.contains("ProtectSystem=strict") else { return }
-        let words = output.split { $0.isWhitespace || $0 == "=" }.map { $0.drop { "-+".contains($0) } }
-        let folders = (words + ["/var/lib/aviary"]).filter { $0.hasPrefix("/") }.map { FilePath(String($0)) }
-        for path in settings.values("writes") where !folders.contains(where: FilePath(path).starts) {
-            throw EngineError(
-                .stopped,
-                "the unit aviary may not write \(path); run systemctl edit aviary, and add it to ReadWritePaths")
-        }
+    private func lockDirectory() throws(EngineError) -> DataDirectory {
+        try DataDirectory(
+            path, logDirectory: settings.logDirectory.map { FilePath($0) }, fileSystem: fileSystem, access: .tool)
     }
 
     private func probePeers(portOffset: String) throws {
@@ -178,9 +180,7 @@ final class AviaryAgent: MigrationAgent {
             // An import answers in order, so no cutover is in progress.
             if (try? await copy.ask("barrier")) != nil { return }
             do {
-                held = try DataDirectory(
-                    path, logDirectory: settings.logDirectory.map { FilePath($0) }, fileSystem: fileSystem,
-                    access: .tool)
+                held = try lockDirectory()
             } catch {
                 _ = try stop.get()
                 throw error

@@ -29,6 +29,8 @@ final class Move {
     private let old: AgentGroup<ZooKeeperAgent>
     private let new: AgentGroup<AviaryAgent>
 
+    private static let settleCountMax = 4
+
     init(_ command: MigrateCommand) {
         self.command = command
         old = AgentGroup(command.hosts, reach: command.reach, command.onHosts)
@@ -41,7 +43,7 @@ final class Move {
         }
         if let found = fences.first(where: { $0.fence != .absent }) {
             printError("\(found["host"]): an earlier move has stopped ZooKeeper")
-            guard command.rehearse else { return isReached ? attempt(settle) ?? .incomplete : .incomplete }
+            guard command.rehearse else { return isReached ? settleReconnecting() : .incomplete }
             note(MoveFailure("there is nothing to rehearse; omit --rehearse to check or end that move"))
             return .refused
         }
@@ -49,7 +51,7 @@ final class Move {
         guard isReached, let copies = attempt(Rehearsal(old: old, new: new, command: command).run)
         else { return .refused }
         if command.rehearse { return .rehearsed }
-        return attempt { () throws(MoveFailure) in try cutOver(copies) } ?? attempt(settle) ?? .incomplete
+        return attempt { () throws(MoveFailure) in try cutOver(copies) } ?? settleReconnecting()
     }
 
     private func cutOver(_ copies: [String]) throws(MoveFailure) -> Outcome {
@@ -75,6 +77,17 @@ final class Move {
         try startAviary()
         pause = .now - start
         return .moved
+    }
+
+    /// A broken connection shows only at its next use, so each loss earns another attempt.
+    private func settleReconnecting() -> Outcome {
+        for _ in 0..<Self.settleCountMax {
+            let lostCount = old.lostCount + new.lostCount
+            if let outcome = attempt(settle) { return outcome }
+            guard old.lostCount + new.lostCount > lostCount else { break }
+            printError("reconnecting")
+        }
+        return .incomplete
     }
 
     /// Ends a move that has failed or was interrupted at any step.
@@ -117,7 +130,15 @@ final class Move {
     private func startAviary() throws(MoveFailure) {
         printError("starting Aviary")
         try new.ask(.start)
-        try new.ask(.ready)
+        let servers = try new.ask(.ready)
+        guard Set(servers.map { $0["cluster"] }).count > 1 else { return }
+        // Separate trees would grant the same locks.
+        _ = try? new.ask(.hold)
+        throw MoveFailure(
+            "the servers did not form one cluster, so they were told to stop: "
+                + servers.map { "\($0["host"]) has cluster \($0["cluster"])" }.joined(separator: ", ")
+                + "; correct the services' configuration, keep one data directory, and erase the others except for myid"
+        )
     }
 
     private func restore() throws(MoveFailure) -> Outcome {

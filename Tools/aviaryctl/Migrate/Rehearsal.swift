@@ -28,6 +28,11 @@ struct Rehearsal {
         let settings = try new.ask(.state)
         try requireAll(settings, of: "Aviary")
         try refuse(problems(in: servers) + changes(from: servers, to: settings) + partialTrial(in: settings))
+        for aviary in settings where !aviary["local_admin_port"].isEmpty && !servers[0]["admin_port"].isEmpty {
+            printError(
+                "\(aviary["host"]): note: the admin port \(aviary["local_admin_port"]) will listen only on loopback; to reach it "
+                    + "from other machines as before, set admin.serverAddress=0.0.0.0 in Aviary's zoo.cfg")
+        }
         let copies = try new.ask(
             .prepare, AgentMessage().adding("client_port", servers.flatMap { $0.values("client_port") }))
         printError("the configurations agree")
@@ -69,8 +74,13 @@ struct Rehearsal {
     private func changes(from servers: [AgentMessage], to settings: [AgentMessage]) -> [String] {
         settings.flatMap { aviary in
             let zooKeeper = servers.first { $0["host"] == aviary["host"] } ?? servers[0]
-            return ClientBehavior(lines: zooKeeper.values("setting"))
-                .changes(in: ClientBehavior(lines: aviary.values("setting"))).map { "\(aviary["host"]): \($0)" }
+            let changes = ClientBehavior(lines: zooKeeper.values("setting"))
+                .changes(in: ClientBehavior(lines: aviary.values("setting")))
+            let shared = aviary.values("dynamic_file").filter(zooKeeper.values("dynamic_file").contains).map {
+                "dynamicConfigFile is ZooKeeper's file \($0), which Aviary would rewrite and need at every start; copy it "
+                    + "to a folder that Aviary may write, or put its server.N lines into zoo.cfg"
+            }
+            return (changes + shared).map { "\(aviary["host"]): \($0)" }
         }
     }
 

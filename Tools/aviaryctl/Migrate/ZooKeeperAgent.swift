@@ -19,6 +19,8 @@ final class ZooKeeperAgent: MigrationAgent {
     private let files: ZooKeeperDirectory
     private let lock: any DirectoryLock
     private var isRestarted = false
+    /// Set from a successful stop command until the server has been seen to end. It has the process, if that is visible.
+    private var ending: (process: String?, isWaitedFor: Bool)?
 
     /// An observer need not log, and no quorum counts its tail.
     private var isObserver: Bool { (try? source.configuration.ownEntry())?.member.isObserver == true }
@@ -46,7 +48,7 @@ final class ZooKeeperAgent: MigrationAgent {
         case .tail:
             let tail = try ZooKeeperTail(of: files, isStandalone: source.isStandalone, from: request.head.zxid)
             return AgentMessage(body: try source.labelled(tail).encoded)
-        case .restart: try restart()
+        case .restart: try await restart()
         case .forget:
             _ = try await retrying(for: options.limit) { try servingStatus() }
             try fence.forget()
@@ -58,10 +60,8 @@ final class ZooKeeperAgent: MigrationAgent {
         let original = source.process?.id
         try fence.begin(copies: copies)
         try shell.run(options.stopZookeeper)
-        try await retrying(for: options.limit) {
-            guard let original else { return try source.requireOwnServerStopped() }
-            if source.process?.id == original { throw ZooKeeperSource.running("as process \(original)") }
-        }
+        ending = (original, isWaitedFor: false)
+        try await awaitEnd(of: original)
         try await retrying(for: options.limit) {
             try fence.place(copies: copies)
             do {
@@ -77,8 +77,27 @@ final class ZooKeeperAgent: MigrationAgent {
         }
     }
 
-    private func restart() throws {
+    private func awaitEnd(of process: String?) async throws {
+        try await retrying(for: options.limit) {
+            guard let process else { return try source.requireOwnServerStopped() }
+            if source.process?.id == process { throw ZooKeeperSource.running("as process \(process)") }
+        }
+        ending = nil
+    }
+
+    private func restart() async throws {
         if try isRestarted || fence.read().state == .absent { return }
+        // A server that is about to end would pass for the restarted one.
+        if let (process, isWaitedFor) = ending {
+            ending?.isWaitedFor = true
+            if !isWaitedFor { try? await awaitEnd(of: process) }
+            guard ending == nil else {
+                throw EngineError(
+                    .stopped,
+                    "ZooKeeper has not ended, although its stop command has succeeded; once it has ended, or if you know "
+                        + "that it will keep running, repeat this command")
+            }
+        }
         try fence.lift()
         // The stop may have failed, or have only disabled the service.
         do { try shell.run(options.startZookeeper) } catch { if source.ownStatus == nil { throw error } }
@@ -122,6 +141,8 @@ final class ZooKeeperAgent: MigrationAgent {
             "client_port", [options.zooKeeper.address?.port].compactMap(\.self) + settings.clientEndpoints.map(\.port)
         )
         .adding("peer_port", [own?.member.peerPort, own?.electionPort].compactMap(\.self))
+        .adding("dynamic_file", [configuration.dynamicFile].compactMap(\.self).map(resolvedPath))
+        .adding("admin_port", [configuration.remoteAdminPort].compactMap(\.self))
         .adding("server", configuration.servers.map(\.text))
         .adding("timing", ["tickTime=\(settings.tickTimeMilliseconds)", "initLimit=\(settings.initLimit)"])
         .adding("timing", ["syncLimit=\(settings.syncLimit)"])

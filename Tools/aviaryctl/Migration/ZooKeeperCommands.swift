@@ -188,7 +188,11 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         guard let authFile else { return [] }
         let file = SecretFile(authFile)
         guard let lines = try file.lines() else { throw file.failure("the file cannot be read: it does not exist") }
+        guard !lines.isEmpty else {
+            throw ValidationError("--auth-file: \(authFile) holds no login; write digest:user:password on each line")
+        }
         return try lines.map { line in
+            file.warnOfBlanks(around: line)
             let parts = line.split(separator: ":", maxSplits: 1)
             guard parts.count == 2 else {
                 throw ValidationError("--auth-file: \(authFile): each line must have the form digest:user:password")

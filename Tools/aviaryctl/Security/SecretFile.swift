@@ -28,6 +28,12 @@ struct SecretFile {
             .map(String.init)
     }
 
+    /// Blanks count as part of a secret, because existing ACLs may depend on that.
+    func warnOfBlanks(around line: String) {
+        guard line.first?.isWhitespace == true || line.last?.isWhitespace == true else { return }
+        printError("aviaryctl: warning: \(path): the blanks at the start or end of the line count as part of the login")
+    }
+
     /// Replaces the file atomically, so that a server never reads a partial file. Preserves its owner and mode.
     func write(_ text: String) throws {
         let (files, bytes) = (RealFileSystem(), Array(text.utf8))

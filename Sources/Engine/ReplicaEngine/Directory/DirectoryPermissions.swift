@@ -11,7 +11,7 @@ struct DirectoryPermissions: Sendable {
 
     private static let ownNames: Set<String> = [
         "LOCK", "identity", "identity.copy", "life", "log", "store", "snapshots", "repaired", "journal", "peers",
-        "following", "migration",
+        "following", "migration", AddressRecord.name,
     ]
     /// Segments and the folders that a repair sets aside. Both directories can hold them.
     private static let ownPrefixes = ["log-0", "spare-0", "cut-0", "damaged", "replaced-"]

@@ -20,6 +20,9 @@ final class SnapshotArchiver: ArchiveSupplement {
     /// The last failed verification, which is repeated only after `retryMilliseconds`.
     private let failure = Mutex<(slot: Slot, time: Int64, error: any Error)?>(nil)
 
+    /// See `AddressHistory.moveCount`.
+    private let moveCount = Atomic<UInt32>(0)
+
     /// The time between archived snapshots, which bounds the log that a restore replays.
     private static let intervalMilliseconds: Int64 = 86_400_000
     private static let retryMilliseconds: Int64 = 600_000
@@ -33,6 +36,25 @@ final class SnapshotArchiver: ArchiveSupplement {
         self.retentionMilliseconds = retentionMilliseconds
         self.wallClock = wallClock
         lastSlotAtStart = Mutex(lastSlot)
+    }
+
+    func note(moveCount count: UInt32) { moveCount.store(count, ordering: .relaxed) }
+
+    /// A directory that has moved may be a copy, so it uses only a folder that it has created itself, or that an operator has marked.
+    func claim(_ archive: LogArchive) throws {
+        let count = moveCount.load(ordering: .relaxed)
+        let marker = archive.folder.appending("moved-\(count)")
+        let fileSystem = snapshots.fileSystem
+        guard count > 0, try !fileSystem.exists(marker) else { return }
+        guard try !fileSystem.exists(archive.folder) || fileSystem.list(archive.folder).isEmpty else {
+            throw EngineError(
+                .directoryNotUsable,
+                "\(archive.folder) was written under other server addresses; in a clone, set another archive directory; if "
+                    + "the cluster was renamed and its former servers are gone, create the empty file \(marker)")
+        }
+        try fileSystem.createDirectories(archive.folder)
+        _ = try fileSystem.open(marker, [.write, .ensure])
+        try fileSystem.syncDirectory(archive.folder)
     }
 
     func update(_ archive: LogArchive, logStart: Slot, snapshot: Slot, while shouldContinue: () -> Bool) throws {

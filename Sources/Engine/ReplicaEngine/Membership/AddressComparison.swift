@@ -1,7 +1,7 @@
 package import CoreTypes
 
-/// Compares a server's configuration with its stored server list, to recognize a cluster that was cloned or renamed. The
-/// article *0023* has the reasoning.
+/// Compares a server's configuration with its stored server list, for a cluster that was cloned or renamed. The article *0023*
+/// has the reasoning.
 package struct AddressComparison {
     private let configured: ServerList
     private let stored: ServerList
@@ -24,15 +24,6 @@ package struct AddressComparison {
     }
 
     var agreesOnVoter: Bool { matches(stored.servers.filter { !$0.member.isObserver }).contains(true) }
-
-    /// Whether the stored addresses may belong to the cluster from which this directory was copied: no voter's is configured,
-    /// or this server and most voters have others.
-    var isDisplaced: Bool {
-        let voters = matches(stored.servers.filter { !$0.member.isObserver })
-        guard agreesOnVoter else { return !voters.isEmpty || !configured.servers.isEmpty && stored.voters != [own] }
-        return matches(stored.servers.filter { $0.member.replica == own }) == [false]
-            && 2 * voters.count { !$0 } > voters.count
-    }
 
     /// Whether every stored address is the configured one. A configured wildcard agrees with any address but that of `former`.
     func agreesOnAll(after former: ServerList?) -> Bool {
@@ -67,7 +58,7 @@ package struct AddressComparison {
 
 extension ServerEntry {
     /// Nil for a wildcard address.
-    fileprivate var addressHash: UInt64? {
+    var addressHash: UInt64? {
         let bytes = Array("\(member.host.lowercased()):\(member.peerPort)".utf8)
         guard !member.isWildcard else { return nil }
         return unsafe hash64(bytes.span.bytes)

@@ -195,7 +195,9 @@ final class ReconfigurationPlanner {
     /// With a list of old and new addresses, a clone would dial its original.
     private func refusePartialRelocation(to next: ServerList) throws(ServerChangeRefusal) {
         let comparison = AddressComparison(configured: cluster.options?.servers, stored: next, own: cluster.own)
-        guard cluster.isDisplaced, !comparison.isDisplaced, !comparison.agreesOnAll(after: cluster.listedServers) else {
+        guard cluster.isDisplaced, !cluster.addresses.isMoved(from: next, voters: next.voters),
+            !comparison.agreesOnAll(after: cluster.listedServers)
+        else {
             return
         }
         throw ServerChangeRefusal(

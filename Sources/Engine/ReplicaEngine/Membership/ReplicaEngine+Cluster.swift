@@ -13,6 +13,7 @@ extension ReplicaEngine {
     package var activeMemberships: [Membership] { cluster.activeMemberships }
     package var isLeftOut: Bool { cluster.isLeftOut }
     package var isDisplaced: Bool { cluster.isDisplaced }
+    package var addressRank: AddressRank? { cluster.addresses.rank }
     package var isRemoved: Bool { cluster.isRemoved }
 
     package func isMember(_ replica: ReplicaID) -> Bool { cluster.isMember(replica) }

@@ -332,8 +332,9 @@ struct EngineOpening {
             identity: directory.identityCopyPath, snapshots: directory.snapshots,
             lastSlot: max(recovered.highestSlot, appliedSlot),
             retentionMilliseconds: options.log.archiveRetentionMilliseconds, wallClock: wallClock)
+        if options.cluster != nil { engine.follow(archiver) }
         log.archive(with: archiver, snapshot: parts.snapshotSlot)
-        if options.cluster == nil { try engine.lead() } else { engine.follow() }
+        if options.cluster == nil { try engine.lead() }
         engine.noteStoreSize()
         if options.runsMaintenanceThreads {
             maintenance.start()
@@ -372,8 +373,11 @@ struct EngineOpening {
 
 extension ReplicaEngine {
     /// Starts as a cluster member, which waits for a leader or for its election timeout.
-    fileprivate func follow() {
+    fileprivate func follow(_ archiver: SnapshotArchiver) {
         membership.readList()
+        archiver.note(moveCount: cluster.addresses.moveCount)
+        addressKeeper.archiver = archiver
+        addressKeeper.start()
         peerMemory.load()
         suspects.load()
         step { $0.start(at: time.now, into: &$1) }

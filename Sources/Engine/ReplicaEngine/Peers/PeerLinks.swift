@@ -9,6 +9,7 @@ final class PeerLinks {
         var serverID: ServerID
         var commands: UInt16
         var messages: UInt16
+        var rank: AddressRank?
         /// Nil until the peer has sent one on this connection.
         var profile: ServerProfile?
     }

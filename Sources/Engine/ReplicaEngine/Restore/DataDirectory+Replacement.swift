@@ -5,7 +5,9 @@ package import SystemPackage
 /// Replaces the contents of a data directory that cannot be repaired.
 extension DataDirectory {
     /// The entries of a data directory, other than its identity and its log.
-    private static let parts = ["life", "store", "snapshots", "journal", PeersFile.name, SuspectsFile.name]
+    private static let parts = [
+        "life", "store", "snapshots", "journal", PeersFile.name, SuspectsFile.name, AddressRecord.name,
+    ]
 
     /// Replaces this directory's contents with those of its subdirectory `made`. The old contents are moved to the
     /// subdirectory `aside`, and the old log segments to a subdirectory of the same name in the log's directory.

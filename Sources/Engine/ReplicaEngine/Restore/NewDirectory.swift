@@ -50,6 +50,7 @@ package struct NewDirectory {
         // Check again under the lock, because another process may have written to the directory.
         try refuseContents()
         try directory.write(.restored(Self.newIdentity(), nil))
+        RehearsedServers(in: path).remove()
         let wasFollowing = (try? fileSystem.exists(followPath)) == true
         if !follows || !wasFollowing { try removeStore(of: directory) }
         do throws(FileError) {
@@ -96,7 +97,7 @@ package struct NewDirectory {
         try directory.discardUnusedLog()
         try directory.write(.restored(ReplicaIdentity(replica: .none, incarnation: identity.incarnation), nil))
         try removeStore(of: directory)
-        for name in ["life", "peers", "journal"] { try? fileSystem.removeAll(path.appending(name)) }
+        for name in ["life", "peers", "journal", AddressRecord.name] { try? fileSystem.removeAll(path.appending(name)) }
     }
 
     private static func newIdentity() -> ReplicaIdentity {

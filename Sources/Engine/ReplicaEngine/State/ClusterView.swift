@@ -21,20 +21,24 @@ final class ClusterView {
     private(set) var listedServers: ServerList?
     /// Whether this replica is missing from the server list or, if there is no list, from the membership.
     private var isUnlisted = false
-    /// Whether the configured addresses replace those of the server list; see `AddressComparison.isDisplaced`.
-    private(set) var isDisplaced = false
-    /// Whether this process has seen that the configuration describes its cluster. Later lists are ordinary reconfigurations.
-    var followsList = false
+    var addresses: AddressHistory
     @safe @exclusivity(unchecked) var removed = RemovedServers()
     /// The peers' latest report that this replica is not a member after `slot`, and when it arrived.
     private var reportedRemoval: (slot: Slot, received: Tick)?
 
     init(
-        _ identity: DirectoryIdentity, _ options: EngineOptions, _ consensus: ConsensusDriver, _ links: PeerLinks,
-        _ slots: Slots
+        consensus: ConsensusDriver, links: PeerLinks, slots: Slots, parts: EngineParts
     ) {
-        (self.identity, self.consensus, self.links, self.slots) = (identity, consensus, links, slots)
-        (own, self.options, isClustered) = (options.replica, options.cluster, options.cluster != nil)
+        self.consensus = consensus
+        self.links = links
+        self.slots = slots
+        identity = parts.identity
+        own = parts.options.replica
+        options = parts.options.cluster
+        isClustered = options != nil
+        addresses = AddressHistory(
+            record: options?.servers == nil ? nil : AddressRecord.read(in: parts.directory),
+            configured: options?.servers, own: own, hadData: parts.appliedSlot > .none)
     }
 
     // MARK: Members and the server list
@@ -42,13 +46,14 @@ final class ClusterView {
     /// Adopts the server list that the tree holds.
     func adopt(_ list: ServerList?) {
         listedServers = list
-        let comparison = list.map { AddressComparison(configured: options?.servers, stored: $0, own: own) }
-        isDisplaced = !followsList && comparison?.isDisplaced == true
-        if !isDisplaced, comparison?.agreesOnVoter == true { followsList = true }
+        addresses.adopt(list, voters: voters)
         isUnlisted = list.map { $0[own] == nil } ?? !isMember(own)
         if isTaken(for: identity.serverID) { isUnlisted = true }
         for id in list?.ids ?? [] { links.noteListed(id) }
     }
+
+    /// Whether the configured addresses replace those of the server list.
+    var isDisplaced: Bool { addresses.hasMoved && listedServers != nil }
 
     /// The other members of the newest membership.
     var otherMembers: [ReplicaID] { members.map(\.identity.replica).filter { $0 != own } }

@@ -62,8 +62,11 @@ package struct ZooKeeperConfiguration: Sendable {
         if voters.count == 1, entry("standaloneEnabled", is: "false") == nil { servers = [] }
     }
 
-    /// Outside a container, the file is beside `zoo.cfg` or in the data directory.
-    private var dynamicFile: String? {
+    /// The admin port, if ZooKeeper opens it on all addresses by default.
+    package var remoteAdminPort: Int? { file.namesAdminAddress ? nil : file.server.administration?.port }
+
+    /// The `dynamicConfigFile`. Outside a container, it is beside `zoo.cfg` or in the data directory.
+    package var dynamicFile: String? {
         guard let path = file.dynamicConfigurationFile, let name = FilePath(path).lastComponent else { return nil }
         let folders = [FilePath(file.file).removingLastComponent(), file.dataDirectory.map { FilePath($0) }]
         let candidates = [FilePath(path)] + folders.compactMap { $0?.appending(name) }

@@ -150,6 +150,8 @@ struct Handshake {
         }
         if greeting.facts.belongsToOtherCluster(than: terms.facts) { return .otherCluster(greeting.facts.serverID) }
         if greeting.facts.isClone(of: terms.facts) { return .clone(greeting.facts.serverID) }
+        let (dialler, acceptor) = side == .dialler ? (terms.facts, greeting.facts) : (greeting.facts, terms.facts)
+        if dialler.hasMoved(from: acceptor) { return .moved(dialler.serverID, from: acceptor.serverID) }
         return nil
     }
 

@@ -22,6 +22,8 @@ enum Refusal: Equatable {
     case otherCluster(ServerID)
     /// The two server lists have no address in common.
     case clone(ServerID)
+    /// The dialler has newer addresses than the acceptor.
+    case moved(ServerID, from: ServerID)
     /// The engine refused the peer.
     case unwelcome(String)
     /// The peer sent a `Rejection` with this text.
@@ -50,6 +52,7 @@ enum Refusal: Equatable {
         case .impossibleReplica: "impossible replica"
         case .otherCluster: "other cluster"
         case .clone: "clone"
+        case .moved: "moved"
         case .unwelcome: "unwelcome"
         case .byPeer: "by peer"
         case .tooSlow: "too slow"
@@ -69,7 +72,7 @@ enum Refusal: Equatable {
         switch self {
         case .foreign, .tooLong, .byPeer, .cutShort, .unreachable, .crowded: false
         case .version, .malformed, .secretOnOneSide, .badProof, .otherReceiver, .otherSender, .impossibleReplica,
-            .otherCluster, .clone, .unwelcome, .tooSlow, .notLoopback, .tls:
+            .otherCluster, .clone, .moved, .unwelcome, .tooSlow, .notLoopback, .tls:
             true
         }
     }
@@ -102,6 +105,11 @@ extension Refusal: CustomStringConvertible {
             """
             server \(replica.rawValue) belongs to another copy of this cluster: the two server lists have no address in \
             common; correct the server.N lines
+            """
+        case .moved(let dialler, let acceptor):
+            """
+            server \(dialler) has new addresses, and may be a copy: in a clone, correct its line for server \(acceptor); \
+            otherwise let server \(acceptor) dial its new address
             """
         case .unwelcome(let reason): reason
         case .byPeer(let reason): "refused by the peer: \(reason)"

@@ -71,6 +71,12 @@ package struct PeerSecret: Equatable, Sendable, CustomStringConvertible, CustomD
         bytes = secret
     }
 
+    /// Whether the secret is text with white space at either end, which is easy to add by accident.
+    package var hasOuterBlanks: Bool {
+        let blanks = Array(" \t\r\n".utf8)
+        return bytes.allSatisfy { $0 < 128 } && (bytes.prefix(1) + bytes.suffix(1)).contains(where: blanks.contains)
+    }
+
     /// Omits the secret, which must not appear in messages.
     package var description: String { "a secret of \(bytes.count) bytes" }
 

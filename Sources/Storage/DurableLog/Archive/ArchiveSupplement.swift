@@ -2,6 +2,11 @@ package import CoreTypes
 
 /// Maintains the files of an archive that the log does not know, such as snapshots.
 package protocol ArchiveSupplement: Sendable {
+    /// Called on the archiver thread, before it changes the archive.
+    ///
+    /// - Throws: if the archive may belong to another server. The call is repeated.
+    func claim(_ archive: LogArchive) throws
+
     /// Called on the archiver thread, each time after the log was copied.
     ///
     /// - Parameters:

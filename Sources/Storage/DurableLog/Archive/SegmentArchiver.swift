@@ -106,7 +106,7 @@ final class SegmentArchiver: Sendable {
             // The supplement is attached once the replica has accepted the log as its own.
             let (phase, due, isAttached) = state.withLock { ($0.phase, $0.due, $0.supplement != nil) }
             if isAttached, phase == .finishing || MonotonicClock.tick >= due { synchronize() }
-            if phase == .running, step() { continue }
+            if isAttached, phase == .running, step() { continue }
             if phase == .finishing, let copied = state.withLock({ $0.copied }) { archive.unmark(copied.ordinal) }
             state.withLock { $0.progressTick = nil }
             guard phase == .running else { return }
@@ -122,7 +122,8 @@ final class SegmentArchiver: Sendable {
             state.withLock { $0.segmentFailure = nil }
             return false
         }
-        do throws(FileError) {
+        do {
+            try state.withLock { $0.supplement }?.claim(archive)
             let isCopied = isArchived(segment) ? true : try copy(segment, to: segment.groupsEnd)
             guard isCopied else { return proceed() }
         } catch {
@@ -149,6 +150,7 @@ final class SegmentArchiver: Sendable {
             return (active, unused, shared.durableGroup, shared.base?.slot ?? .none)
         }
         do {
+            try supplement?.claim(archive)
             if let active, try copyLog(through: active, unusedByteCount) {
                 try archive.setAside(try archive.segments(after: active))
                 let logStart = max(base, state.withLock { $0.run.start }, try archive.logStart(before: active))

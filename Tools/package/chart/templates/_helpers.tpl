@@ -78,7 +78,7 @@ volumes:
 image: "{{ include "aviary.repository" . }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-resources: {{ toJson .Values.resources }}
+resources: {{ include "aviary.resources" . }}
 securityContext:
   readOnlyRootFilesystem: true
   allowPrivilegeEscalation: false
@@ -123,6 +123,9 @@ resources:
 {{- end }}
 {{- end }}
 {{- $defaults := dict "aviary.holdUpgrades" "true" "aviary.peerSecretFile" "/secret/peer-secret" }}
+{{- with regexFind `-Djute\.maxbuffer=\w+` (toJson (pick .Values "jvmFlags" "env" "extraEnvVars")) }}
+{{- $defaults = set $defaults "jute.maxbuffer" (trimPrefix "-Djute.maxbuffer=" .) }}
+{{- end }}
 {{- range $key, $value := mergeOverwrite $defaults .Values.config $fixed }}
 {{ $key }}={{ if kindIs "string" $value }}{{ $value }}{{ else }}{{ toJson $value }}{{ end }}
 {{- end }}

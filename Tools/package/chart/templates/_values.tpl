@@ -7,6 +7,41 @@
 {{- if .Values.tlsSecret }}2281{{ else }}{{ $plain }}{{ end }}
 {{- end }}
 
+{{/* Takes a Kubernetes quantity of bytes. */}}
+{{- define "aviary.mebibytes" -}}
+{{- $factors := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := regexFind "[kKMGT]i?$" (toString .) }}
+{{- divf (mulf (trimSuffix $unit (toString .)) (get $factors $unit)) 1048576 | ceil | int }}
+{{- end }}
+
+{{/* Helm merges the default memory limit into values that set only a request. Kubernetes refuses a limit below the request. */}}
+{{- define "aviary.resources" -}}
+{{- $resources := deepCopy (.Values.resources | default dict) }}
+{{- $request := ($resources.requests).memory | default 0 }}
+{{- if and (eq (toString ($resources.limits).memory) "1Gi") (gt (int (include "aviary.mebibytes" $request)) 1024) }}
+{{- $_ := set $resources.limits "memory" $request }}
+{{- end }}
+{{- toJson $resources }}
+{{- end }}
+
+{{/* Takes the root context and the checksum of the pod template. Kubernetes replaces the last pod first, even if another is down. */}}
+{{- define "aviary.checkRollout" -}}
+{{- $name := include "aviary.name" (first .) }}
+{{- $namespace := (first .).Release.Namespace }}
+{{- with lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $count := int .spec.replicas }}
+{{- $isReady := false }}
+{{- range ((lookup "v1" "Pod" $namespace (printf "%s-%d" $name (sub $count 1))).status).conditions }}
+{{- if and (eq .type "Ready") (eq .status "True") }}{{ $isReady = true }}{{ end }}
+{{- end }}
+{{- $isNeeded := and $isReady (ge $count 3) (eq (int .status.readyReplicas) (int (add1 (div $count 2)))) }}
+{{- $rolls := and (ne .spec.updateStrategy.type "OnDelete") (ne (get (.metadata.annotations | default dict) "aviary/template") (last $)) }}
+{{- if and $isNeeded $rolls }}
+{{- fail (printf "a pod of %s is not ready, so the quorum needs all others, and this upgrade would restart them; repair that pod first, or see \"Upgrading with a pod down\" in the manual" $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* A repository that names its registry keeps it. */}}
 {{- define "aviary.repository" -}}
 {{- $registry := (.Values.global).imageRegistry | default .Values.image.registry }}

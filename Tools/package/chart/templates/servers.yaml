@@ -1,16 +1,5 @@
-{{- include "aviary.checkValues" . -}}
-{{- $name := include "aviary.name" . -}}
-apiVersion: apps/v1
-kind: StatefulSet
-{{ include "aviary.metadata" (list . "") }}
-spec:
-  replicas: {{ include "aviary.replicas" . }}
-  serviceName: {{ $name }}-headless
-  # No pod is ready before a majority runs. Updates still replace one pod at a time.
-  podManagementPolicy: Parallel
-  selector:
-    matchLabels:
-      {{- include "aviary.selector" . | nindent 6 }}
+{{- define "aviary.serverTemplate" }}
+{{- $name := include "aviary.name" . }}
   template:
     metadata:
       labels: {{ include "aviary.podLabels" (list . "aviary.selector") }}
@@ -98,6 +87,25 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+{{- end }}
+
+{{- include "aviary.checkValues" . -}}
+{{- $name := include "aviary.name" . -}}
+{{- $template := include "aviary.serverTemplate" . | trimPrefix "\n" -}}
+{{- include "aviary.checkRollout" (list . (sha256sum $template)) -}}
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "aviary.metadata" (list . "") }}
+  annotations: {aviary/template: {{ sha256sum $template | quote }}}
+spec:
+  replicas: {{ include "aviary.replicas" . }}
+  serviceName: {{ $name }}-headless
+  # No pod is ready before a majority runs. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      {{- include "aviary.selector" . | nindent 6 }}
+{{ $template }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -1,0 +1,95 @@
+internal import CoreTypes
+
+/// How new a server's addresses are, compared with those of its peers. A server accepts no connection that a server with newer
+/// addresses has dialled, because that may be a copy.
+package struct AddressRank: Hashable, Sendable {
+    /// How often the cluster has been cloned or renamed as a whole.
+    package var generation: UInt32
+    /// Whether the server has new addresses, and does not know yet whether its peers have moved with it.
+    package var isMoving: Bool
+
+    package init(generation: UInt32 = 0, isMoving: Bool = false) {
+        self.generation = generation
+        self.isMoving = isMoving
+    }
+}
+
+/// Decides whether a data directory has moved away from its cluster. It has no clock, thread or file. The article *0023* has
+/// the reasoning.
+struct AddressHistory {
+    /// What the directory's `AddressRecord` should hold; nil if it has no record yet.
+    private(set) var record: AddressRecord?
+    /// Whether the configured addresses may be those of a copy.
+    private(set) var hasMoved = false
+    /// Whether the configuration is known to describe this server's cluster. Later lists are ordinary reconfigurations.
+    private var isSettled = false
+    private var isStarting = true
+    private var stored: ServerList?
+    private let configured: ServerList
+    private let own: ReplicaID
+    /// Whether the directory held data at the start. An empty one is no copy.
+    private let hadData: Bool
+
+    init(record: AddressRecord?, configured: ServerList?, own: ReplicaID, hadData: Bool) {
+        self.record = record
+        self.configured = configured ?? ServerList([])
+        self.own = own
+        self.hadData = hadData || record != nil
+    }
+
+    /// Nil for a server that has never served, or that no peer dials.
+    var rank: AddressRank? {
+        guard hadData || record != nil, stored.map({ $0[own]?.member.onlyDials == false }) ?? true else { return nil }
+        let isMoving = hasMoved || record?.isMoving == true
+        return AddressRank(generation: (record?.generation ?? 0) &+ (isMoving ? 1 : 0), isMoving: isMoving)
+    }
+
+    /// Includes a move that is not decided yet.
+    var moveCount: UInt32 { record.map { $0.moveCount &+ ($0.isMoving ? 1 : 0) } ?? 0 }
+
+    /// Called at the start, and with each later server list.
+    mutating func adopt(_ list: ServerList?, voters: [ReplicaID]) {
+        stored = list
+        guard !isSettled else { return }
+        hasMoved = isMoved(from: list, voters: list?.voters ?? voters)
+        if exchange(&isStarting, with: false), hadData {
+            if hasMoved { record = record ?? AddressRecord() }
+            // The operator may have put the former lines back.
+            if hasMoved || record?.lines.addressesHash == configured.addressesHash { record?.isMoving = hasMoved }
+        }
+        let agrees = list.map { AddressComparison(configured: configured, stored: $0, own: own).agreesOnVoter }
+        isSettled = !hasMoved && (record != nil || agrees == true)
+    }
+
+    /// Called while this server serves in a quorum.
+    mutating func serve(with peers: [AddressRank]) {
+        let generations = peers.filter { !$0.isMoving }.map(\.generation)
+        // A peer that has not moved vouches for the stored addresses. Otherwise the new ones must replace them first.
+        guard !hasMoved || stored == nil || !generations.isEmpty else { return }
+        hasMoved = false
+        isSettled = true
+        var next = record ?? AddressRecord()
+        if next.isMoving, generations.allSatisfy({ $0 > next.generation }) {
+            next.generation &+= 1
+            next.moveCount &+= 1
+        }
+        next.generation = generations.reduce(next.generation, max)
+        next.isMoving = false
+        next.lines = ServerList(configured.servers)
+        record = next
+    }
+
+    /// Whether this server and others with new addresses could form a quorum. An address is new if it is neither the recorded nor
+    /// the stored one, so an unchanged line is never suspect.
+    func isMoved(from list: ServerList?, voters: [ReplicaID]) -> Bool {
+        func known(_ replica: ReplicaID) -> [UInt64] { [record?.lines, list].compactMap { $0?[replica]?.addressHash } }
+        func isNew(_ replica: ReplicaID) -> Bool {
+            guard let line = configured[replica] else { return record?.lines[replica] != nil }
+            return line.addressHash.map { !known(replica).isEmpty && !known(replica).contains($0) } ?? false
+        }
+        if let address = configured[own]?.addressHash, known(own).contains(address) { return false }
+        if voters == [own] { return isNew(own) }
+        let otherCount = voters.count { $0 != own && isNew($0) }
+        return otherCount > 0 && 2 * (otherCount + (voters.contains(own) ? 1 : 0)) > voters.count
+    }
+}
