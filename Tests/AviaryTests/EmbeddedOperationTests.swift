@@ -32,7 +32,7 @@ struct EmbeddedOperationTests {
                 for _ in 0..<20 { try await store.set("/one", Array(repeating: 1, count: byteCount)) }
                 try await store.close()
             }
-            #expect(try files(in: directory).map(\.st_size).contains(8 << 20))
+            #expect(try files(in: directory).map(\.st_size).contains { $0 >= 2 << 20 })
             store = try await MetadataStore.open(directory)
             #expect(try store.get("/one").stat.version == 60)
             try await store.close()

@@ -1,6 +1,5 @@
 """Reads that leave the event loop: pages that are not in the page cache, and lists of many znodes."""
 
-import concurrent.futures
 import contextlib
 import os
 import pathlib

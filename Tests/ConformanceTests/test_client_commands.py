@@ -68,7 +68,7 @@ def test_nobody_answers():
 
 def test_an_empty_login_file_is_refused_and_blanks_are_reported(server, tmp_path):
     login = tmp_path / "login"
-    options = ["--server", server.start().hosts, "--login", login]
+    options = ["--server", server.hosts, "--login", login]
     login.write_text("\n")
     assert "holds no login" in aviaryctl("create", "/guarded", "--acl", "auth::cdrwa", *options, status=64)
     arguments = ["import-zookeeper", "--live", server.hosts, tmp_path / "copy", "--auth-file", login]
@@ -78,7 +78,7 @@ def test_an_empty_login_file_is_refused_and_blanks_are_reported(server, tmp_path
 
 
 def test_a_tree_of_small_directories_is_deleted_in_batches(server):
-    with kazoo(server.start()) as client:
+    with kazoo(server) as client:
         transaction = client.transaction()
         for path in ["/topic", *(f"/topic/{number}{end}" for number in range(300) for end in ("", "/a", "/a/state"))]:
             transaction.create(path)

@@ -86,7 +86,10 @@ def wait_for_records(replicas):
 
 def test_a_clone_of_a_cluster_without_a_stored_list_leaves_its_original_and_its_archive_alone(tmp_path):
     settings = {"aviary.archiveDir": tmp_path / "archive", "aviary.archiveIntervalSeconds": 1}
-    with Cluster(tmp_path / "original", 3, settings=settings) as original, Cluster(tmp_path / "clone", 3, settings=settings) as clone:
+    with (
+        Cluster(tmp_path / "original", 3, settings=settings) as original,
+        Cluster(tmp_path / "clone", 3, settings=settings) as clone,
+    ):
         wait_for_records(original.start())
         wait_until(lambda: len(list(tmp_path.glob("archive/*/identity.copy"))) == 3, 30, "all servers have an archive")
         for replica in original:
@@ -112,8 +115,8 @@ def test_a_clone_of_a_cluster_without_a_stored_list_leaves_its_original_and_its_
 
 def respell(cluster, reader):
     """Gives one server's configuration other names for the same addresses."""
-    lines = [replica.server_line(reader).removeprefix("server.").replace("127.0.0.1", "localhost") for replica in cluster]
-    reader.options = [word for line in lines for word in ("--server", line)]
+    lines = [replica.server_line(reader).replace("127.0.0.1", "localhost") for replica in cluster]
+    reader.options = [word for line in lines for word in ("--server", line.removeprefix("server."))]
 
 
 @pytest.mark.parametrize("has_list", [False, True])

@@ -136,7 +136,8 @@ def test_a_service_with_another_configuration_starts_no_separate_trees(tmp_path)
         for machine in site.new:
             lines = (machine.etc / "aviary/zoo.cfg").read_text().splitlines(keepends=True)
             machine.write("etc/aviary/alone.cfg", "".join(line for line in lines if not line.startswith("server.")))
-            machine.write("etc/aviary/command", (machine.etc / "aviary/command").read_text().replace("zoo.cfg", "alone.cfg"))
+            command = machine.etc / "aviary/command"
+            command.write_text(command.read_text().replace("zoo.cfg", "alone.cfg"))
         assert "restored:" in site.run(manual("move") + " --timeout 20", [1])
         assert "prepared this copy for the servers [1,2,3]" in (site.new[0].lib / "aviary.log").read_text()
         site.witness.verify()
@@ -172,7 +173,8 @@ def test_the_rehearsal_finds_the_settings_that_a_copied_file_changes(tmp_path):
         for machine in site.old:
             for name in ("zookeeper/conf", "aviary"):
                 lines = (machine.etc / name / "zoo.cfg").read_text().splitlines(keepends=True)
-                machine.write("etc/zookeeper/conf/servers", "".join(line for line in lines if line.startswith("server.")))
+                servers = [line for line in lines if line.startswith("server.")]
+                machine.write("etc/zookeeper/conf/servers", "".join(servers))
                 kept = [line for line in lines if not line.startswith(("server.", "admin.enableServer"))]
                 machine.write(f"etc/{name}/zoo.cfg", "".join(kept) + "dynamicConfigFile=/etc/zookeeper/conf/servers\n")
         assert "dynamicConfigFile is ZooKeeper's" in site.run(manual("rehearse"), [1])

@@ -44,11 +44,11 @@ struct AddressHistoryTests {
 
     @Test("lines that follow the stored list are no move, and a directory without a record is compared with that list")
     func storedList() throws {
-        #expect(try !start("x y z", after: "a b c", stored: "x y z").hasMoved)
+        #expect(try start("x y z", after: "a b c", stored: "x y z").hasMoved == false)
         #expect(try start("x y z", after: nil, stored: "a b c").hasMoved)
-        #expect(try !start("x y z", after: nil, stored: nil).hasMoved)
+        #expect(try start("x y z", after: nil, stored: nil).hasMoved == false)
         // A replacement was started with its own spelling and the lines of servers that have left since.
-        #expect(try !start("x b c", after: nil, stored: "a - - d e").hasMoved)
+        #expect(try start("x b c", after: nil, stored: "a - - d e").hasMoved == false)
     }
 
     @Test("a server that was only respelled returns to the generation of its peers", arguments: [nil, "a b c"])

@@ -45,8 +45,8 @@ final class SnapshotArchiver: ArchiveSupplement {
         let count = moveCount.load(ordering: .relaxed)
         let marker = archive.folder.appending("moved-\(count)")
         let fileSystem = snapshots.fileSystem
-        guard count > 0, try !fileSystem.exists(marker) else { return }
-        guard try !fileSystem.exists(archive.folder) || fileSystem.list(archive.folder).isEmpty else {
+        if try count == 0 || fileSystem.exists(marker) { return }
+        if try fileSystem.exists(archive.folder) && fileSystem.list(archive.folder).count > 0 {
             throw EngineError(
                 .directoryNotUsable,
                 "\(archive.folder) was written under other server addresses; in a clone, set another archive directory; if "

@@ -24,6 +24,9 @@ struct AddressRecord: Equatable, Sendable {
         return body + "crc32c \(DirectoryState.checksum(body))\n"
     }
 
+    /// The text adds default values to the lines.
+    static func == (left: Self, right: Self) -> Bool { left.text == right.text }
+
     /// Returns nil if the file is missing, unreadable or corrupt.
     static func read(in directory: DataDirectory) -> AddressRecord? {
         let bytes = try? directory.fileSystem.readFile(directory.path.appending(name), byteCountMax: byteCountMax)
