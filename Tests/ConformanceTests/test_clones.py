@@ -73,6 +73,7 @@ def test_a_quorum_of_the_disks_is_enough_for_a_clone(clusters, keeps_a_line):
     clone.start(one, two)
     assert "dials no address" in change(one, "health", status=(1, 69))
     assert "would mix the two" in change(one, "add", entry(one), status=1)
+    assert "would mix the two" in change(one, "add", "4=127.0.0.1:1:observer;2", status=1)
     assert str(original[1].peer_port) not in one.dynamic.read_text()
     assert "peer connected address=127.0.0.1:" + str(original[3].peer_port) not in one.output + two.output
     change(one, "remove", 3)
@@ -132,7 +133,7 @@ def test_respelled_servers_stay_healthy_and_restart_together(tmp_path, has_list)
             aviaryctl("cluster", "health", cluster.start(replica)[replica.number].data, "--wait", 60)
             record = replica.data / "addresses"
             wait_until(lambda record=record: "localhost" in record.read_text(), 30, "the new lines are recorded")
-            assert "generation 0\nmoves 0\nmoving 0" in record.read_text()
+            assert "generation 0\nmove 0\nmoving 0" in record.read_text()
         for replica in cluster:
             replica.kill()
         for replica in cluster.start():

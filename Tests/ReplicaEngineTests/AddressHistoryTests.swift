@@ -54,9 +54,9 @@ struct AddressHistoryTests {
     @Test("a server that was only respelled returns to the generation of its peers", arguments: [nil, "a b c"])
     func respelled(stored: String?) throws {
         var history = try start("x y z", after: "a b c", stored: stored)
-        #expect(history.rank == AddressRank(generation: 1, isMoving: true) && history.moveCount == 1)
+        #expect(history.rank == AddressRank(generation: 1, isMoving: true) && history.moveID != 0)
         history.serve(with: [AddressRank()])
-        #expect(history.rank == AddressRank() && history.moveCount == 0)
+        #expect(history.rank == AddressRank() && history.moveID == 0)
         #expect(try start("x y z", record: history.record, stored: stored).rank == AddressRank())
     }
 
@@ -72,14 +72,23 @@ struct AddressHistoryTests {
         #expect(!history.hasMoved && history.rank == moving)
         history.serve(with: [moving])
         let restarted = try start("x y z", record: history.record, stored: "x y z")
-        #expect(restarted.rank == AddressRank(generation: 1) && restarted.moveCount == 1)
+        #expect(restarted.rank == AddressRank(generation: 1) && restarted.moveID != 0)
+    }
+
+    @Test("a server with a new address leaves the archive alone until it has served, and no two moves share one")
+    func archive() throws {
+        var history = try start("x b c", after: "a b c", stored: nil)
+        let ids = try ["x y z", "u v w"].map { try start($0, after: "a b c", stored: nil).moveID }
+        #expect(Set(ids + [history.moveID, 0]).count == 4)
+        history.serve(with: [AddressRank()])
+        #expect(history.moveID == 0)
     }
 
     @Test("putting the former lines back undoes a move that has not served")
     func undone() throws {
         let moved = try start("x y z", after: "a b c", stored: nil)
         let history = try start("a b c", record: moved.record, stored: nil)
-        #expect(history.rank == AddressRank() && history.moveCount == 0)
+        #expect(history.rank == AddressRank() && history.moveID == 0)
     }
 
     @Test("an empty directory has no rank, and takes the generation of its peers without a move")
@@ -90,23 +99,23 @@ struct AddressHistoryTests {
         history.adopt(try list("a b c"), voters: [])
         #expect(history.rank == nil)
         history.serve(with: [AddressRank(generation: 2)])
-        #expect(history.rank == AddressRank(generation: 2) && history.moveCount == 0 && !history.hasMoved)
+        #expect(history.rank == AddressRank(generation: 2) && history.moveID == 0 && !history.hasMoved)
     }
 
     @Test("the record has the golden text, and a changed one is ignored")
     func golden() throws {
-        let record = AddressRecord(generation: 2, moveCount: 1, isMoving: true, lines: try list("a 0.0.0.0"))
+        let record = AddressRecord(generation: 2, moveID: 1, isMoving: true, lines: try list("a 0.0.0.0"))
         let text = """
             aviary-addresses 1
             generation 2
-            moves 1
+            move 1
             moving 1
             server.1=a:2888:2888:participant
             server.2=0.0.0.0:2888:2888:participant
-            crc32c 2e5b01ac
+            crc32c b1a81a57
 
             """
         #expect(record.text == text && AddressRecord(parsing: text) == record)
-        #expect(AddressRecord(parsing: text.replacing("moves 1", with: "moves 2")) == nil)
+        #expect(AddressRecord(parsing: text.replacing("move 1", with: "move 2")) == nil)
     }
 }

@@ -52,7 +52,9 @@ struct TreeRemoval {
                 var children: [String] = []
                 for (parent, names) in await smallLists(of: parents) {
                     guard let names else {
-                        try await deleteChildren(of: parent)
+                        do { try await deleteChildren(of: parent) } catch let error as AviaryError
+                            where error.code == .noNode
+                        {}
                         continue
                     }
                     children += names.map { Self.child($0, of: parent) }

@@ -170,7 +170,7 @@ package final class InProcessEndpoint: PeerEndpoint {
 
     package func start(
         _ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?,
-        isGivenUp: () -> Bool
+        book: AddressBook, isGivenUp: () -> Bool
     )
         throws
     {

@@ -8,10 +8,12 @@ package import ReplicaEngine
 package protocol PeerEndpoint: AnyObject, Sendable {
     /// Starts connecting to peers and filling the queues. Blocks until the endpoint is running, or throws once `isGivenUp`.
     ///
-    /// - Parameter cluster: the replica's cluster ID; nil before the bootstrap.
+    /// - Parameters:
+    ///   - cluster: the replica's cluster ID; nil before the bootstrap.
+    ///   - book: applies from the first connection on, whose greeting has its rank.
     func start(
         _ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?,
-        isGivenUp: () -> Bool) throws
+        book: AddressBook, isGivenUp: () -> Bool) throws
 
     /// The replica has become a member of a cluster.
     func founded(_ cluster: ClusterID)

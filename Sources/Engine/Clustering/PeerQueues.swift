@@ -35,8 +35,9 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     package func start(for member: ClusterMember, isGivenUp: () -> Bool = { false }) throws {
         cluster = member.cluster
         shareMemberships(of: member)
-        try endpoint.start(self, as: member.identity, serverID: member.serverID, cluster: cluster, isGivenUp: isGivenUp)
-        endpoint.follow(member.addresses)
+        try endpoint.start(
+            self, as: member.identity, serverID: member.serverID, cluster: cluster, book: member.addresses,
+            isGivenUp: isGivenUp)
     }
 
     /// Passes the queued incoming messages and connection events to the member.

@@ -53,7 +53,7 @@ package final class NetworkEndpoint: PeerEndpoint {
 
     package func start(
         _ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?,
-        isGivenUp: () -> Bool
+        book: AddressBook, isGivenUp: () -> Bool
     )
         throws
     {
@@ -65,7 +65,7 @@ package final class NetworkEndpoint: PeerEndpoint {
             let transport = try loop.submit { NIOLoopBound(EndpointTransport(queues, facts: facts), eventLoop: loop) }
                 .wait()
             let started = loop.flatSubmit { [addresses, logger] in
-                transport.value.start(addresses, on: loop, logger: logger)
+                transport.value.start(addresses, book: book, on: loop, logger: logger)
             }
             outbox.withLock { $0.transport = transport }
             let ended = WakeSignal()
@@ -153,9 +153,9 @@ final class EndpointTransport {
         self.facts = facts
     }
 
-    func start(_ addresses: NetworkEndpoint.Addresses, on eventLoop: any EventLoop, logger: Logger) -> EventLoopFuture<
-        Void
-    > {
+    func start(
+        _ addresses: NetworkEndpoint.Addresses, book: AddressBook, on eventLoop: any EventLoop, logger: Logger
+    ) -> EventLoopFuture<Void> {
         var options = PeerTransportOptions()
         options.listenPatience = .forName(retryCount: addresses.listenRetryCount)
         let transport = PeerTransport(
@@ -164,6 +164,7 @@ final class EndpointTransport {
             options: options)
         self.transport = transport
         serverIDs = addresses.serverIDs
+        transport.follow(book)
         return transport.start()
     }
 

@@ -1,6 +1,7 @@
 import CoreTypes
 import DirectoryTools
 import Glibc
+import PosixIO
 import ToolOutput
 
 /// Decides which system serves. The article *Migrate* has the safety argument.
@@ -28,6 +29,9 @@ final class Move {
     private let command: MigrateCommand
     private let old: AgentGroup<ZooKeeperAgent>
     private let new: AgentGroup<AviaryAgent>
+
+    /// Identifies this run to an agent that has replaced a lost one.
+    private let thisRun = AgentMessage(["run": WallClock.now.rawValue])
 
     private static let settleCountMax = 4
 
@@ -61,14 +65,14 @@ final class Move {
         let tails: AgentMessage
         do {
             printError("stopping and fencing ZooKeeper")
-            try old.ask(.stop, AgentMessage().adding("copy", copies))
+            try old.ask(.stop, thisRun.adding("copy", copies))
             let position = try new.ask(.mark).map(\.head.zxid).min() ?? .zero
             tails = AgentMessage(body: try old.ask(.tail, AgentMessage(["zxid": position.rawValue])).flatMap(\.body))
             try new.ask(.plan, tails)
         } catch {
             // No copy is complete, so the reachable servers need not wait for the others.
             note(error)
-            _ = try? old.ask(.restart)
+            _ = try? old.ask(.restart, thisRun)
             try old.connect()
             return try old.ask(.state).contains { $0.fence == .fenced } ? settle() : restore()
         }
@@ -113,6 +117,7 @@ final class Move {
                 "\(open["host"]): the fence \(open["file"]) was removed, although Aviary may have served; keep Aviary stopped if ZooKeeper has served since, "
                     + "and complete the rollback by hand on every host")
         }
+        try requireOneCluster(copies)
         try startAviary()
         return .moved
     }
@@ -130,9 +135,13 @@ final class Move {
     private func startAviary() throws(MoveFailure) {
         printError("starting Aviary")
         try new.ask(.start)
-        let servers = try new.ask(.ready)
+        try requireOneCluster(try new.ask(.ready))
+    }
+
+    /// Separate trees would grant the same locks.
+    private func requireOneCluster(_ all: [AgentMessage]) throws(MoveFailure) {
+        let servers = all.filter { !$0["cluster"].isEmpty }
         guard Set(servers.map { $0["cluster"] }).count > 1 else { return }
-        // Separate trees would grant the same locks.
         _ = try? new.ask(.hold)
         throw MoveFailure(
             "the servers did not form one cluster, so they were told to stop: "
@@ -143,7 +152,7 @@ final class Move {
 
     private func restore() throws(MoveFailure) -> Outcome {
         printError("restarting ZooKeeper")
-        try old.ask(.restart)
+        try old.ask(.restart, thisRun)
         try old.ask(.forget)
         return .restored
     }

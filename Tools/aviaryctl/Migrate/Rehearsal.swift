@@ -76,7 +76,8 @@ struct Rehearsal {
             let zooKeeper = servers.first { $0["host"] == aviary["host"] } ?? servers[0]
             let changes = ClientBehavior(lines: zooKeeper.values("setting"))
                 .changes(in: ClientBehavior(lines: aviary.values("setting")))
-            let shared = aviary.values("dynamic_file").filter(zooKeeper.values("dynamic_file").contains).map {
+            let localFiles = zooKeeper["host"] == aviary["host"] ? zooKeeper.values("dynamic_file") : []
+            let shared = aviary.values("dynamic_file").filter(localFiles.contains).map {
                 "dynamicConfigFile is ZooKeeper's file \($0), which Aviary would rewrite and need at every start; copy it "
                     + "to a folder that Aviary may write, or put its server.N lines into zoo.cfg"
             }

@@ -44,11 +44,11 @@ final class ZooKeeperAgent: MigrationAgent {
         case .liveTail:
             let tail = try await source.liveTail(from: request.head.zxid, reported: try servingStatus().zxid)
             return AgentMessage(body: tail.encoded)
-        case .stop: try await stop(copies: request.values("copy"))
+        case .stop: try await stop(copies: request.values("copy"), run: request["run"])
         case .tail:
             let tail = try ZooKeeperTail(of: files, isStandalone: source.isStandalone, from: request.head.zxid)
             return AgentMessage(body: try source.labelled(tail).encoded)
-        case .restart: try await restart()
+        case .restart: try await restart(run: request["run"])
         case .forget:
             _ = try await retrying(for: options.limit) { try servingStatus() }
             try fence.forget()
@@ -56,12 +56,13 @@ final class ZooKeeperAgent: MigrationAgent {
         return AgentMessage()
     }
 
-    private func stop(copies: [String]) async throws {
+    private func stop(copies: [String], run: String) async throws {
         let original = source.process?.id
         try fence.begin(copies: copies)
         try shell.run(options.stopZookeeper)
         ending = (original, isWaitedFor: false)
-        try await awaitEnd(of: original)
+        if let original { try fence.begin(copies: copies, ending: (run, original)) }
+        try await awaitEnd(of: original, within: options.limit)
         try await retrying(for: options.limit) {
             try fence.place(copies: copies)
             do {
@@ -77,20 +78,21 @@ final class ZooKeeperAgent: MigrationAgent {
         }
     }
 
-    private func awaitEnd(of process: String?) async throws {
-        try await retrying(for: options.limit) {
+    private func awaitEnd(of process: String?, within limit: Duration) async throws {
+        try await retrying(for: limit) {
             guard let process else { return try source.requireOwnServerStopped() }
             if source.process?.id == process { throw ZooKeeperSource.running("as process \(process)") }
         }
         ending = nil
     }
 
-    private func restart() async throws {
+    private func restart(run: String) async throws {
         if try isRestarted || fence.read().state == .absent { return }
         // A server that is about to end would pass for the restarted one.
+        if ending == nil, let process = try fence.endingProcess(in: run) { ending = (process, isWaitedFor: false) }
         if let (process, isWaitedFor) = ending {
             ending?.isWaitedFor = true
-            if !isWaitedFor { try? await awaitEnd(of: process) }
+            try? await awaitEnd(of: process, within: isWaitedFor ? .milliseconds(100) : options.limit)
             guard ending == nil else {
                 throw EngineError(
                     .stopped,

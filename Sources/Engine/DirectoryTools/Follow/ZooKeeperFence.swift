@@ -33,13 +33,23 @@ package struct ZooKeeperFence {
 
     /// - Returns: also the IDs of the move's copies.
     package func read() throws(EngineError) -> (state: State, copies: [String]) {
+        for (state, path) in [(State.fenced, fenced), (.lifted, record)] {
+            if let copies = try values(after: "copy ", in: path) { return (state, copies) }
+        }
+        return (.absent, [])
+    }
+
+    /// The process that a run has told to stop.
+    package func endingProcess(in run: String) throws(EngineError) -> String? {
+        try values(after: "ending \(run) ", in: record)?.first
+    }
+
+    /// Returns nil if the file is missing.
+    private func values(after prefix: String, in path: FilePath) throws(EngineError) -> [String]? {
         try EngineError.ofFiles("cannot read ZooKeeper's fence") { () throws(FileError) in
-            for (state, path) in [(State.fenced, fenced), (.lifted, record)] where try fileSystem.exists(path) {
-                let text = String(decoding: try fileSystem.readFile(path, byteCountMax: 1 << 16), as: UTF8.self)
-                let lines = text.split(separator: "\n").filter { $0.hasPrefix("copy ") }
-                return (state, lines.map { String($0.trimmingPrefix("copy ")) })
-            }
-            return (.absent, [])
+            guard try fileSystem.exists(path) else { return nil }
+            let text = String(decoding: try fileSystem.readFile(path, byteCountMax: 1 << 16), as: UTF8.self)
+            return text.split(separator: "\n").filter { $0.hasPrefix(prefix) }.map { String($0.trimmingPrefix(prefix)) }
         }
     }
 
@@ -49,8 +59,9 @@ package struct ZooKeeperFence {
     }
 
     /// Durable on return, as are the other changes.
-    package func begin(copies: [String]) throws(EngineError) {
-        try change { () throws(FileError) in try fileSystem.rename(try draft(copies: copies), to: record) }
+    package func begin(copies: [String], ending: (run: String, process: String)? = nil) throws(EngineError) {
+        let line = ending.map { "ending \($0.run) \($0.process)\n" } ?? ""
+        try change { () throws(FileError) in try fileSystem.rename(try draft(copies: copies, last: line), to: record) }
     }
 
     /// The server should have stopped. A running one cannot rejoin its ensemble, and may delete the file.
@@ -72,10 +83,10 @@ package struct ZooKeeperFence {
     }
 
     /// ZooKeeper reads every file whose name begins with `log.`, so the temporary file has another name.
-    private func draft(copies: [String]) throws(FileError) -> FilePath {
+    private func draft(copies: [String], last: String = "") throws(FileError) -> FilePath {
         let folder = fenced.removingLastComponent()
         let path = folder.appending("aviary-fence-draft")
-        let bytes = Array((Self.explanation + copies.map { "copy \($0)\n" }.joined()).utf8)
+        let bytes = Array((Self.explanation + copies.map { "copy \($0)\n" }.joined() + last).utf8)
         try unsafe fileSystem.replaceFile(path, with: bytes.span.bytes)
         fileSystem.inheritOwner(at: path, from: folder)
         return path

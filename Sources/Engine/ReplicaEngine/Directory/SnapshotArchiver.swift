@@ -20,8 +20,8 @@ final class SnapshotArchiver: ArchiveSupplement {
     /// The last failed verification, which is repeated only after `retryMilliseconds`.
     private let failure = Mutex<(slot: Slot, time: Int64, error: any Error)?>(nil)
 
-    /// See `AddressHistory.moveCount`.
-    private let moveCount = Atomic<UInt32>(0)
+    /// See `AddressHistory.moveID`.
+    private let moveID = Atomic<UInt32>(0)
 
     /// The time between archived snapshots, which bounds the log that a restore replays.
     private static let intervalMilliseconds: Int64 = 86_400_000
@@ -38,14 +38,14 @@ final class SnapshotArchiver: ArchiveSupplement {
         lastSlotAtStart = Mutex(lastSlot)
     }
 
-    func note(moveCount count: UInt32) { moveCount.store(count, ordering: .relaxed) }
+    func note(moveID id: UInt32) { moveID.store(id, ordering: .relaxed) }
 
     /// A directory that has moved may be a copy, so it uses only a folder that it has created itself, or that an operator has marked.
     func claim(_ archive: LogArchive) throws {
-        let count = moveCount.load(ordering: .relaxed)
-        let marker = archive.folder.appending("moved-\(count)")
+        let id = moveID.load(ordering: .relaxed)
+        let marker = archive.folder.appending("moved-\(id)")
         let fileSystem = snapshots.fileSystem
-        if try count == 0 || fileSystem.exists(marker) { return }
+        if try id == 0 || fileSystem.exists(marker) { return }
         if try fileSystem.exists(archive.folder) && fileSystem.list(archive.folder).count > 0 {
             throw EngineError(
                 .directoryNotUsable,

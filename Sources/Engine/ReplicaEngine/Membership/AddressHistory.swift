@@ -21,6 +21,8 @@ struct AddressHistory {
     private(set) var record: AddressRecord?
     /// Whether the configured addresses may be those of a copy.
     private(set) var hasMoved = false
+    /// Whether this server has started under a new address of its own, and has not served since.
+    private var isReaddressed = false
     /// Whether the configuration is known to describe this server's cluster. Later lists are ordinary reconfigurations.
     private var isSettled = false
     private var isStarting = true
@@ -44,8 +46,11 @@ struct AddressHistory {
         return AddressRank(generation: (record?.generation ?? 0) &+ (isMoving ? 1 : 0), isMoving: isMoving)
     }
 
-    /// Includes a move that is not decided yet.
-    var moveCount: UInt32 { record.map { $0.moveCount &+ ($0.isMoving ? 1 : 0) } ?? 0 }
+    /// The move whose archive this directory may write; 0 for the original's. A server with new addresses has its own until a peer
+    /// has vouched for it.
+    var moveID: UInt32 { isReaddressed || record?.isMoving == true ? configuredID : record?.moveID ?? 0 }
+
+    private var configuredID: UInt32 { UInt32(truncatingIfNeeded: configured.addressesHash) }
 
     /// Called at the start, and with each later server list.
     mutating func adopt(_ list: ServerList?, voters: [ReplicaID]) {
@@ -53,6 +58,7 @@ struct AddressHistory {
         guard !isSettled else { return }
         hasMoved = isMoved(from: list, voters: list?.voters ?? voters)
         if exchange(&isStarting, with: false), hadData {
+            isReaddressed = configured[own] != nil && isNew(own, list)
             if hasMoved { record = record ?? AddressRecord() }
             // The operator may have put the former lines back.
             if hasMoved || record?.lines.addressesHash == configured.addressesHash { record?.isMoving = hasMoved }
@@ -62,16 +68,19 @@ struct AddressHistory {
     }
 
     /// Called while this server serves in a quorum.
+    ///
+    /// - Parameter peers: the ranks of the connected voters.
     mutating func serve(with peers: [AddressRank]) {
         let generations = peers.filter { !$0.isMoving }.map(\.generation)
         // A peer that has not moved vouches for the stored addresses. Otherwise the new ones must replace them first.
         guard !hasMoved || stored == nil || !generations.isEmpty else { return }
         hasMoved = false
+        isReaddressed = false
         isSettled = true
         var next = record ?? AddressRecord()
         if next.isMoving, generations.allSatisfy({ $0 > next.generation }) {
             next.generation &+= 1
-            next.moveCount &+= 1
+            next.moveID = configuredID
         }
         next.generation = generations.reduce(next.generation, max)
         next.isMoving = false
@@ -79,17 +88,22 @@ struct AddressHistory {
         record = next
     }
 
-    /// Whether this server and others with new addresses could form a quorum. An address is new if it is neither the recorded nor
-    /// the stored one, so an unchanged line is never suspect.
+    /// Whether this server and others with new addresses could form a quorum.
     func isMoved(from list: ServerList?, voters: [ReplicaID]) -> Bool {
-        func known(_ replica: ReplicaID) -> [UInt64] { [record?.lines, list].compactMap { $0?[replica]?.addressHash } }
-        func isNew(_ replica: ReplicaID) -> Bool {
-            guard let line = configured[replica] else { return record?.lines[replica] != nil }
-            return line.addressHash.map { !known(replica).isEmpty && !known(replica).contains($0) } ?? false
-        }
-        if let address = configured[own]?.addressHash, known(own).contains(address) { return false }
-        if voters == [own] { return isNew(own) }
-        let otherCount = voters.count { $0 != own && isNew($0) }
+        if let address = configured[own]?.addressHash, known(own, list).contains(address) { return false }
+        if voters == [own] { return isNew(own, list) }
+        let otherCount = voters.count { $0 != own && isNew($0, list) }
         return otherCount > 0 && 2 * (otherCount + (voters.contains(own) ? 1 : 0)) > voters.count
+    }
+
+    /// An address is new if it is neither the recorded nor the stored one, so an unchanged line is never suspect.
+    private func isNew(_ replica: ReplicaID, _ list: ServerList?) -> Bool {
+        guard let line = configured[replica] else { return record?.lines[replica] != nil }
+        let known = known(replica, list)
+        return line.addressHash.map { !known.isEmpty && !known.contains($0) } ?? false
+    }
+
+    private func known(_ replica: ReplicaID, _ list: ServerList?) -> [UInt64] {
+        [record?.lines, list].compactMap { $0?[replica]?.addressHash }
     }
 }

@@ -45,10 +45,12 @@ final class AddressKeeper {
 
     func tick(isServing: Bool) {
         guard isServing, cluster.options?.servers != nil else { return }
-        let ranks = links.connected.compactMap { links.versions[$0]?.rank }
+        // An observer may keep its address when the voters are renamed.
+        let voters = cluster.voters
+        let ranks = links.connected.filter(voters.contains).compactMap { links.versions[$0]?.rank }
         if exchange(&servedWith, with: ranks) != ranks || cluster.addresses.rank?.isMoving == true {
             cluster.addresses.serve(with: ranks)
-            archiver?.note(moveCount: cluster.addresses.moveCount)
+            archiver?.note(moveID: cluster.addresses.moveID)
             if cluster.addresses.record != saved { save() }
         }
         guard time.now >= retryTick, failure.isPending.exchange(false, ordering: .relaxed) else { return }

@@ -7,8 +7,8 @@ internal import SystemPackage
 struct AddressRecord: Equatable, Sendable {
     /// See `AddressRank.generation`.
     var generation: UInt32 = 0
-    /// How often this directory has continued as part of a clone or a renamed cluster.
-    var moveCount: UInt32 = 0
+    /// A hash of the addresses under which this directory last continued as part of a clone or a renamed cluster; 0 if it never has.
+    var moveID: UInt32 = 0
     /// Whether the directory has since started under new addresses.
     var isMoving = false
     var lines = ServerList([])
@@ -18,7 +18,7 @@ struct AddressRecord: Equatable, Sendable {
 
     var text: String {
         let head = [
-            "aviary-addresses 1", "generation \(generation)", "moves \(moveCount)", "moving \(isMoving ? 1 : 0)",
+            "aviary-addresses 1", "generation \(generation)", "move \(moveID)", "moving \(isMoving ? 1 : 0)",
         ]
         let body = (head + lines.servers.map(\.text)).map { $0 + "\n" }.joined()
         return body + "crc32c \(DirectoryState.checksum(body))\n"
@@ -48,7 +48,7 @@ extension AddressRecord {
         guard numbers.count == 3,
             let servers = try? ServerList(Array(lines.dropFirst(3).joined(separator: "\n").utf8), version: 0)
         else { return nil }
-        self.init(generation: numbers[0], moveCount: numbers[1], isMoving: numbers[2] == 1, lines: servers)
+        self.init(generation: numbers[0], moveID: numbers[1], isMoving: numbers[2] == 1, lines: servers)
         guard self.text == text else { return nil }
     }
 }

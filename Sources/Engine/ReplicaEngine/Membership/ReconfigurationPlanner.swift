@@ -195,15 +195,15 @@ final class ReconfigurationPlanner {
     /// With a list of old and new addresses, a clone would dial its original.
     private func refusePartialRelocation(to next: ServerList) throws(ServerChangeRefusal) {
         let comparison = AddressComparison(configured: cluster.options?.servers, stored: next, own: cluster.own)
-        guard cluster.isDisplaced, !cluster.addresses.isMoved(from: next, voters: next.voters),
-            !comparison.agreesOnAll(after: cluster.listedServers)
-        else {
-            return
-        }
+        guard cluster.isDisplaced, !comparison.agreesOnAll(after: cluster.listedServers) else { return }
+        // A new server would dial the former addresses.
+        let addsServer = next.servers.contains { cluster.listedServers?[$0.member.replica] == nil }
+        if !addsServer, cluster.addresses.isMoved(from: next, voters: next.voters) { return }
         throw ServerChangeRefusal(
             .badArguments,
             "this server's configuration replaces the addresses of the server list, and the change would mix the two; "
-                + "remove the servers that the configuration omits, and change all other addresses at once")
+                + "remove the servers that the configuration omits, and change all other addresses at once; if the cluster "
+                + "was neither cloned nor renamed, first restart the servers with their former lines")
     }
 
     // MARK: Nominees

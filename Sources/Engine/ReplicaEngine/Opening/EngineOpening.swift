@@ -375,7 +375,7 @@ extension ReplicaEngine {
     /// Starts as a cluster member, which waits for a leader or for its election timeout.
     fileprivate func follow(_ archiver: SnapshotArchiver) {
         membership.readList()
-        archiver.note(moveCount: cluster.addresses.moveCount)
+        archiver.note(moveID: cluster.addresses.moveID)
         addressKeeper.archiver = archiver
         addressKeeper.start()
         peerMemory.load()

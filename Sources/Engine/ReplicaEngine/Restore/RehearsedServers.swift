@@ -13,7 +13,8 @@ package struct RehearsedServers {
 
     private static func text(of servers: [ServerEntry]) -> String {
         let names = servers.map { "\($0.member.id)" + ($0.member.isObserver ? ":observer" : "") }
-        return names.isEmpty ? "standalone" : names.joined(separator: ",")
+        // A sole server has the only tree in either mode.
+        return names.count <= 1 ? "standalone" : names.joined(separator: ",")
     }
 
     /// Durable on return.
