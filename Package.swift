@@ -88,17 +88,24 @@ let storage: [Target] = [
 
 let engine: [Target] = [
     .target(
+        name: "ReplicaDirectory",
+        dependencies: [
+            "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "PosixIO", "DurableLog", "ZnodeStore",
+            "SnapshotFile", system, deque,
+        ],
+        path: "Sources/Engine/ReplicaDirectory", swiftSettings: strict),
+    .target(
         name: "ReplicaEngine",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO",
-            "DurableLog", "ZnodeStore", "SnapshotFile", system, deque,
+            "DurableLog", "ZnodeStore", "SnapshotFile", "ReplicaDirectory", system, deque,
         ],
         path: "Sources/Engine/ReplicaEngine", swiftSettings: strict),
     .target(
         name: "DirectoryTools",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ZnodeStore", "SnapshotFile",
-            "PosixIO", "ReplicaEngine", system,
+            "PosixIO", "ReplicaDirectory", system,
         ],
         path: "Sources/Engine/DirectoryTools", swiftSettings: strict),
     .target(
@@ -281,7 +288,10 @@ let verification: [Target] = [
         "ZooKeeperWire", "CoreTypes", "ReplicaEngine", "Simulation", system, data: "Golden"),
     tests("SnapshotFile", "PosixIO", "CoreTypes", system, data: "Golden"),
     tests(
-        "ReplicaEngine", "Consensus", "PeerWire", "CoreTypes", "ZooKeeperWire", "ZnodeTree", "PosixIO",
+        "ReplicaDirectory", "Consensus", "CoreTypes", "ZnodeTree", "PosixIO", "DurableLog", "SnapshotFile", system),
+    tests(
+        "ReplicaEngine", "ReplicaDirectory", "Consensus", "PeerWire", "CoreTypes", "ZooKeeperWire", "ZnodeTree",
+        "PosixIO",
         "DurableLog", "ZnodeStore", "SnapshotFile", "Simulation", system),
     tests(
         "DirectoryTools", "Aviary", "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "ZnodeTree", "ZooKeeperWire",

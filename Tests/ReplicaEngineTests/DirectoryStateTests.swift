@@ -5,6 +5,7 @@ import SystemPackage
 import TestDoubles
 import Testing
 
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 @Suite("The identity file")
@@ -213,7 +214,7 @@ struct DirectoryStateTests {
         let record = BootstrapRecord(cluster: Self.cluster, membership: try Self.membership())
         let founding = ReplicationOptions.BootstrapResult(
             cluster: record.cluster, incarnation: own.incarnation, membership: record.membership)
-        #expect(try directory.readIdentity(of: founding) == nil)
+        #expect(try directory.readIdentity(of: founding.incarnation) == nil)
         try directory.write(
             DirectoryIdentity(
                 cluster: record.cluster, incarnation: own.incarnation, replica: number,

@@ -7,6 +7,7 @@ import Testing
 import ZnodeTree
 import ZooKeeperWire
 
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 @Suite("The journal")

@@ -7,6 +7,7 @@ import Testing
 import ZnodeStore
 import ZnodeTree
 
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 /// Tests restoring a data directory from a snapshot, on the real file system and LMDB.

@@ -2,6 +2,7 @@ import CoreTypes
 import Testing
 
 @testable import DurableLog
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 @Suite("Retention of the history")

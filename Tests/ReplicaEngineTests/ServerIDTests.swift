@@ -2,6 +2,7 @@ import Consensus
 import CoreTypes
 import Testing
 
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 @Suite("Server IDs")

@@ -3,6 +3,7 @@ import CoreTypes
 import PeerWire
 import Testing
 
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 @Suite("The list of servers")

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 import ZnodeTree
 
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 @Suite("A store that may be corrupt")

@@ -8,6 +8,7 @@ import ZnodeStore
 import ZnodeTree
 import ZooKeeperWire
 
+@testable import ReplicaDirectory
 @testable import ReplicaEngine
 
 /// Tests rebuilding a corrupt or missing store, on the real file system and LMDB.

@@ -1,5 +1,5 @@
 internal import CoreTypes
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import SystemPackage
 
 /// Writes the backup of an engine that runs in this process.

@@ -1,6 +1,6 @@
 package import CoreTypes
 package import DurableLog
-package import ReplicaEngine
+package import ReplicaDirectory
 package import SystemPackage
 internal import ZnodeTree
 

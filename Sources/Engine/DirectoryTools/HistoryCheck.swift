@@ -2,7 +2,7 @@ internal import Consensus
 internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 package import SystemPackage
 
 /// Reads all snapshots and log segments of an archive or a running server, and reports corruption.

@@ -1,5 +1,5 @@
 internal import CoreTypes
-package import ReplicaEngine
+package import ReplicaDirectory
 package import SystemPackage
 
 /// A closed, temporary store with a directory's state at a point in time. A restore moves it into place, which saves

@@ -1,6 +1,6 @@
 internal import CoreTypes
 internal import DurableLog
-internal import ReplicaEngine
+internal import ReplicaDirectory
 
 /// A source of the proposals for the slots after a checkpoint.
 protocol ProposalSource: AnyObject {

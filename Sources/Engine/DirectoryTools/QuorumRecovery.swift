@@ -1,6 +1,6 @@
 internal import Consensus
 package import CoreTypes
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeStore

@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeTree

@@ -2,7 +2,7 @@ internal import Consensus
 internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeTree

@@ -1,6 +1,6 @@
 internal import CoreTypes
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 package import SystemPackage
 
 /// A uniquely named temporary directory, which is removed when this object is released.

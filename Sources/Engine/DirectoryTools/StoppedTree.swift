@@ -2,7 +2,7 @@ package import Consensus
 package import CoreTypes
 package import DurableLog
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeStore

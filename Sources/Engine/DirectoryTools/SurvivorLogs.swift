@@ -1,6 +1,6 @@
 internal import CoreTypes
 internal import DurableLog
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SystemPackage
 internal import ZnodeStore
 

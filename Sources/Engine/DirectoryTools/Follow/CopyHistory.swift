@@ -1,5 +1,5 @@
 internal import CoreTypes
-internal import ReplicaEngine
+internal import ReplicaDirectory
 
 /// The states of a followed copy since a rehearsal began. Copies advance independently, so they can be compared only at
 /// an earlier zxid.

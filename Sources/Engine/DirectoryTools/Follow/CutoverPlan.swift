@@ -1,5 +1,5 @@
 package import CoreTypes
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import ZooKeeperWire
 
 /// The transactions that complete a followed copy. The article *Following* has the safety argument.

@@ -1,6 +1,6 @@
 package import CoreTypes
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import ZnodeStore
 internal import ZnodeTree
 

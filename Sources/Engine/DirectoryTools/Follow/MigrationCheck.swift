@@ -1,5 +1,5 @@
 internal import CoreTypes
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import ZnodeTree
 internal import ZooKeeperWire
 

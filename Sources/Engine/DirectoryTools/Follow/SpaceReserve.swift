@@ -1,5 +1,5 @@
 internal import PosixIO
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SystemPackage
 
 /// Keeps a followed copy from filling a volume that ZooKeeper may share.

@@ -1,5 +1,5 @@
 internal import CoreTypes
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import ZnodeTree
 
 /// Node IDs that depend only on a znode's path and `czxid`.

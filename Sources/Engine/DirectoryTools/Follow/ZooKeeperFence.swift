@@ -1,5 +1,5 @@
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import SystemPackage
 
 /// A file that keeps a ZooKeeper server from starting, and records the move that it belongs to. The article *Migrate*

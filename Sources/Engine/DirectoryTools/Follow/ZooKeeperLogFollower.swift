@@ -1,5 +1,5 @@
 package import CoreTypes
-package import ReplicaEngine
+package import ReplicaDirectory
 package import SystemPackage
 
 /// Reads the transactions that a standalone ZooKeeper appends to its log files.

@@ -1,6 +1,6 @@
 package import CoreTypes
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 package import SystemPackage
 internal import ZnodeTree
 internal import ZooKeeperWire

@@ -1,5 +1,5 @@
 package import CoreTypes
-package import ReplicaEngine
+package import ReplicaDirectory
 package import ZnodeTree
 package import ZooKeeperWire
 

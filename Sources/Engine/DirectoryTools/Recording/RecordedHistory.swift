@@ -1,4 +1,4 @@
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import SystemPackage
 internal import ZnodeTree
 

@@ -1,5 +1,5 @@
 internal import CoreTypes
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SystemPackage
 internal import ZnodeTree
 

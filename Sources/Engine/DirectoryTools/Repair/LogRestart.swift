@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeStore

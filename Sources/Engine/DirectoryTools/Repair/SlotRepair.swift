@@ -1,6 +1,6 @@
 internal import CoreTypes
 internal import DurableLog
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SystemPackage
 
 /// Repairs corrupt slots in a replica's log with copies from other replicas of its cluster.

@@ -1,5 +1,5 @@
 internal import PosixIO
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SystemPackage
 
 /// A snapshot that ZooKeeper compressed (`snapshot.compression.method`), with gzip or with Snappy in blocks.

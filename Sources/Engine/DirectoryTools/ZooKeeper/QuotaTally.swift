@@ -1,4 +1,4 @@
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import ZnodeTree
 
 /// The usage of each quota in a tree under construction. ZooKeeper updates `zookeeper_stats` without a transaction, so

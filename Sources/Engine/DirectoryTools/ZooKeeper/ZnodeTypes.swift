@@ -1,6 +1,6 @@
 internal import CoreTypes
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 internal import SystemPackage
 internal import ZnodeTree
 

@@ -1,6 +1,6 @@
 package import CoreTypes
 internal import PosixIO
-package import ReplicaEngine
+package import ReplicaDirectory
 package import SystemPackage
 
 /// The snapshots, transaction logs and epoch files of one ZooKeeper server. They are only read.

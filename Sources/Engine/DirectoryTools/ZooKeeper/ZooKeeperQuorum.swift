@@ -1,4 +1,4 @@
-internal import ReplicaEngine
+internal import ReplicaDirectory
 
 /// Which servers of an ensemble together are certain to hold every acknowledged write.
 package struct ZooKeeperQuorum: Equatable, Sendable {

@@ -1,6 +1,6 @@
 internal import CoreTypes
 internal import PosixIO
-internal import ReplicaEngine
+internal import ReplicaDirectory
 internal import SystemPackage
 
 /// A buffered sequential reader for a ZooKeeper file or connection.

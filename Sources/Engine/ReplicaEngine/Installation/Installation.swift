@@ -75,17 +75,6 @@ final class Installation {
     }
 }
 
-/// A store built from a peer's snapshot, next to the current store.
-package struct PreparedStore: Equatable, Sendable {
-    package var slot: Slot
-    package var zxid: Zxid
-
-    package init(slot: Slot, zxid: Zxid) {
-        self.slot = slot
-        self.zxid = zxid
-    }
-}
-
 /// The progress of a snapshot transfer to or from this replica, for operators.
 package struct TransferStatus: Equatable, Sendable {
     package enum Step: String, Sendable {

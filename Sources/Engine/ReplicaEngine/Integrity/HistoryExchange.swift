@@ -1,6 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 internal import PeerWire
+internal import PosixIO
 
 /// Compares the values that this replica has applied with those of the others.
 ///
@@ -80,5 +81,13 @@ final class HistoryExchange {
     private func firstSlot(inPeriodOf slot: Slot) -> Slot? {
         guard slot > .none, let period = cluster.options?.digestPeriodSlotCount else { return nil }
         return Slot(rawValue: slot.rawValue - (slot.rawValue - 1) % period)
+    }
+}
+
+extension DigestMismatch {
+    func record(_ reason: String, in directory: DataDirectory, _ diagnostics: Diagnostics) {
+        do throws(FileError) { try record(reason, in: directory) } catch {
+            diagnostics.log("cannot record the digest mismatch, so a restart would serve this tree", ["error": error])
+        }
     }
 }

@@ -1,6 +1,6 @@
 package import Consensus
 internal import CoreTypes
-package import ZnodeTree
+internal import ZnodeTree
 
 /// Prevents two server IDs from using the same replica number.
 extension ReplicaEngine {
@@ -18,21 +18,5 @@ extension ReplicaEngine {
         guard let reason = cluster.assignedID(of: peer.replica).flatMap(id.collision(with:)) else { return nil }
         let isMember = activeMemberships.contains { $0.members.contains { $0.identity == peer } }
         return isMember || health(of: options.replica) == .current ? reason : nil
-    }
-}
-
-extension DirectoryState {
-    /// The IDs that the identity file records: those of the initial members, and this server's own.
-    package var serverIDs: ServerIDTable {
-        guard case .founded(let identity) = self else { return ServerIDTable() }
-        return ServerIDTable(identity.initialServerIDs.extended + [identity.serverID])
-    }
-
-    /// The server IDs from the identity file, updated with those in the server list that `tree` holds.
-    package func serverIDs(with tree: inout ZnodeTree) -> ServerIDTable {
-        guard let found = try? tree.servers(), let list = try? ServerList(found.text, version: found.version) else {
-            return serverIDs
-        }
-        return ServerIDTable(serverIDs.extended + list.ids + [serverIDs[identity.replica]])
     }
 }

@@ -60,7 +60,7 @@ struct EngineOpening {
     }
 
     private func identity(of directory: DataDirectory) throws(EngineError) -> DirectoryIdentity? {
-        if let founding = options.cluster?.founding { return try directory.readIdentity(of: founding) }
+        if let founding = options.cluster?.founding { return try directory.readIdentity(of: founding.incarnation) }
         let identity = try directory.readIdentity()
         if try directory.readState() == nil { try directory.discardUnusedLog() }
         // A standalone server would treat every accepted value as chosen, which is unsafe for a member's log.

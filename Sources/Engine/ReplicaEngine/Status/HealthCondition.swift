@@ -37,11 +37,7 @@ package struct HealthCondition: Equatable, Sendable, CustomStringConvertible {
         case draining
     }
 
-    package enum Severity: String, Sendable {
-        /// Requests fail or soon will, or data is at risk.
-        case critical
-        case warning
-    }
+    package typealias Severity = Notice.Severity
 
     package let kind: Kind
     package let cause: String

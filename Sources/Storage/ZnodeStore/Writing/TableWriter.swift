@@ -16,7 +16,10 @@ final class TableWriter {
     @safe @exclusivity(unchecked) private var parent: UInt64?
     @safe @exclusivity(unchecked) private var yields = YieldSchedule()
     @safe @exclusivity(unchecked) private(set) var rowByteCount = 0
-    private let salt = UInt32.random(in: .min ... .max)
+    private let salt: UInt32 = {
+        var generator = SystemRandomNumberGenerator()
+        return generator.next()
+    }()
     /// Those of the pages that were sent to the disk.
     private var checksums: [UInt32] = []
     private(set) var writtenByteCount = 0
