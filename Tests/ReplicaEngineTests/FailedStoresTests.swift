@@ -20,7 +20,7 @@ struct FailedStoresTests {
         let cluster = try TestCluster.serving()
         let failing = try #require(cluster.replicas.first { $0 !== cluster.leader })
         for donor in cluster.replicas where donor !== failing {
-            donor.engine?.jobs.snapshotEnded(.failure(MaintenanceFailure("no space")), files: [])
+            donor.engine?.maintenance.jobs.snapshotEnded(.failure(MaintenanceFailure("no space")), files: [])
         }
         failing.engine?.storeFailed("the disk failed")
         #expect(failing.engine?.isInstalling == true)

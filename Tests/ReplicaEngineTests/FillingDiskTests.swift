@@ -44,8 +44,8 @@ struct FillingDiskTests {
         let cluster = try TestCluster.serving(count: 1, observers: 1)
         let engine = try #require(cluster[1].engine)
         func failCheckpoint() {
-            engine.scheduler.ended(.checkpoint, failure: MaintenanceFailure("no space"), now: cluster.now)
-            engine.scheduler.load.deltaByteCount = engine.options.deltaByteCountMax
+            engine.maintenance.scheduler.ended(.checkpoint, failure: MaintenanceFailure("no space"), now: cluster.now)
+            engine.maintenance.scheduler.load.deltaByteCount = engine.options.deltaByteCountMax
         }
         cluster[1].create("/accepted")
         failCheckpoint()

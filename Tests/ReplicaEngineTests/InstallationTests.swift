@@ -95,7 +95,7 @@ struct InstallationTests {
         cluster.isolated = []
         cluster.wait("most pieces", milliseconds: 20_000) { count > 15 }
         cluster.pass(milliseconds: 100)
-        let receiver = try #require(away.engine?.receiver)
+        let receiver = try #require(away.engine?.maintenance.receiver)
         #expect(receiver.status.step == .receiving && receiver.incoming.storedByteCount > 0)
         let unfinished = { try away.disk.list("/data/snapshots").count { $0.hasSuffix(".new") } }
         #expect(try unfinished() == 1)
@@ -112,10 +112,10 @@ struct InstallationTests {
         away.isMaintenanceHeld = true
         cluster.isolated = []
         let engine = try #require(away.engine)
-        cluster.wait("the only piece", milliseconds: 20_000) { engine.receiver.status.step == .storing }
+        cluster.wait("the only piece", milliseconds: 20_000) { engine.maintenance.receiver.status.step == .storing }
         engine.storeFailed("the store is corrupt")
-        cluster.wait("the repair's piece", milliseconds: 20_000) { engine.receiver.status.step == .storing }
-        #expect(engine.maintenance.transfers.step())
+        cluster.wait("the repair's piece", milliseconds: 20_000) { engine.maintenance.receiver.status.step == .storing }
+        #expect(engine.threads.transfers.step())
         cluster.pass(milliseconds: 200)
         #expect(engine.counters.installations == 0)
         away.isMaintenanceHeld = false

@@ -42,10 +42,10 @@ struct LongWorkTests {
         openSessions(first, count: 1_200)
         try first.engine.close()
         let driver = try open(after: first)
-        #expect(driver.engine.expiry.trackedCount == 0)
+        #expect(driver.engine.sessions.expiry.trackedCount == 0)
         for count in [500, 1_000, 1_200, 1_200] {
             pass(driver, milliseconds: period)
-            #expect(driver.engine.expiry.trackedCount == count)
+            #expect(driver.engine.sessions.expiry.trackedCount == count)
         }
         pass(driver, milliseconds: 3_900)
         #expect(driver.engine.counters.expiredSessions == 0)
@@ -96,7 +96,7 @@ struct LongWorkTests {
         owner.submit(.closeSession) { _ in }
         cluster.settle()
         #expect(ephemeralCounts() == [600, 600, 600])
-        #expect(cluster.replicas.allSatisfy { $0.engine?.deferred.isWithinSlot == true })
+        #expect(cluster.replicas.allSatisfy { $0.engine?.maintenance.deferred.isWithinSlot == true })
         // Later writes wait for the close.
         cluster[2].create("/behind")
         var seen: Set<Int?> = []
@@ -158,7 +158,7 @@ struct LongWorkTests {
     func noShortStepsInCluster() throws {
         let engine = try #require(try TestCluster.serving { _ in }[1].engine)
         engine.preferShortSteps(true)
-        #expect(engine.deferred.costMax == 4_096)
+        #expect(engine.maintenance.deferred.costMax == 4_096)
     }
 
     @Test("a close in the middle of a slot completes it, and takes a checkpoint")
@@ -167,7 +167,7 @@ struct LongWorkTests {
         let owner = cluster[1]
         for number in 0..<400 { owner.create("/\(number)") }
         cluster.settle()
-        try #require(owner.engine?.deferred.isWithinSlot == true)
+        try #require(owner.engine?.maintenance.deferred.isWithinSlot == true)
         try owner.close()
         try owner.start(now: cluster.now)
         #expect(owner.engine?.replay.slotCount == 0 && owner.has("/399"))
@@ -249,7 +249,7 @@ struct LongWorkTests {
         try first.engine.close()
         let driver = try open(after: first)
         pass(driver, milliseconds: 3_600_000)
-        #expect(driver.engine.expiry.trackedCount == stepCountMax)
+        #expect(driver.engine.sessions.expiry.trackedCount == stepCountMax)
         try driver.engine.close()
     }
 }

@@ -100,8 +100,8 @@ struct OutageTests {
         let (bytes, countMax) = (batch.bytes, Limits.waitingByteCountMax >> 20)
         for _ in 0..<countMax + 3 {
             let commands = bytes.bytes.extracting(ProposalHeader.encodedByteCount...)
-            engine.forwarder.receive(commands, count: 1, from: sender)
+            engine.replication.forwarder.receive(commands, count: 1, from: sender)
         }
-        #expect(engine.intake.proposals.waiting.count == countMax)
+        #expect(engine.replication.intake.proposals.waiting.count == countMax)
     }
 }

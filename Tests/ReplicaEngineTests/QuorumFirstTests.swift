@@ -92,7 +92,7 @@ struct QuorumFirstTests {
         cluster.settle()
         cluster.loses = { _, _, _ in false }
         cluster.wait("a quorum") { leader.has("/first") }
-        #expect(leader.engine?.sender.quickest.members.contains(observer) == false)
+        #expect(leader.engine?.replication.sender.quickest.members.contains(observer) == false)
         leader.later.removeAll()
         leader.create("/alone")
         cluster.settle()

@@ -265,9 +265,9 @@ struct ReadmissionTests {
         cluster.wait("the readmission", milliseconds: 10_000) { wiped.engine?.isVoting == true }
         for replica in cluster.replicas {
             let engine = try #require(replica.engine)
-            #expect(engine.records.unrecordedMembership == nil && engine.records.isAppliedDurable)
-            engine.records.unrecordedMembership = ([1], isSoleVoter: false)
-            #expect(!engine.records.isAppliedDurable)
+            #expect(engine.commands.records.unrecordedMembership == nil && engine.commands.records.isAppliedDurable)
+            engine.commands.records.unrecordedMembership = ([1], isSoleVoter: false)
+            #expect(!engine.commands.records.isAppliedDurable)
             let expected = newest(replica)
             replica.crash()
             let found = try DurableLog.inspect(

@@ -91,18 +91,18 @@ struct ReadsDuringLongWorkTests {
             return [.page, .directory, .subtree].filter { driver.engine.shouldPostpone($0, of: bytes.span.bytes) }
         }
         // Only rows that are in the store leave tombstones.
-        driver.engine.scheduler.isCheckpointRequested = true
-        run(driver) { driver.engine.maintenance.step() }
+        driver.engine.maintenance.scheduler.isCheckpointRequested = true
+        run(driver) { driver.engine.threads.step() }
         #expect(waiting("/d") == [])
         driver.submit(.closeSession) { _ in }
         run(driver) { driver.sessionEvents.last == .closed }
         #expect(waiting("/d") == [.page])
         run(driver) { waiting("/d") == [.page, .directory, .subtree] }
         #expect(waiting("/other") == [.subtree])
-        driver.engine.scheduler.isCheckpointRequested = true
+        driver.engine.maintenance.scheduler.isCheckpointRequested = true
         run(driver) { !driver.engine.hasDeferredWork }
         #expect(waiting("/d") == [.page])
-        run(driver) { !driver.engine.maintenance.step() }
+        run(driver) { !driver.engine.threads.step() }
         #expect(waiting("/d") == [])
         try driver.engine.close()
     }

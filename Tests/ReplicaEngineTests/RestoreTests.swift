@@ -54,7 +54,7 @@ struct RestoreTests {
             #expect(client.engine.appliedZxid > oldZxid && client.engine.appliedZxid > base.zxid)
             #expect(client.engine.read { $0.sessionCount } == life, "those of this directory's lives")
             client.create("/life-\(life)", data: [1])
-            client.waitUntil { client.engine.scheduler.snapshotSlot >= base.slot }
+            client.waitUntil { client.engine.maintenance.scheduler.snapshotSlot >= base.slot }
             try client.engine.close()
         }
         #expect(try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.allSatisfy(\.isWhole))

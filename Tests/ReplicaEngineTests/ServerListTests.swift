@@ -120,9 +120,9 @@ struct ServerListTests {
         let replica = try #require(cluster.replicas.first { !$0.isServing })
         let engine = try #require(replica.engine)
         replica.isMaintenanceHeld = true
-        #expect(engine.jobs.requestSnapshotForPeer() && engine.jobs.isSnapshotComing())
+        #expect(engine.maintenance.jobs.requestSnapshotForPeer() && engine.maintenance.jobs.isSnapshotComing())
         engine.storeFailed("test")
-        #expect(engine.isInstalling && !engine.jobs.isSnapshotComing())
+        #expect(engine.isInstalling && !engine.maintenance.jobs.isSnapshotComing())
     }
 
     @Test("a leader can be removed by a change that fills the list")

@@ -121,7 +121,7 @@ struct SnapshotGivingTests {
         cluster.wait("the first piece", milliseconds: 20_000) { traffic.pieces > 0 }
         cluster.pass(milliseconds: 10_000)
         #expect(traffic.pieces == 16)
-        #expect(away.engine?.receiver.status.step == .receiving)
+        #expect(away.engine?.maintenance.receiver.status.step == .receiving)
         #expect(traffic.askedReplicas.count == 1)
         away.isMaintenanceHeld = false
         cluster.wait("the snapshot", milliseconds: 20_000) {

@@ -169,7 +169,7 @@ struct StoreRebuildTests {
         let client = try RealClient(scratch.path.string)
         client.create("/a", data: [])
         #expect(client.engine.checkHealth().warning == nil)
-        client.engine.jobs.snapshotEnded(.failure(MaintenanceFailure("no space")), files: [])
+        client.engine.maintenance.jobs.snapshotEnded(.failure(MaintenanceFailure("no space")), files: [])
         client.create("/b", data: [])
         let count = client.engine.counters.checkpoints
         client.engine.requestCheckpoint()

@@ -34,6 +34,7 @@ struct Lint {
             findings += BanRule.check(source)
             findings += SendableRule.check(source)
         }
+        findings += SubsystemRule.check(sources)
         findings += DeadRule.check(sources)
         findings += LengthRule.check(sources, others: repository.files, exceptions: exceptions)
         for file in repository.files { findings += TextRule.check(file) }

@@ -6,7 +6,7 @@ package import ZnodeTree
 /// The contents of a data directory's `identity` file.
 ///
 /// The file is human-readable text, with one `name value` pair per line. The last line is the CRC-32C of the preceding
-/// lines. The article *ReplicaEngine* lists the format versions.
+/// lines. The article *ReplicaDirectory* lists the format versions.
 package enum DirectoryState: Equatable, Sendable {
     /// A future cluster member that awaits the bootstrap. It has an incarnation, and has never voted.
     case awaitingBootstrap(ReplicaIdentity)

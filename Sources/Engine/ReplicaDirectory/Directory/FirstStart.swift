@@ -55,7 +55,7 @@ struct FirstStart {
     /// at this point, so either the log belongs to another data directory or the file was deleted.
     ///
     /// A log without promises or accepted values is unused, unless it belongs to another replica that is waiting for
-    /// its peers. The article *ReplicaEngine* has the safety argument.
+    /// its peers. The article *ReplicaDirectory* has the safety argument.
     func refuseUsedLog(in directory: FilePath, message: String? = nil) throws(EngineError) {
         if try names(in: directory).isEmpty { return }
         let log: RecoveredLog

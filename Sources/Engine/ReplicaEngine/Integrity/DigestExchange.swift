@@ -33,13 +33,21 @@ final class DigestExchange {
     private static let periodMilliseconds: UInt64 = 1_000
 
     init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
-        _ shared: SharedTree, _ links: PeerLinks, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView,
-        _ receiver: SnapshotReceiver, _ deferred: DeferredWork, _ history: HistoryExchange, _ suspects: SuspectSessions
+        state: EngineState, receiver: SnapshotReceiver, deferred: DeferredWork, history: HistoryExchange,
+        suspects: SuspectSessions
     ) {
-        (self.time, self.diagnostics, self.faults, self.directory) = (time, diagnostics, faults, directory)
-        (self.shared, self.links, self.consensus, self.slots, self.cluster) = (shared, links, consensus, slots, cluster)
-        (self.receiver, self.deferred, self.history) = (receiver, deferred, history)
+        time = state.time
+        diagnostics = state.diagnostics
+        faults = state.faults
+        directory = state.parts.directory
+        shared = state.parts.shared
+        links = state.links
+        consensus = state.consensus
+        slots = state.slots
+        cluster = state.cluster
+        self.receiver = receiver
+        self.deferred = deferred
+        self.history = history
         self.suspects = suspects
         isDisputeRecorded = cluster.isClustered && DigestMismatch.undecided.isRecorded(in: directory)
         comparison.isDisputed = isDisputeRecorded

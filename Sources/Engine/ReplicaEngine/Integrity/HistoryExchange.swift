@@ -23,12 +23,13 @@ final class HistoryExchange {
     /// The first slot of the last period for which an unresolved mismatch was logged.
     private var loggedPeriod = Slot.none
 
-    init(
-        _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory, _ links: PeerLinks, _ slots: Slots,
-        _ cluster: ClusterView, _ suspects: SuspectSessions
-    ) {
-        (self.diagnostics, self.faults, self.directory, self.links) = (diagnostics, faults, directory, links)
-        (self.slots, self.cluster) = (slots, cluster)
+    init(state: EngineState, suspects: SuspectSessions) {
+        diagnostics = state.diagnostics
+        faults = state.faults
+        directory = state.parts.directory
+        links = state.links
+        slots = state.slots
+        cluster = state.cluster
         self.suspects = suspects
     }
 

@@ -12,7 +12,7 @@ final class PeerMemory {
     private let time: DriverClock
     private let diagnostics: Diagnostics
     private let directory: DataDirectory
-    private let maintenance: Maintenance
+    private let threads: MaintenanceThreads
     private let cluster: ClusterView
     private let versions: CommandVersions
     private let directories: KnownDirectories
@@ -24,14 +24,16 @@ final class PeerMemory {
     /// `KnownDirectories.changeCount` at the last tick.
     private var findingCount = 0
 
-    init(
-        _ options: EngineOptions, _ time: DriverClock, _ diagnostics: Diagnostics, _ directory: DataDirectory,
-        _ maintenance: Maintenance, _ cluster: ClusterView, _ versions: CommandVersions,
-        _ directories: KnownDirectories, _ positions: SyncedPositions
-    ) {
-        (self.options, self.time, self.diagnostics, self.directory) = (options, time, diagnostics, directory)
-        (self.maintenance, self.cluster, self.versions) = (maintenance, cluster, versions)
-        (self.directories, self.positions) = (directories, positions)
+    init(state: EngineState, versions: CommandVersions, directories: KnownDirectories, positions: SyncedPositions) {
+        options = state.parts.options
+        time = state.time
+        diagnostics = state.diagnostics
+        directory = state.parts.directory
+        threads = state.parts.threads
+        cluster = state.cluster
+        self.versions = versions
+        self.directories = directories
+        self.positions = positions
     }
 
     func load() {
@@ -62,7 +64,7 @@ final class PeerMemory {
             do throws(FileError) { try file.write(in: directory) } catch { return .peersUnsaved(error) }
             return .done
         }
-        maintenance.transfers.perform(job) { .peersUnsaved(nil) }
+        threads.transfers.perform(job) { .peersUnsaved(nil) }
     }
 
     /// The background write has failed or was cancelled, and must be repeated.

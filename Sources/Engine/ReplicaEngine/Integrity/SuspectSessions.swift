@@ -26,16 +26,13 @@ final class SuspectSessions {
     static let reportNumber: UInt64 = 0
     private static let countPerMessage = 4_096
 
-    init(
-        _ diagnostics: Diagnostics, _ directory: DataDirectory, _ shared: SharedTree, _ links: PeerLinks,
-        _ slots: Slots, _ cluster: ClusterView, _ deferred: DeferredWork
-    ) {
-        self.diagnostics = diagnostics
-        self.directory = directory
-        self.shared = shared
-        self.links = links
-        self.slots = slots
-        self.cluster = cluster
+    init(state: EngineState, deferred: DeferredWork) {
+        diagnostics = state.diagnostics
+        directory = state.parts.directory
+        shared = state.parts.shared
+        links = state.links
+        slots = state.slots
+        cluster = state.cluster
         self.deferred = deferred
     }
 

@@ -32,12 +32,15 @@ final class SyncedPositions {
     /// Oldest first. These directories may return, and may get a vote again.
     var earlier: [Earlier] = []
 
-    init(
-        _ replay: ReplayReport, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
-        _ log: DurableLog, _ links: PeerLinks, _ consensus: ConsensusDriver, _ cluster: ClusterView
-    ) {
-        (self.replay, self.diagnostics, self.faults, self.directory) = (replay, diagnostics, faults, directory)
-        (self.log, self.links, self.consensus, self.cluster) = (log, links, consensus, cluster)
+    init(state: EngineState) {
+        replay = state.parts.replay
+        diagnostics = state.diagnostics
+        faults = state.faults
+        directory = state.parts.directory
+        log = state.parts.log
+        links = state.links
+        consensus = state.consensus
+        cluster = state.cluster
     }
 
     var all: [ReplicaID: SyncedPosition] {

@@ -29,31 +29,37 @@ final class BackgroundJobs {
     @safe @exclusivity(unchecked) private var needsReview = true
 
     init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots, _ cluster: ClusterView,
-        _ records: RecordLog, _ scheduler: MaintenanceScheduler, _ scrubber: Scrubber,
-        _ receiver: SnapshotReceiver, _ snapshotSender: SnapshotSender, _ deferred: DeferredWork, parts: EngineParts
+        state: EngineState, records: RecordLog, scheduler: MaintenanceScheduler, scrubber: Scrubber,
+        receiver: SnapshotReceiver, snapshotSender: SnapshotSender, deferred: DeferredWork
     ) {
-        (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
+        time = state.time
+        diagnostics = state.diagnostics
+        faults = state.faults
+        slots = state.slots
         self.records = records
         self.scheduler = scheduler
         self.scrubber = scrubber
-        (self.receiver, self.snapshotSender, self.deferred) = (receiver, snapshotSender, deferred)
-        directory = parts.directory
-        log = parts.log
-        store = parts.store
-        maintainer = StoreMaintainer(time, diagnostics, faults, slots, scheduler, parts: parts)
-        snapshotter = Snapshotter(time, diagnostics, faults, cluster, scheduler, parts: parts)
-        history = HistoryKeeper(time, diagnostics, slots, scheduler, scrubber, parts: parts)
-        disk = DiskWatcher(time, slots, records, scheduler, receiver, history, parts: parts)
+        self.receiver = receiver
+        self.snapshotSender = snapshotSender
+        self.deferred = deferred
+        directory = state.parts.directory
+        log = state.parts.log
+        store = state.parts.store
+        maintainer = StoreMaintainer(state: state, scheduler: scheduler)
+        snapshotter = Snapshotter(state: state, scheduler: scheduler)
+        history = HistoryKeeper(state: state, scheduler: scheduler, scrubber: scrubber)
+        disk = DiskWatcher(state: state, records: records, scheduler: scheduler, receiver: receiver, history: history)
         scheduler.reset(
-            store.shape, checkpointSlot: parts.replay.storeSlot, snapshotSlot: parts.snapshotSlot, now: time.now)
+            store.shape, checkpointSlot: state.parts.replay.storeSlot, snapshotSlot: state.parts.snapshotSlot,
+            now: time.now)
         // Restarts must not postpone the next snapshot.
-        scheduler.load.written.sinceSnapshot = log.byteCount(after: parts.snapshotSlot)
+        scheduler.load.written.sinceSnapshot = log.byteCount(after: state.parts.snapshotSlot)
         // If the replay has left two deltas, both are checkpointed at once, and the first writers wait for neither.
-        let (byteCount, isCut) = parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
-        (scheduler.load.deltaByteCount, scheduler.isCheckpointRequested) = (byteCount, isCut)
-        scheduler.load.commandsSinceCheckpoint = parts.replay.activeCommandCount
-        scheduler.load.activeReplayNanoseconds = isCut ? 0 : parts.replay.replayNanoseconds
+        let (byteCount, isCut) = state.parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
+        scheduler.load.deltaByteCount = byteCount
+        scheduler.isCheckpointRequested = isCut
+        scheduler.load.commandsSinceCheckpoint = state.parts.replay.activeCommandCount
+        scheduler.load.activeReplayNanoseconds = isCut ? 0 : state.parts.replay.replayNanoseconds
     }
 
     /// Whether no maintenance thread uses the store or the snapshots.

@@ -31,18 +31,18 @@ final class DiskWatcher {
     var hasRefused = false
 
     init(
-        _ time: DriverClock, _ slots: Slots, _ records: RecordLog, _ scheduler: MaintenanceScheduler,
-        _ receiver: SnapshotReceiver, _ history: HistoryKeeper, parts: EngineParts
+        state: EngineState, records: RecordLog, scheduler: MaintenanceScheduler, receiver: SnapshotReceiver,
+        history: HistoryKeeper
     ) {
-        self.time = time
-        self.slots = slots
+        time = state.time
+        slots = state.slots
         self.records = records
         self.scheduler = scheduler
         self.receiver = receiver
         self.history = history
-        options = parts.options
-        directory = parts.directory
-        log = parts.log
+        options = state.parts.options
+        directory = state.parts.directory
+        log = state.parts.log
     }
 
     var fullerDirectory: FilePath {

@@ -28,22 +28,28 @@ final class Scrubber {
     /// The first finding in the log, and the last slot that any finding can affect.
     private var corruptLog: (text: String, slot: Slot)?
 
-    init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots,
-        _ scheduler: MaintenanceScheduler, parts: EngineParts
-    ) {
-        (self.time, self.diagnostics, self.faults, self.slots) = (time, diagnostics, faults, slots)
-        (self.scheduler, log, store, thread) = (scheduler, parts.log, parts.store, parts.maintenance.scrubs)
-        (snapshots, options, wallClock) = (parts.directory.snapshots, parts.options.scrub, parts.wallClock)
-        record = DeadlineRecord("next-scrub", in: parts.directory.storePath, parts.directory.fileSystem)
+    init(state: EngineState, scheduler: MaintenanceScheduler) {
+        time = state.time
+        diagnostics = state.diagnostics
+        faults = state.faults
+        slots = state.slots
+        self.scheduler = scheduler
+        log = state.parts.log
+        store = state.parts.store
+        thread = state.parts.threads.scrubs
+        snapshots = state.parts.directory.snapshots
+        options = state.parts.options.scrub
+        wallClock = state.parts.wallClock
+        record = DeadlineRecord("next-scrub", in: state.parts.directory.storePath, state.parts.directory.fileSystem)
         guard let options else { return }
-        let members = parts.consensus.memberships.last?.membership
+        let members = state.parts.consensus.memberships.last?.membership
         let firstDelay = { (wasClean: Bool) in
             options.firstDelay(
-                wasClean: wasClean, member: members?.index(of: parts.options.replica) ?? 0,
-                of: members?.members.count ?? 1, byteCount: parts.store.byteCount)
+                wasClean: wasClean, member: members?.index(of: state.parts.options.replica) ?? 0,
+                of: members?.members.count ?? 1, byteCount: state.parts.store.byteCount)
         }
-        let wasClean = parts.replay.notices.isEmpty && (parts.replay.log.wasCleanStop || parts.replay.log.isNew)
+        let wasClean =
+            state.parts.replay.notices.isEmpty && (state.parts.replay.log.wasCleanStop || state.parts.replay.log.isNew)
         let stored = record.delay(at: wallClock())
         // An overdue scrub waits as one after a crash does, so that servers that start together do not scrub together.
         let resumed = stored.map { min(max($0, firstDelay(false)), options.intervalMilliseconds) }

@@ -7,7 +7,7 @@ final class Snapshotter {
     private let diagnostics: Diagnostics
     private let faults: Faults
     private let store: any EngineStore
-    private let maintenance: Maintenance
+    private let threads: MaintenanceThreads
     private let cluster: ClusterView
     private let scheduler: MaintenanceScheduler
     private let snapshots: SnapshotDirectory
@@ -20,14 +20,16 @@ final class Snapshotter {
     /// A peer with a failed store stops if it gets no snapshot, so several attempts must fit into its wait.
     static let retryMillisecondsForPeer = Installation.repairMillisecondsMax / 6
 
-    init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ cluster: ClusterView,
-        _ scheduler: MaintenanceScheduler, parts: EngineParts
-    ) {
-        (self.time, self.diagnostics, self.faults) = (time, diagnostics, faults)
-        (self.cluster, self.scheduler, store, maintenance) = (cluster, scheduler, parts.store, parts.maintenance)
-        snapshots = parts.directory.snapshots
-        wallClock = parts.wallClock
+    init(state: EngineState, scheduler: MaintenanceScheduler) {
+        time = state.time
+        diagnostics = state.diagnostics
+        faults = state.faults
+        cluster = state.cluster
+        self.scheduler = scheduler
+        store = state.parts.store
+        threads = state.parts.threads
+        snapshots = state.parts.directory.snapshots
+        wallClock = state.parts.wallClock
     }
 
     /// - Parameter cleanUp: runs on the snapshot thread, once the new snapshot is verified.
@@ -35,7 +37,7 @@ final class Snapshotter {
         let (control, identity, now) = (JobControl(), cluster.identity, wallClock())
         current = (control, scheduler.checkpointSlot, !scheduler[.snapshot].requests.isEmpty)
         scheduler.began(.snapshot, now: time.now)
-        maintenance.snapshots.perform { [store, snapshots] in
+        threads.snapshots.perform { [store, snapshots] in
             do throws(MaintenanceFailure) {
                 let report = try store.writeSnapshot(in: snapshots, identity: identity, time: now, control)
                 cleanUp(report.slot)

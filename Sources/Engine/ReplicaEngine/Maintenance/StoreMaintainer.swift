@@ -39,16 +39,19 @@ final class StoreMaintainer {
     private var isCompactionCancelled = false
     private var isMergeCancelled = false
 
-    init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ slots: Slots,
-        _ scheduler: MaintenanceScheduler, parts: EngineParts
-    ) {
-        (self.time, self.diagnostics, self.faults) = (time, diagnostics, faults)
-        self.slots = slots
+    init(state: EngineState, scheduler: MaintenanceScheduler) {
+        time = state.time
+        diagnostics = state.diagnostics
+        faults = state.faults
+        slots = state.slots
         self.scheduler = scheduler
-        wake = parts.wake
-        (log, store, shared, journal) = (parts.log, parts.store, parts.shared, parts.journal)
-        (thread, mayRest) = (parts.maintenance.checkpoints, parts.options.runsMaintenanceThreads)
+        wake = state.parts.wake
+        log = state.parts.log
+        store = state.parts.store
+        shared = state.parts.shared
+        journal = state.parts.journal
+        thread = state.parts.threads.checkpoints
+        mayRest = state.parts.options.runsMaintenanceThreads
     }
 
     // MARK: Checkpoints

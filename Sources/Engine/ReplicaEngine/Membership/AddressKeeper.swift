@@ -26,13 +26,13 @@ final class AddressKeeper {
 
     private static let retryMilliseconds: UInt64 = 10_000
 
-    init(time: DriverClock, diagnostics: Diagnostics, links: PeerLinks, cluster: ClusterView, parts: EngineParts) {
-        self.time = time
-        self.diagnostics = diagnostics
-        self.links = links
-        self.cluster = cluster
-        directory = parts.directory
-        thread = parts.maintenance.files
+    init(state: EngineState) {
+        time = state.time
+        diagnostics = state.diagnostics
+        links = state.links
+        cluster = state.cluster
+        directory = state.parts.directory
+        thread = state.parts.threads.files
         saved = cluster.addresses.record
     }
 

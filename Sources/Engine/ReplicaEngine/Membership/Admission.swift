@@ -41,13 +41,20 @@ final class Admission {
     private static let lagSlotCountMax: UInt64 = 256
 
     init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ links: PeerLinks, _ consensus: ConsensusDriver,
-        _ slots: Slots, _ cluster: ClusterView, _ versions: CommandVersions, _ records: RecordLog,
-        _ intake: CommandIntake, _ reports: ProgressReports, _ directories: KnownDirectories
+        state: EngineState, versions: CommandVersions, records: RecordLog, intake: CommandIntake,
+        reports: ProgressReports, directories: KnownDirectories
     ) {
-        (self.time, self.diagnostics, self.links, self.consensus) = (time, diagnostics, links, consensus)
-        (self.slots, self.cluster, self.versions, self.records) = (slots, cluster, versions, records)
-        (self.intake, self.reports, self.directories) = (intake, reports, directories)
+        time = state.time
+        diagnostics = state.diagnostics
+        links = state.links
+        consensus = state.consensus
+        slots = state.slots
+        cluster = state.cluster
+        self.versions = versions
+        self.records = records
+        self.intake = intake
+        self.reports = reports
+        self.directories = directories
     }
 
     /// Lets the next tick request a vote or propose a membership change without the usual delay. Called when the

@@ -25,13 +25,21 @@ final class MembershipTracker {
     @safe @exclusivity(unchecked) private var listChangeCount = 0
 
     init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ faults: Faults, _ directory: DataDirectory,
-        _ shared: SharedTree, _ consensus: ConsensusDriver, _ slots: Slots, _ cluster: ClusterView,
-        _ records: RecordLog, _ directories: KnownDirectories, _ positions: SyncedPositions, _ admission: Admission
+        state: EngineState, records: RecordLog, directories: KnownDirectories, positions: SyncedPositions,
+        admission: Admission
     ) {
-        (self.time, self.diagnostics, self.faults, self.directory) = (time, diagnostics, faults, directory)
-        (self.shared, self.consensus, self.slots, self.cluster) = (shared, consensus, slots, cluster)
-        (self.records, self.directories, self.positions, self.admission) = (records, directories, positions, admission)
+        time = state.time
+        diagnostics = state.diagnostics
+        faults = state.faults
+        directory = state.parts.directory
+        shared = state.parts.shared
+        consensus = state.consensus
+        slots = state.slots
+        cluster = state.cluster
+        self.records = records
+        self.directories = directories
+        self.positions = positions
+        self.admission = admission
     }
 
     /// Adopts the membership of a tree at start-up or after a snapshot installation. The caller informs consensus.

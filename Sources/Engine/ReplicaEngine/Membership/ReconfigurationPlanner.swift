@@ -25,12 +25,13 @@ final class ReconfigurationPlanner {
     /// about once a second.
     private static let nominationMilliseconds: UInt64 = 60_000
 
-    init(
-        _ time: DriverClock, _ links: PeerLinks, _ cluster: ClusterView, _ versions: CommandVersions,
-        _ reports: ProgressReports, _ stops: StopPermissions
-    ) {
+    init(state: EngineState, versions: CommandVersions, reports: ProgressReports, stops: StopPermissions) {
         self.stops = stops
-        (self.time, self.links, self.cluster, self.versions, self.reports) = (time, links, cluster, versions, reports)
+        time = state.time
+        links = state.links
+        cluster = state.cluster
+        self.versions = versions
+        self.reports = reports
     }
 
     /// Whether a change passes the checks that ZooKeeper makes too: the syntax, and the number of voters.

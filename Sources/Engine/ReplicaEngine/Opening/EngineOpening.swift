@@ -308,13 +308,13 @@ struct EngineOpening {
             recovered: recovered, memberships: memberships, appliedSlot: tree.appliedSlot, log: log
         ).state()
         let consensus = ConsensusReplica(configuration: consensusConfiguration(identity.own), recovered: state)
-        let maintenance = Maintenance(onOutcome: onOutcome)
+        let threads = MaintenanceThreads(onOutcome: onOutcome)
         let (appliedSlot, appliedZxid, treeTime) = (tree.appliedSlot, tree.lastZxid, tree.lastTime)
         let time = max(treeTime, wallClock())
         let nextSessionNumber = firstSessionNumber(tree, time)
         var parts = EngineParts(
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
-            log: log, maintenance: maintenance,
+            log: log, threads: threads,
             wake: onOutcome, consensus: consensus, progress: progress, wallClock: wallClock,
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: treeTime,
@@ -323,10 +323,10 @@ struct EngineOpening {
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds
         let engine = ReplicaEngine(parts)
         engine.setObserver(observer)
-        engine.shared.withLock { engine.membership.adopt($0, recovered: recovered) }
+        engine.shared.withLock { engine.membership.tracker.adopt($0, recovered: recovered) }
         // A log that does not start at the first slot cannot rebuild a lost store without a snapshot.
         if recovered.baseSlot > .none, parts.snapshotSlot == .none {
-            engine.scheduler.request(.snapshot, after: recovered.baseSlot)
+            engine.maintenance.scheduler.request(.snapshot, after: recovered.baseSlot)
         }
         let archiver = SnapshotArchiver(
             identity: directory.identityCopyPath, snapshots: directory.snapshots,
@@ -337,7 +337,7 @@ struct EngineOpening {
         if options.cluster == nil { try engine.lead() }
         engine.noteStoreSize()
         if options.runsMaintenanceThreads {
-            maintenance.start()
+            threads.start()
             journal?.start()
         }
         return engine
@@ -374,12 +374,12 @@ struct EngineOpening {
 extension ReplicaEngine {
     /// Starts as a cluster member, which waits for a leader or for its election timeout.
     fileprivate func follow(_ archiver: SnapshotArchiver) {
-        membership.readList()
+        membership.tracker.readList()
         archiver.note(moveID: cluster.addresses.moveID)
-        addressKeeper.archiver = archiver
-        addressKeeper.start()
-        peerMemory.load()
-        suspects.load()
+        membership.addressKeeper.archiver = archiver
+        membership.addressKeeper.start()
+        integrity.peerMemory.load()
+        integrity.suspects.load()
         step { $0.start(at: time.now, into: &$1) }
         if DigestMismatch.outvoted.isRecorded(in: directory) {
             storeFailed(

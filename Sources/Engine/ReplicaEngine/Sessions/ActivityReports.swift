@@ -21,11 +21,12 @@ final class ActivityReports {
     private static let periodMilliseconds: UInt64 = 100
     private static let hurriedCountMax = 1_024
 
-    init(
-        _ time: DriverClock, _ links: PeerLinks, _ consensus: ConsensusDriver, _ cluster: ClusterView, runNumber: UInt64
-    ) {
-        (self.time, self.links, self.consensus, self.cluster) = (time, links, consensus, cluster)
-        numbers = (runNumber << 40)...(runNumber << 40)
+    init(state: EngineState) {
+        time = state.time
+        links = state.links
+        consensus = state.consensus
+        cluster = state.cluster
+        numbers = (state.parts.runNumber << 40)...(state.parts.runNumber << 40)
     }
 
     func list(_ lease: SessionLease) {

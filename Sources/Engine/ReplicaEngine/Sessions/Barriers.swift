@@ -44,14 +44,15 @@ final class Barriers {
     /// Some barriers got their slots from a lease of the current leader.
     private var hasUsedLease = false
 
-    init(
-        _ time: DriverClock, _ consensus: ConsensusDriver, _ slots: Slots, _ gateways: Gateways,
-        _ intake: CommandIntake, _ delivery: Delivery, parts: EngineParts
-    ) {
-        (self.time, self.consensus, self.slots, self.gateways, self.intake) = (time, consensus, slots, gateways, intake)
+    init(state: EngineState, intake: CommandIntake, delivery: Delivery) {
+        time = state.time
+        consensus = state.consensus
+        slots = state.slots
+        gateways = state.gateways
+        self.intake = intake
         self.delivery = delivery
-        isClustered = parts.options.cluster != nil
-        lastToken = parts.runNumber &<< 32
+        isClustered = state.parts.options.cluster != nil
+        lastToken = state.parts.runNumber &<< 32
     }
 
     /// Adds a barrier. In a cluster, its slot will come from the leader or, if `mayUseLease` is set, from a lease.

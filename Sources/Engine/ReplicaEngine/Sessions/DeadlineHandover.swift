@@ -44,11 +44,12 @@ final class DeadlineHandover {
     /// After a longer time without a leader, the clients need their full timeout to reconnect.
     private static let gapMillisecondsMax: UInt64 = 1_000
 
-    init(
-        _ time: DriverClock, _ shared: SharedTree, _ links: PeerLinks, _ consensus: ConsensusDriver,
-        _ cluster: ClusterView, _ expiry: SessionExpiry
-    ) {
-        (self.time, self.shared, self.links, self.consensus, self.cluster) = (time, shared, links, consensus, cluster)
+    init(state: EngineState, expiry: SessionExpiry) {
+        time = state.time
+        shared = state.parts.shared
+        links = state.links
+        consensus = state.consensus
+        cluster = state.cluster
         self.expiry = expiry
         promised = consensus.state.promised
     }

@@ -37,12 +37,15 @@ final class Reaper {
     /// The bounds of the time between two proposals while TTL znodes exist.
     private static let clockMilliseconds: ClosedRange<Int64> = 500...60_000
 
-    init(
-        _ time: DriverClock, _ diagnostics: Diagnostics, _ shared: SharedTree, _ slots: Slots, _ cluster: ClusterView,
-        _ versions: CommandVersions, _ intake: CommandIntake, _ clock: ClusterClock
-    ) {
-        (self.time, self.diagnostics, self.shared, self.slots) = (time, diagnostics, shared, slots)
-        (self.cluster, self.versions, self.intake, self.clock) = (cluster, versions, intake, clock)
+    init(state: EngineState, versions: CommandVersions, intake: CommandIntake, clock: ClusterClock) {
+        time = state.time
+        diagnostics = state.diagnostics
+        shared = state.parts.shared
+        slots = state.slots
+        cluster = state.cluster
+        self.versions = versions
+        self.intake = intake
+        self.clock = clock
     }
 
     func beginTerm() { (startTick, place, proposed) = (nil, nil, [:]) }

@@ -24,14 +24,11 @@ final class Revocations {
     private static let periodMilliseconds: UInt64 = 1_000
     private static let countPerTick = 1_024
 
-    init(
-        _ time: DriverClock, _ shared: SharedTree, _ consensus: ConsensusDriver, _ cluster: ClusterView,
-        _ suspects: SuspectSessions, _ intake: CommandIntake, _ forwarder: Forwarder
-    ) {
-        self.time = time
-        self.shared = shared
-        self.consensus = consensus
-        self.cluster = cluster
+    init(state: EngineState, suspects: SuspectSessions, intake: CommandIntake, forwarder: Forwarder) {
+        time = state.time
+        shared = state.parts.shared
+        consensus = state.consensus
+        cluster = state.cluster
         self.suspects = suspects
         self.intake = intake
         self.forwarder = forwarder

@@ -38,12 +38,15 @@ final class SessionExpiry {
     /// Ten reports a second from each of 64 replicas, for longer than a leader stays in office without a quorum.
     private static let confirmationCountMax = 2_048
 
-    init(
-        _ options: EngineOptions, _ time: DriverClock, _ shared: SharedTree, _ links: PeerLinks,
-        _ consensus: ConsensusDriver, _ cluster: ClusterView, _ intake: CommandIntake, _ activity: ActivityReports
-    ) {
-        (self.options, self.time, self.shared, self.links, self.consensus) = (options, time, shared, links, consensus)
-        (self.cluster, self.intake, self.activity) = (cluster, intake, activity)
+    init(state: EngineState, intake: CommandIntake, activity: ActivityReports) {
+        options = state.parts.options
+        time = state.time
+        shared = state.parts.shared
+        links = state.links
+        consensus = state.consensus
+        cluster = state.cluster
+        self.intake = intake
+        self.activity = activity
     }
 
     var trackedCount: Int { term?.tracker.count ?? 0 }
@@ -162,24 +165,6 @@ final class SessionExpiry {
             // The command has no effect if the client reconnects before it is applied.
             let result = intake.submitInternal(.expireSession, session: session, attachment: attachment) { _ in }
             if result != .accepted { tracker.retry(session, at: time.now.adding(milliseconds: 1_000)) }
-        }
-    }
-}
-
-extension ReplicaEngine {
-    func receive(_ message: SessionMessage, _ entries: RawSpan, from sender: ReplicaIdentity) {
-        switch message {
-        case .activity(let number, count: _): expiry.receive(report: number, entries, from: sender.replica)
-        case .confirmation(let number, let count):
-            var refused: Set<SessionID> = []
-            for index in 0..<Int(count) { refused.insert(SessionID(rawValue: entries.integer(at: 8 * index))) }
-            if number != SuspectSessions.reportNumber {
-                activity.confirm(number, refused: refused)
-            } else if !cluster.isCutOff(sender.replica) {
-                revocations.add(refused)
-            }
-        case .succession(let ballot, let previous): handover.note(sender, promised: ballot, after: previous)
-        case .deadlines(let ballot, let former, count: _): handover.receive(entries, of: former, for: ballot)
         }
     }
 }

@@ -18,7 +18,7 @@ package final class SessionLease {
     private let timeoutMilliseconds: UInt64
     // Every request updates these, and no accessor calls out, so they skip runtime exclusivity checks.
     /// The last sign of life from the client.
-    @safe @exclusivity(unchecked) fileprivate var heard: Tick
+    @safe @exclusivity(unchecked) var heard: Tick
     /// The time that is reported as the last contact: `heard`, or a later one after an extension.
     @safe @exclusivity(unchecked) var contact: Tick
     /// The last contact that a leader has confirmed.
@@ -65,13 +65,13 @@ package final class SessionLease {
     /// after the last sign of life, which allows sending for one whole timeout.
     ///
     /// - Returns: whether the contact has changed.
-    fileprivate func extend(at now: Tick) -> Bool {
+    func extend(at now: Tick) -> Bool {
         guard now >= contact.adding(milliseconds: timeoutMilliseconds / 3 + slackMilliseconds) else { return false }
         let next = min(now, heard.adding(milliseconds: timeoutMilliseconds * 2 / 3))
         return exchange(&contact, with: next) < next
     }
 
-    fileprivate var isHolding: Bool { heldSince != nil }
+    var isHolding: Bool { heldSince != nil }
 
     func verdict(at now: Tick) -> Verdict {
         guard now >= end(ofThirds: 1) else {
@@ -88,33 +88,5 @@ package final class SessionLease {
     /// not know of that decision, may yet commit it.
     func confirm(_ contact: Tick, at now: Tick) {
         if !hasLapsed(at: now) { confirmed = max(confirmed, contact) }
-    }
-}
-
-extension ReplicaEngine {
-    /// Records that a session's client is alive, which postpones the session's expiry.
-    ///
-    /// - Parameter now: the monotonic clock, read after the client's message has arrived.
-    package func touch(_ lease: SessionLease, at now: Tick) {
-        lease.heard = max(lease.heard, now)
-        lease.contact = max(lease.contact, now)
-        report(lease, at: now)
-    }
-
-    /// Decides on the pending output of a lease's connection, and asks for an extension if the output needs one.
-    package func verdict(of lease: SessionLease, at now: Tick) -> SessionLease.Verdict {
-        let wasHolding = lease.isHolding
-        let verdict = lease.verdict(at: now)
-        guard verdict == .hold else { return verdict }
-        if lease.extend(at: now) { report(lease, at: now) }
-        if !wasHolding { activity.hurry() }
-        return lease.verdict(at: now)
-    }
-
-    @inline(__always)
-    private func report(_ lease: SessionLease, at now: Tick) {
-        // No other leader exists, and this one records the contact before it looks for expired sessions.
-        if !isClustered { lease.confirm(lease.contact, at: now) }
-        if !lease.isListed { activity.list(lease) }
     }
 }

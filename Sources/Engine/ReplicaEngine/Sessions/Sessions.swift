@@ -47,15 +47,18 @@ final class Sessions {
     private static let renewalDelayMilliseconds: UInt64 = 100
 
     init(
-        _ diagnostics: Diagnostics, _ shared: SharedTree, _ cluster: ClusterView, _ gateways: Gateways,
-        _ intake: CommandIntake, _ hosts: SessionHosts, _ expiry: SessionExpiry, _ revocations: Revocations,
-        parts: EngineParts
+        state: EngineState, intake: CommandIntake, hosts: SessionHosts, expiry: SessionExpiry, revocations: Revocations
     ) {
-        (self.diagnostics, self.shared, self.cluster, self.gateways) = (diagnostics, shared, cluster, gateways)
-        (self.intake, self.hosts, self.expiry) = (intake, hosts, expiry)
+        diagnostics = state.diagnostics
+        shared = state.parts.shared
+        cluster = state.cluster
+        gateways = state.gateways
+        self.intake = intake
+        self.hosts = hosts
+        self.expiry = expiry
         self.revocations = revocations
-        nextNumber = parts.nextSessionNumber
-        derivesPasswords = parts.options.derivesSessionPasswords
+        nextNumber = state.parts.nextSessionNumber
+        derivesPasswords = state.parts.options.derivesSessionPasswords
     }
 
     /// Called after a snapshot has replaced the tree. All clients were disconnected before.

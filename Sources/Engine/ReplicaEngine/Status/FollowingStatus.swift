@@ -17,13 +17,15 @@ extension ReplicaEngine {
 
     /// The members whose transaction logs have stopped syncing.
     package var stalledServers: [ServerID] {
-        members.map(\.identity.replica).filter(reports.isLogStalled).map(serverID)
+        members.map(\.identity.replica).filter(replication.reports.isLogStalled).map(serverID)
     }
 
     /// Whether the voters that are reachable and still sync are too few because of such a member.
     package var isQuorumStalled: Bool {
-        let working = voters.count { !reports.isLogStalled(of: $0) && reports.health(of: $0) != .away }
-        return working * 2 <= voters.count && voters.contains(where: reports.isLogStalled)
+        let working = voters.count {
+            !replication.reports.isLogStalled(of: $0) && replication.reports.health(of: $0) != .away
+        }
+        return working * 2 <= voters.count && voters.contains(where: replication.reports.isLogStalled)
     }
 
     /// Nil unless this replica is the leader of a cluster.
@@ -33,9 +35,9 @@ extension ReplicaEngine {
             leadingMilliseconds: time.now.rawValue - min(consensus.leadingSince.rawValue, time.now.rawValue))
         for member in members {
             if member.isVoter { status.voterCount += 1 }
-            guard let heard = admission.lastContacts[Int(member.identity.replica.rawValue)],
+            guard let heard = membership.admission.lastContacts[Int(member.identity.replica.rawValue)],
                 time.now < heard.adding(milliseconds: Self.silenceMilliseconds),
-                !reports.isLogStalled(of: member.identity.replica)
+                !replication.reports.isLogStalled(of: member.identity.replica)
             else { continue }
             if member.isVoter { status.followerCount += 1 } else { status.observerCount += 1 }
         }

@@ -15,11 +15,11 @@ extension ReplicaEngine {
                 .notMember, cause: "this server is not a member of the cluster",
                 remedy: "add it with aviaryctl cluster add on a member, or stop it")
         }
-        let isCurrent = reports.freshTick != nil && unconfirmedMilliseconds ?? 0 <= ageMax
+        let isCurrent = replication.reports.freshTick != nil && unconfirmedMilliseconds ?? 0 <= ageMax
         guard isCurrent, mode != .electing else {
             return undecidedSlot ?? disputedTree ?? missingQuorum ?? missingProgress
         }
-        guard !isVoting, admission.isMeantToVote() else { return nil }
+        guard !isVoting, membership.admission.isMeantToVote() else { return nil }
         return HealthCondition(
             .awaitingVote, cause: "this server does not vote yet",
             remedy:
@@ -44,7 +44,7 @@ extension ReplicaEngine {
     }
 
     private var disputedTree: HealthCondition? {
-        guard digests.isDisputed, !isInstalling else { return nil }
+        guard integrity.digests.isDisputed, !isInstalling else { return nil }
         return HealthCondition(
             .treeDisputed, cause: "this server's tree differs from another voter's, and no quorum agrees on either",
             remedy: "start the missing servers, so that a quorum can decide which tree is right")

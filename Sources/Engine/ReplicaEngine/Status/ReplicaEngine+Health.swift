@@ -29,15 +29,15 @@ extension ReplicaEngine {
         }
         let outage = currentOutage
         add(outage)
-        if let reason = receiver.repairReason {
+        if let reason = maintenance.receiver.repairReason {
             add(.storeCorrupt, reason, remedy: "wait while this server replaces the store with a peer's snapshot")
         } else {
             add(.storeCorrupt, counters.storeCorruption, remedy: "restart this server to rebuild the store")
         }
         add(
-            .fileCorrupt, scrubber.corruptFile,
+            .fileCorrupt, maintenance.scrubber.corruptFile,
             remedy: "if this lasts, stop this server, and run aviaryctl repair on its data directory")
-        if records.shortage != nil || refusesWrites || isSidelined {
+        if commands.records.shortage != nil || refusesWrites || isSidelined {
             let refusal = writeRefusal
             var condition = HealthCondition(refusal.isOutOfSpace ? .diskFull : .writesRefused, error: refusal.message)
             condition.blocksReadiness = isSidelined
@@ -52,7 +52,7 @@ extension ReplicaEngine {
                         + (isClustered ? ", and stop no other server meanwhile" : "")))
         }
         func error(of job: Job) -> String? {
-            scheduler[job].lastFailure.flatMap { $0.isCancellation ? nil : $0.message }
+            maintenance.scheduler[job].lastFailure.flatMap { $0.isCancellation ? nil : $0.message }
         }
         add(.checkpointFailing, error(of: .checkpoint))
         add(.mergeFailing, error(of: .merge))
@@ -60,8 +60,8 @@ extension ReplicaEngine {
         add(.snapshotFailing, error(of: .snapshot))
         add(.scrubFailing, error(of: .scrub))
         add(.archiveFailing, log.status.archiveFailure.map { "cannot archive the transaction log: \($0)" })
-        add(.installationFailing, receiver.lastFailure)
-        if jobs.history.isShortened {
+        add(.installationFailing, maintenance.receiver.lastFailure)
+        if maintenance.jobs.history.isShortened {
             add(
                 .historyShortened,
                 "old snapshots or log segments were removed early, because writes needed their space",
@@ -70,7 +70,7 @@ extension ReplicaEngine {
         // During an outage, this replica may not have applied the leader's setting yet.
         if outage == nil || skipsACLs { add(aclStatus.condition) }
         add(.cacheProbeFailing, replay.storeWarning)
-        if profiles.host?.isDraining == true {
+        if membership.profiles.host?.isDraining == true {
             var condition = HealthCondition(
                 .draining, cause: "this server sends its clients to other servers",
                 remedy: "restart it, or run aviaryctl cluster drain --cancel")
@@ -89,14 +89,14 @@ extension ReplicaEngine {
     }
 
     private var spaceCondition: HealthCondition? {
-        let space = scheduler.space
-        if space.isLow || capacity.needsShortPeer {
-            return HealthCondition(.lowDiskSpace, error: capacity.lowSpaceText)
+        let space = maintenance.scheduler.space
+        if space.isLow || replication.capacity.needsShortPeer {
+            return HealthCondition(.lowDiskSpace, error: replication.capacity.lowSpaceText)
         }
         guard space.isFilling else { return nil }
         return HealthCondition(
             .diskFilling,
-            cause: "the disk of \(jobs.disk.fullerDirectory) has little space left for the tree to grow",
+            cause: "the disk of \(maintenance.jobs.disk.fullerDirectory) has little space left for the tree to grow",
             remedy: "delete znodes, or free space on the volume or enlarge it")
     }
 
@@ -118,12 +118,12 @@ extension ReplicaEngine {
                 "log_dir_free_bytes", freeByteCount(directory.logPath),
                 "Free bytes on the file system of the transaction log; -1 if unknown."),
             .gauge(
-                "disk_reserve_bytes", options.reservesDiskSpace ? scheduler.space.reserveByteCount : 0,
+                "disk_reserve_bytes", options.reservesDiskSpace ? maintenance.scheduler.space.reserveByteCount : 0,
                 "Free bytes below which history yields its space, and then the tree cannot grow."),
             .gauge(
                 "snapshot_age_seconds", healthMonitor.snapshotAgeSeconds ?? -1,
                 "Age of the newest snapshot in the data directory; -1 if there is none."),
-        ] + jobs.history.metrics
+        ] + maintenance.jobs.history.metrics
     }
 
     package func durationMetrics() -> [Metric] {
@@ -132,5 +132,5 @@ extension ReplicaEngine {
     }
 
     /// Nil if nothing can be restored yet.
-    package var recoveryWindow: RecoveryWindow? { jobs.history.window }
+    package var recoveryWindow: RecoveryWindow? { maintenance.jobs.history.window }
 }

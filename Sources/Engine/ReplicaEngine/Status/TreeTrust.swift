@@ -17,10 +17,12 @@ package struct TreeTrust {
     package func doubt(_ engine: ReplicaEngine) -> String? {
         if engine.faults.stopReason != nil { return "the replica has stopped" }
         if engine.cluster.isLeftOut { return "this server is not a member of the cluster" }
-        if engine.receiver.isInstalling { return "the store must be replaced with another server's snapshot" }
-        if engine.digests.isDisputed { return "the tree differs from another voter's" }
+        if engine.maintenance.receiver.isInstalling {
+            return "the store must be replaced with another server's snapshot"
+        }
+        if engine.integrity.digests.isDisputed { return "the tree differs from another voter's" }
         // The tree has been up to date at least once since the process started, so it is at worst stale.
-        if engine.reports.freshTick != nil { return nil }
+        if engine.replication.reports.freshTick != nil { return nil }
         if engine.slots.applied == .none { return "the tree is empty" }
         if engine.slots.applied < recoveredSlot { return "the store lacks writes that only other servers can supply" }
         // A replica gets its vote only after it has caught up, so a voter's tree was complete at some time. An observer

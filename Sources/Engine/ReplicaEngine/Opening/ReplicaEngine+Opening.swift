@@ -1,0 +1,48 @@
+package import CoreTypes
+internal import DurableLog
+package import PosixIO
+package import SystemPackage
+
+extension ReplicaEngine {
+    /// Opens a data directory and replays its log. A standalone engine is the leader when this returns.
+    ///
+    /// - Parameters:
+    ///   - path: the data directory, which is created if it is missing.
+    ///   - openStore: opens the directory's store.
+    ///   - closedStore: rebuilds the store if it is corrupt or missing.
+    ///   - observer: also sees the slots that are replayed.
+    ///   - wake: called by the engine's other threads when the driver should call `processCompletions`. It must not
+    ///     block.
+    /// - Throws: `EngineError`. After an error, nothing is left open and nothing has been deleted.
+    package static func open(
+        _ path: FilePath, options: EngineOptions, fileSystem: any FileSystem = RealFileSystem(),
+        openStore: @escaping (DataDirectory) throws(EngineError) -> any EngineStore,
+        closedStore: (any ClosedStore)? = nil, observer: (any ApplyObserver)? = nil,
+        wallClock: @escaping @Sendable () -> WallClockTime = { WallClock.now }, wake: @escaping @Sendable () -> Void
+    ) throws(EngineError) -> ReplicaEngine {
+        do throws(EngineError) {
+            return try EngineOpening(
+                path: path, options: options, fileSystem: fileSystem, openStore: openStore, closedStore: closedStore,
+                observer: observer, wallClock: wallClock, wake: wake
+            ).open()
+        } catch {
+            // The log's errors do not give this advice themselves, because `aviaryctl verify` prints them too.
+            guard error.description.contains(LogError.replacementRemedy) else { throw error }
+            throw EngineError(error.kind, "\(error); first run aviaryctl verify on the data directory")
+        }
+    }
+
+    /// Opens a directory on the real file system, with an LMDB store.
+    ///
+    /// - Parameter onProgress: called by the engine's other threads when the driver should call `processCompletions`.
+    package static func open(
+        directory: String, options: EngineOptions, onProgress: @escaping @Sendable () -> Void
+    ) throws(EngineError) -> ReplicaEngine {
+        try open(
+            FilePath(directory), options: options,
+            openStore: { directory throws(EngineError) in
+                try DiskStore(directory, byteCountMax: options.storeByteCountMax)
+            },
+            closedStore: ClosedDiskStore(), wake: onProgress)
+    }
+}
