@@ -168,3 +168,37 @@ def test_the_drill(tmp_path, login, count):
             assert client.exists("/load").numChildren == written > 0
         aviaryctl("snapshot", server.data, "--to", tmp_path / "after")
     assert contents(tmp_path / "after", "/config") == contents(tmp_path / "before", "/config")
+
+
+def test_undoing_a_delete_finds_the_latest_successful_run(server):
+    with kazoo(server, auth_data=ALICE) as client, kazoo(server) as other:
+        client.create("/config/a", b"stale", makepath=True)
+        client.delete("/config/a")
+        for name in "abc":
+            client.create(f"/config/{name}", b"current")
+        with pytest.raises(NotEmptyError):
+            client.delete("/config")
+        client.delete("/config/a")
+        other.create("/unrelated")
+        client.delete("/config", recursive=True)
+        said = restore(server, server.data, "/config", "--undo-delete", "--dry-run")
+        assert "undoing 4 deletes, the last of /config, at " in said and "from 127.0.0.1 as digest:alice" in said
+        assert "not undoing the earlier delete of /config/a" in said and "+ /config/a" in said
+        assert not client.exists("/config")
+        restore(server, server.data, "/config", "--undo-delete")
+        assert [client.get(f"/config/{name}")[0] for name in "abc"] == [b"current"] * 3
+    assert "no successful delete" in restore(server, server.data, "/unrelated", "--undo-delete", status=66)
+
+
+def test_all_commands_refuse_a_final_slash(server):
+    remote = ["-s", server.hosts]
+    aviaryctl("create", "/config", *remote)
+    for command in (
+        ["log", "dump", server.data, "--path", "/config/"],
+        ["store", "ls", server.data, "/config/"],
+        ["snapshot", "diff", server.data, server.data, "--path", "/config/"],
+        ["restore-subtree", server.data, "/config/", *remote],
+        ["get", "/config/", *remote],
+        ["rm", "-r", "/config/", *remote],
+    ):
+        assert 'the path ends in "/"' in aviaryctl(*command, status=(64, 66))

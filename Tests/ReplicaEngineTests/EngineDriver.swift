@@ -48,6 +48,7 @@ final class EngineDriver: ClientGateway {
         try? fileSystem.createDirectory("/data")
         engine = try ReplicaEngine.open(
             "/data", options: options, fileSystem: fileSystem, openStore: { _ in SimulatedStore(base, fileSystem) },
+            closedStore: FixedModelStore(base),
             wallClock: { WallClockTime(rawValue: 1_000) }, wake: {})
         engine.register(self)
     }

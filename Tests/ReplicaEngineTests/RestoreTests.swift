@@ -46,7 +46,8 @@ struct RestoreTests {
         let (oldCluster, oldZxid) = (old.engine.identity.cluster, old.engine.appliedZxid)
         try old.engine.close()
         let base = try restore(to: "new")
-        #expect(try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.map(\.isWhole) == [true, true])
+        #expect(
+            try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.findings.map(\.isWhole) == [true, true])
         for life in 1...2 {
             let client = try RealClient(path("new"))
             #expect(client.byteCount("/n19") == 2_000 && client.byteCount("/later") == nil)
@@ -57,7 +58,7 @@ struct RestoreTests {
             client.waitUntil { client.engine.maintenance.scheduler.snapshotSlot >= base.slot }
             try client.engine.close()
         }
-        #expect(try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.allSatisfy(\.isWhole))
+        #expect(try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.findings.allSatisfy(\.isWhole))
         // Its store can now be rebuilt from its snapshot and log, like any other.
         for name in try RealFileSystem().list(FilePath(path("new/store"))) {
             try RealFileSystem().removeAll(FilePath(path("new/store")).appending(name))

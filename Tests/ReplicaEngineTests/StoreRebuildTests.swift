@@ -83,14 +83,16 @@ struct StoreRebuildTests {
         let file = try RealFileSystem().open(snapshots.path(of: Slot(rawValue: 1_000_000)), [.write, .create])
         let garbage: [UInt8] = [1, 2, 3]
         try file.write(garbage.span.bytes, at: 0)
-        let error = #expect(throws: EngineError.self) { try StoreRebuild.run(directory, logDirectory: nil) }
+        let error = #expect(throws: EngineError.self) { try DirectoryRecovery.rebuild(directory, logDirectory: nil) }
         #expect(error?.description.contains("there were slots up to 1000000") == true, "\(error?.description ?? "")")
         try RealFileSystem().remove(snapshots.path(of: Slot(rawValue: 1_000_000)))
         // The log of another directory.
         let other = try ScratchDirectory("rebuild-other")
         try fill(other.path.string, takesSnapshot: false)
         let foreign = other.path.appending("log").string
-        let refusal = #expect(throws: EngineError.self) { try StoreRebuild.run(directory, logDirectory: foreign) }
+        let refusal = #expect(throws: EngineError.self) {
+            try DirectoryRecovery.rebuild(directory, logDirectory: foreign)
+        }
         #expect(refusal?.description.contains("another directory") == true)
         try check(directory, notice: nil)
     }
@@ -196,12 +198,12 @@ struct StoreRebuildTests {
         let scratch = try ScratchDirectory("rebuild")
         let directory = scratch.path.string
         try fill(directory, takesSnapshot: true)
-        let parts = try DirectoryCheck(directory, logDirectory: nil).run { _ in }
+        let parts = try DirectoryCheck(directory, logDirectory: nil).run { _ in }.findings
         #expect(parts.count == 5 && parts.allSatisfy(\.isWhole), "\(parts)")
         try damage(directory)
-        let after = try DirectoryCheck(directory, logDirectory: nil).run { _ in }
+        let after = try DirectoryCheck(directory, logDirectory: nil).run { _ in }.findings
         #expect(after.filter { !$0.isWhole }.map(\.part) == ["store"])
-        #expect(try StoreRebuild.run(directory, logDirectory: nil).contains("snapshot-"))
+        #expect(try DirectoryRecovery.rebuild(directory, logDirectory: nil).report.description.contains("snapshot-"))
         try check(directory, notice: nil)
     }
 }

@@ -71,6 +71,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         let engine = try ReplicaEngine.open(
             "/data", options: options, fileSystem: disk,
             openStore: { _ in ScrubbedStore(SimulatedStore(base, disk), scrubResult ?? .success([])) },
+            closedStore: FixedModelStore(base),
             wallClock: { [wallClock] in wallClock.time }, wake: {})
         engine.register(self)
         engine.connect(self)

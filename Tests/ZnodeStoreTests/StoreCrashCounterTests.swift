@@ -72,7 +72,8 @@ extension StoreCrashCounterTests {
         life.runBegins()
         life.requireRebuild()
         life.corruptionWasFound()
-        #expect(next().takeRebuildRequirement())
-        #expect(!next().takeRebuildRequirement() && next().needsFullPageCheck)
+        #expect(next().isRebuildRequired)
+        next().rebuildBegins()
+        #expect(!next().isRebuildRequired && next().needsFullPageCheck)
     }
 }

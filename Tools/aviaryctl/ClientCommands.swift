@@ -144,6 +144,7 @@ struct RemoveCommand: AsyncParsableCommand {
     @OptionGroup var server: ServerOptions
 
     func validate() throws {
+        if recursive { try ZnodePath.validate(path) }
         if recursive, version != nil { throw ValidationError("--version cannot be used with --recursive") }
     }
 

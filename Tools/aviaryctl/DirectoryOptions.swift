@@ -113,7 +113,7 @@ extension ExitCode {
     init(_ error: EngineError) {
         switch error.kind {
         case .damaged, .damagedStore, .newerVersion: self = .damaged
-        case .directoryInUse, .directoryNotUsable, .diskFull, .stopped: self.init(73)
+        case .directoryInUse, .directoryNotUsable, .misconfigured, .diskFull, .stopped: self.init(73)
         }
     }
 }

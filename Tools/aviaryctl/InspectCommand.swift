@@ -96,11 +96,15 @@ struct InspectCommand: ParsableCommand {
         }
         for notice in summary.notices { rows.append(("notice", notice)) }
         for problem in summary.problems { rows.append(("PROBLEM", problem)) }
-        if summary.problems.isEmpty, summary.hasStore {
-            rows.append(
-                ("verdict", "the server would start with all its data; run aviaryctl verify to check every byte"))
-        }
+        rows += summary.steps.map { ("start", "would \($0)") }
+        if summary.hasStore { rows.append(("verdict", verdict(summary))) }
         return rows.map { $0.0 + String(repeating: " ", count: max(1, 11 - $0.0.count)) + $0.1 }
+    }
+
+    private func verdict(_ summary: DirectorySummary) -> String {
+        guard summary.wouldStart else { return "the server would not start" }
+        let data = summary.problems.isEmpty ? " with all its data" : " despite the problems"
+        return "the server would start\(data); run aviaryctl verify to check every byte"
     }
 
     private func identity(_ summary: DirectorySummary) -> [(String, String)] {
@@ -134,7 +138,8 @@ struct InspectCommand: ParsableCommand {
 
     private func members(_ summary: DirectorySummary) -> [(name: String, value: JSONValue)] {
         var members: [(name: String, value: JSONValue)] = [
-            ("directory", .text(summary.path.string)), ("would_start", .flag(summary.problems.isEmpty)),
+            ("directory", .text(summary.path.string)), ("would_start", .flag(summary.wouldStart)),
+            ("start_steps", .list(summary.steps.map { .text($0.description) })),
             ("problems", .list(summary.problems.map { .text($0) })),
             ("notices", .list(summary.notices.map { .text($0) })), ("state", .text(stateName(summary.state))),
             ("replica", .number(UInt64(summary.serverIDs[summary.state.identity.replica].rawValue))),
@@ -184,7 +189,7 @@ struct InspectCommand: ParsableCommand {
             members.append(("recovery_window", .object([("start", value(window.start)), ("gaps", .list(gaps))])))
         }
         return members.filter {
-            summary.hasStore || !["would_start", "checkpoint_slot", "store_bytes"].contains($0.name)
+            summary.hasStore || !["would_start", "start_steps", "checkpoint_slot", "store_bytes"].contains($0.name)
         }
     }
 

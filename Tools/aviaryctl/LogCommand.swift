@@ -50,6 +50,7 @@ struct LogCommand: ParsableCommand {
         var lastSlot = UInt64.max
 
         func validate() throws {
+            try ZnodePath.validate(path)
             guard firstSlot <= lastSlot else { throw ValidationError("--from-slot must not be after --to-slot") }
             guard (since?.milliseconds ?? .min) <= (until?.milliseconds ?? .max) else {
                 throw ValidationError("--since must not be after --until")
@@ -217,7 +218,7 @@ extension LoggedCommand {
         return parts.joined(separator: "  ")
     }
 
-    private var addressText: String? {
+    var addressText: String? {
         guard address.count == 4 || address.count == 16 else { return nil }
         var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         inet_ntop(address.count == 4 ? AF_INET : AF_INET6, address, &text, socklen_t(INET6_ADDRSTRLEN))

@@ -20,7 +20,7 @@ struct RepairCommand: ParsableCommand {
 
             If a standalone server has lost log records that it needs, only --lossy continues. It lists the lost \
             records first, and then recreates the directory as a restore does. In a cluster, the peers have the \
-            missing records: the next start fetches them, or --from copies them from the peers' directories while \
+            missing records: the next start fetches those that it needs, or --from copies them from the peers' directories while \
             all servers are stopped.
 
             Examples:
@@ -63,7 +63,7 @@ struct RepairCommand: ParsableCommand {
             let plan = try repair.plan()
             var done: [RepairReport] = []
             let isWanted = !isDryRun && !plan.steps.isEmpty && agrees(plan)
-            if isWanted { for step in plan.steps { done.append(try repair.run(step)) } }
+            if isWanted { for step in plan.steps { done.append(try repair.run(step, of: plan)) } }
             report(plan, done.flatMap(\.lines), isWanted: isWanted)
             if !plan.obstacles.isEmpty { throw ExitCode.lossy }
             if !plan.steps.isEmpty, !isWanted { throw ExitCode.damaged }
@@ -103,19 +103,14 @@ struct RepairCommand: ParsableCommand {
 
     private func text(_ step: DirectoryRepair.Step) -> String {
         switch step {
-        case .restoreIdentity: "restore the identity file from its copy"
-        case .restoreHeaders:
-            "restore the corrupt or truncated segment headers from their copies; no record is affected"
+        case .recover(let step): step.description
         case .setAsideSnapshot(let file): "move \(file) aside"
-        case .setAsideSegments(let files, let first):
-            "move \(files.count) obsolete segments aside, with the history before slot \(first.rawValue)"
         case .restartLog(let first):
             "take a snapshot of the intact store, and move the corrupt log aside, with the history before slot "
                 + "\(first.rawValue); all znodes and sessions are kept"
         case .cutLog(let place):
             "truncate the log at \(place): the data there cannot be verified, and may have been acknowledged"
         case .copySlots: "copy the missing log records from \(from.joined(separator: ", "))"
-        case .rebuildStore: "rebuild the store from the snapshot and the log"
         case .resetForNewCluster(let store):
             "recreate the directory from the \(store.contents.znodeCount) recoverable znodes, and end all sessions"
                 + (lost(step).isEmpty ? "; no write is lost" : "")

@@ -78,7 +78,7 @@ struct StoreCommand: ParsableCommand {
     }
 
     static func missing(_ path: String) -> ExitCode {
-        ExitCode(66).printing("\(shown(path.utf8)): the znode does not exist")
+        ExitCode(66).printing(ZnodePath.flaw(of: path) ?? "\(shown(path.utf8)): the znode does not exist")
     }
 
     struct Tree: ParsableCommand {

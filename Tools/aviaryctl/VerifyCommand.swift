@@ -84,7 +84,7 @@ struct VerifyCommand: ParsableCommand {
     }
 
     private func check(_ stopped: DirectoryCheck) throws(EngineError) -> [DirectoryCheck.Finding] {
-        let findings = try stopped.run { printError("reading \($0)") }
+        let findings = try stopped.run { printError("reading \($0)") }.findings
         guard replay, findings.allSatisfy(\.isWhole) else { return findings }
         let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
         let (isWhole, text) = try ReplayCheck(directory, scratch: scratch).run { printError($0) }

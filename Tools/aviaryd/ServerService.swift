@@ -37,7 +37,11 @@ struct ServerService {
     /// empty tree.
     private func serveUnlessMember(on eventLoop: any EventLoop) async throws {
         let directory = FilePath(settings.dataDirectory)
-        try SecondTreeRecord(in: directory).refuseIfPresent()
+        // The bootstrap precedes the engine's own check, and would offer this tree to the peers.
+        let marker = DirectoryMarker.secondTree
+        if marker.isRecorded(in: directory, RealFileSystem()), let refusal = marker.refusal(in: directory) {
+            throw StartFailure(refusal)
+        }
         if let refusal = RehearsedServers(in: directory).refusal(of: settings.cluster?.servers?.servers ?? []) {
             throw StartFailure(.configuration, refusal)
         }
@@ -59,7 +63,12 @@ struct ServerService {
         }
         await watch.stop()
         guard let reason = try await watch.contact.get() else { return }
-        try SecondTreeRecord(in: directory).write(reason)
+        do throws(FileError) { try marker.record(reason, in: directory, RealFileSystem()) } catch {
+            throw StartFailure(
+                .configuration,
+                "\(reason); do not restart the server before that, because the file second-tree could not be written: \(error)"
+            )
+        }
         throw StartFailure(.configuration, reason)
     }
 

@@ -46,6 +46,7 @@ enum ExitStatus: Int32 {
         switch kind {
         case .directoryInUse, .directoryNotUsable, .diskFull: self = .directory
         case .newerVersion, .damaged, .damagedStore: self = .damaged
+        case .misconfigured: self = .configuration
         case .stopped: self = .disk
         }
     }

@@ -61,6 +61,7 @@ upgrade() {
             "$conformance/test_upgrade_from_0_3.py::test_an_upgrade_and_a_rollback_expire_only_silent_sessions")
         ;;
     esac
+    tests+=("$conformance/test_recovery_table.py::test_the_plan_predicts_the_start")
     blackbox "upgrade from $1" .build/release --former "$former/aviaryd" "${tests[@]}"
 }
 

@@ -184,7 +184,7 @@ extension AviaryError {
             switch error.kind {
             case .directoryInUse: .directoryInUse
             case .newerVersion: .newerVersion
-            case .directoryNotUsable: .directoryNotUsable
+            case .directoryNotUsable, .misconfigured: .directoryNotUsable
             case .damaged, .damagedStore: .damaged
             case .diskFull: .diskFull
             case .stopped: .stopped

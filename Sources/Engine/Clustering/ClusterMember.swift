@@ -316,6 +316,7 @@ package final class ClusterMember {
     private func refuse(_ refusal: BootstrapRefusal) {
         let initialIDs = formation.founding?.serverIDs.extended ?? []
         let text = refusal.description(with: ServerIDTable(initialIDs + configuredIDs.extended + peerIDs.values))
+        if case .votersMismatch = refusal { return fail(EngineError(.misconfigured, text)) }
         if refusal.isFatal { return fail(EngineError(.directoryNotUsable, text)) }
         lastError = text
         logger.warning("\(text)")

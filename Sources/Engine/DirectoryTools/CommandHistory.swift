@@ -22,15 +22,14 @@ package final class CommandHistory {
         func wants(_ command: LoggedCommand) -> Bool {
             if let session, command.session != session { return false }
             if !kinds.isEmpty, !kinds.contains(where: command.includes) { return false }
-            if let path,
-                !command.operations.contains(where: {
-                    Self.isAt($0.path, path) || $0.isRecursive && Self.isAt(path, $0.path)
-                })
-            {
-                return false
-            }
+            if path != nil, !command.operations.contains(where: wants(path:)) { return false }
             if let text, !command.operations.contains(where: { $0.path.firstRange(of: text) != nil }) { return false }
             return true
+        }
+
+        func wants(path operation: LoggedCommand.Operation) -> Bool {
+            guard let path else { return true }
+            return Self.isAt(operation.path, path) || operation.isRecursive && Self.isAt(path, operation.path)
         }
 
         private static func isAt(_ path: [UInt8], _ wanted: [UInt8]) -> Bool {

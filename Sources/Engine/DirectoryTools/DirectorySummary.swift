@@ -55,6 +55,10 @@ package struct DirectorySummary: Sendable {
     package var problems: [String] = []
     /// The problems that the next start repairs automatically.
     package var notices: [String] = []
+    /// Whether a start with a matching configuration would succeed.
+    package var wouldStart = true
+    /// What that start would change first.
+    package var steps: [RecoveryStep] = []
 
     /// - Parameter scratch: the path prefix of a temporary store.
     /// - Throws: if a file cannot be read for lack of a permission or a resource.
@@ -65,13 +69,16 @@ package struct DirectorySummary: Sendable {
         if case .awaitingBootstrap = state { return }
         if case .restored(_, nil) = state {
             problems.append("a restore, import or repair was interrupted; run the same command again")
+            wouldStart = false
             return
         }
-        if hasStore, (try? directory.directory.fileSystem.exists(path.appending("identity"))) == false {
+        if hasStore, (try? directory.directory.fileSystem.exists(path.appending(entry: .identity))) == false {
             problems.append("the file \"identity\" is missing; run aviaryctl repair to restore it from its copy")
+            wouldStart = false
         }
         readSnapshots(directory)
         var log: StoppedLog?
+        var failure: EngineError?
         do throws(EngineError) {
             let tree =
                 hasStore
@@ -92,20 +99,41 @@ package struct DirectorySummary: Sendable {
             }
         } catch {
             if error.isAccessFailure { throw error }
-            // A corrupt store is only a notice if there are other voters, because the server then replaces the store
-            // with a snapshot from a peer.
-            if error.kind == .damagedStore, hasStore, !state.isSoleVoter {
-                notices.append("\(error)")
-            } else {
-                problems.append("\(error)")
-            }
+            failure = error
+        }
+        if hasStore, let identity = try? directory.directory.readIdentity() {
+            try addPlan(of: DirectorySurveyor(directory.directory, of: identity, store: Self.store), failure: failure)
+        } else if let failure {
+            problems.append("\(failure)")
+            wouldStart = false
         }
         if log == nil, directory.hasLog {
-            log = try? directory.openLog(firstSlotNeeded: Slot(rawValue: .max))
+            log = try? directory.openLog(firstSlotNeeded: Slot(rawValue: .max), tolerance: .skippingFront)
         }
         guard let log else { return }
         add(log)
         recoveryWindow = directory.recoveryWindow
+    }
+
+    /// A start checks the pages of a small store.
+    private static var store: ClosedDiskStore { ClosedDiskStore(checkedByteCountMax: Limits.auditedAtOpenByteCountMax) }
+
+    /// - Parameter failure: the error of the replay, if any.
+    private mutating func addPlan(of surveyor: DirectorySurveyor, failure: EngineError?) throws(EngineError) {
+        var surveyor = surveyor
+        if failure?.kind == .damagedStore { surveyor.storeFault = failure }
+        let survey = surveyor.survey()
+        let plan = RecoveryPlan(survey)
+        steps = plan.steps
+        notices += survey.markers.filter { $0.refusal(in: path) == nil }.map { $0.remedy(in: path) }
+        if let error = plan.refusal?.error ?? (failure?.kind == .newerVersion ? failure : nil) {
+            if error.isAccessFailure, plan.refusal?.obstacle != .marker { throw error }
+            problems.append("\(error)")
+            wouldStart = false
+        } else if let error = survey.rebuildCause ?? failure {
+            // Other voters can supply what this server lacks.
+            if state.isSoleVoter { problems.append("\(error)") } else { notices.append("\(error)") }
+        }
     }
 
     private mutating func add(_ log: StoppedLog) {

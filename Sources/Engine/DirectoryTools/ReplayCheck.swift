@@ -38,11 +38,8 @@ package struct ReplayCheck {
             return (true, "the log does not reach back to \(start.name)")
         }
         onStep("applying the log")
-        while again.tree.appliedSlot < checkpoint {
-            guard try again.applyNext() != nil else {
-                return (false, "the log has no intact record for slot \(again.slotToRead.rawValue)")
-            }
-            try again.writeCheckpointIfLarge()
+        guard try again.apply(through: checkpoint) else {
+            return (false, "the log has no intact record for slot \(again.slotToRead.rawValue)")
         }
         let (left, right) = (RestoredBase(of: &own.tree), RestoredBase(of: &again.tree))
         let source = "\(start.name) and the log after it"

@@ -73,22 +73,22 @@ final class ResultReplay {
     private func advance(to slot: Slot) throws(EngineError) -> Bool {
         guard let tree else { return false }
         tree.output.keepsEvents = false
-        while tree.tree.appliedSlot < slot {
-            let applied = try EngineError.unlessCorrupt { () throws(EngineError) in try tree.applyNext() }
-            guard case let ballot?? = applied else {
-                // An older origin would stop at the same slot.
-                origins.removeAll { $0.slot <= tree.tree.appliedSlot }
-                self.tree = nil
-                return false
+        let isReached = try EngineError.unlessCorrupt { () throws(EngineError) in
+            try tree.apply(through: slot) { ballot in
+                if recentCount >= Self.keptCount { (older, recent, recentCount) = (recent, [:], 0) }
+                let bytes = bytes
+                bytes.removeAll()
+                ResultRun.append(tree.output, of: tree.tree.appliedSlot, to: bytes)
+                let results = ResultRun.all(in: bytes.bytes)
+                recent[tree.tree.appliedSlot] = (ballot, results)
+                recentCount += results.count + 1
             }
-            if recentCount >= Self.keptCount { (older, recent, recentCount) = (recent, [:], 0) }
-            let bytes = bytes
-            bytes.removeAll()
-            ResultRun.append(tree.output, of: tree.tree.appliedSlot, to: bytes)
-            let results = ResultRun.all(in: bytes.bytes)
-            recent[tree.tree.appliedSlot] = (ballot, results)
-            recentCount += results.count + 1
-            try tree.writeCheckpointIfLarge()
+        }
+        guard isReached == true else {
+            // An older origin would stop at the same slot.
+            origins.removeAll { $0.slot <= tree.tree.appliedSlot }
+            self.tree = nil
+            return false
         }
         return true
     }

@@ -107,8 +107,8 @@ package final class StoppedDirectory {
             let fileSystem = RealFileSystem()
             try fileSystem.createDirectories(path)
             let identity = try fileSystem.readFile(
-                folder.appending(DataDirectory.identityCopyName), byteCountMax: 1 << 16)
-            try unsafe fileSystem.replaceFile(path.appending("identity"), with: identity.span.bytes)
+                folder.appending(entry: .identityCopy), byteCountMax: 1 << 16)
+            try unsafe fileSystem.replaceFile(path.appending(entry: .identity), with: identity.span.bytes)
         } catch {
             throw EngineError(file: error, purpose: "the archive cannot be read")
         }
@@ -138,7 +138,7 @@ package final class StoppedDirectory {
         let (place, fileSystem) = (FilePath(path), RealFileSystem())
         let folders = [place] + ((try? fileSystem.list(place)) ?? []).map { place.appending($0) }
         return !isThere(path)
-            && folders.contains { (try? fileSystem.exists($0.appending(DataDirectory.identityCopyName))) == true }
+            && folders.contains { (try? fileSystem.exists($0.appending(entry: .identityCopy))) == true }
     }
 
     private static func isArchived(_ name: String) -> Bool { name.hasPrefix("log-") || name.hasPrefix("snapshot-") }
@@ -155,15 +155,16 @@ package final class StoppedDirectory {
             }
         }
         guard let folder = found.first else {
-            throw EngineError(
-                .directoryNotUsable, "\(place): not a data directory or an archive")
+            throw DataDirectory.zooKeeperRefusal(of: place)
+                ?? EngineError(
+                    .directoryNotUsable, "\(place): not a data directory or an archive")
         }
         guard found.count == 1 else {
             let names = found.map(\.string).joined(separator: ", ")
             throw EngineError(
                 .directoryNotUsable, "\(place): the archive contains several servers; specify one of \(names)")
         }
-        let identity = folder.appending(DataDirectory.identityCopyName)
+        let identity = folder.appending(entry: .identityCopy)
         guard (try? fileSystem.exists(identity)) == true else {
             throw EngineError(
                 .directoryNotUsable,
@@ -273,43 +274,4 @@ package final class StoppedDirectory {
 
     /// Opens the tree as of the last checkpoint. `StoppedTree.advance` applies the later log.
     package func openTree() throws(EngineError) -> StoppedTree { try StoppedTree(self) }
-}
-
-extension EngineError {
-    /// Runs file operations, and converts their error.
-    static func ofFiles<Result>(_ purpose: String, _ body: () throws(FileError) -> Result) throws(EngineError) -> Result
-    {
-        do throws(FileError) {
-            return try body()
-        } catch {
-            throw EngineError(file: error, purpose: purpose)
-        }
-    }
-
-    /// Runs `body`, and converts its `SnapshotError`.
-    static func ofSnapshots<Result>(_ body: () throws(SnapshotError) -> Result) throws(EngineError) -> Result {
-        do throws(SnapshotError) {
-            return try body()
-        } catch {
-            throw EngineError(snapshot: error)
-        }
-    }
-
-    /// Runs `body`, and converts its `StoreError`.
-    static func ofStore<Result>(_ body: () throws(StoreError) -> Result) throws(EngineError) -> Result {
-        do throws(StoreError) {
-            return try body()
-        } catch {
-            throw EngineError(store: error)
-        }
-    }
-
-    /// Runs `body`, and converts its `LogError`.
-    static func ofLog<Result>(_ body: () throws(LogError) -> Result) throws(EngineError) -> Result {
-        do throws(LogError) {
-            return try body()
-        } catch {
-            throw EngineError(log: error)
-        }
-    }
 }

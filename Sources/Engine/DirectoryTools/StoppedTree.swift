@@ -14,7 +14,7 @@ package import ZnodeTree
 package final class StoppedTree {
     package var tree: ZnodeTree
     /// The results of the last applied slot.
-    package let output = ApplyOutput()
+    package var output: ApplyOutput { replay.output }
     package let checkpointSlot: Slot
     /// The directory's transaction log. Nil if no log is read, for example before the directory's first start.
     package let log: StoppedLog?
@@ -30,23 +30,20 @@ package final class StoppedTree {
     private let isScratch: Bool
     /// The free space that every checkpoint requires.
     var reserve: SpaceReserve?
+    private let replay: LogReplay
     /// Supplies the proposals that are applied after the checkpoint. Nil if there is no log.
-    let source: (any ProposalSource)?
+    var source: (any ProposalSource)? { replay.source }
     /// The error that made the log after the checkpoint unusable. It is recorded here instead of thrown only if the
     /// tree was opened with `isLossy`, which accepts the loss of data.
     private(set) var lostLog: EngineError?
-    /// The next slot to read from the log. Normally it follows the tree's applied slot. The two differ after replay has
-    /// stopped between two commands of one slot, because each of those commands is applied to the tree as a slot of its
-    /// own.
-    private var nextSlot: Slot
     /// Whether the tree's slot numbers no longer match the log's, because the commands of one log slot were applied as
     /// separate slots. The log cannot then be continued from this tree.
     private(set) var hasOwnSlots = false
     /// Whether replay stopped before the end of the log, at a slot that is missing or corrupt here but that other
     /// replicas have.
-    var isStuck: Bool { nextSlot <= lastSlot }
+    var isStuck: Bool { slotToRead <= lastSlot }
     /// The next log slot to read.
-    package var slotToRead: Slot { nextSlot }
+    package var slotToRead: Slot { replay.nextSlot }
     /// The time of the slot before which `advance` stopped because it was too late.
     private(set) var nextTime: WallClockTime?
     /// The corrupt slots that the replay has skipped, and whether records after the end of the log may be lost.
@@ -59,7 +56,7 @@ package final class StoppedTree {
     /// The last zxid and its time, for messages.
     var position: String { "zxid 0x\(String(tree.lastZxid.rawValue, radix: 16)), \(tree.lastTime.utcText)" }
     /// The value of the last slot that was read.
-    let proposal = ByteBuilder(capacity: 64 * 1_024)
+    var proposal: ByteBuilder { replay.proposal }
 
     /// Opens the directory's own store read-only.
     convenience init(_ directory: StoppedDirectory) throws(EngineError) {
@@ -130,16 +127,17 @@ package final class StoppedTree {
             throw EngineError(.damagedStore, "the store cannot be read: \(error)")
         }
         checkpointSlot = tree.appliedSlot
-        nextSlot = tree.appliedSlot.next
         guard survivors.isEmpty, let directory, directory.hasLog else {
             log = nil
-            source = survivors.isEmpty ? nil : try SurvivorLogs(survivors, after: tree.appliedSlot)
+            replay = LogReplay(
+                survivors.isEmpty ? nil : try SurvivorLogs(survivors, after: checkpointSlot), after: checkpointSlot)
             return
         }
         if directory.isArchiveOnly {
             let hasLog = try directory.hasLog(through: checkpointSlot)
             guard hasLog else {
-                (log, source) = (nil, nil)
+                log = nil
+                replay = LogReplay(nil, after: checkpointSlot)
                 return
             }
         }
@@ -150,10 +148,12 @@ package final class StoppedTree {
             try Self.check(
                 own.recovered, tree.appliedSlot, directory, mayStopEarly: scratchDirectory != nil && !isLossy)
             log = own
-            source = OwnLog(directory, own, isLossy: isLossy)
+            replay = LogReplay(OwnLog(directory, own, isLossy: isLossy), after: checkpointSlot)
         } catch {
             guard isLossy, !error.isAccessFailure, error.kind != .newerVersion else { throw error }
-            (log, source, lostLog) = (nil, nil, error)
+            log = nil
+            lostLog = error
+            replay = LogReplay(nil, after: checkpointSlot)
         }
     }
 
@@ -163,12 +163,7 @@ package final class StoppedTree {
     private static func check(
         _ log: RecoveredLog, _ slot: Slot, _ directory: StoppedDirectory, mayStopEarly: Bool
     ) throws(EngineError) {
-        guard log.reachedSlot >= slot else {
-            throw EngineError(
-                .damaged,
-                "\(directory.directory.path): the store is at slot \(slot.rawValue), but the log ends at "
-                    + "\(log.reachedSlot.rawValue): its newest segments are missing or corrupt; put them back")
-        }
+        if let error = EngineError(directory.directory.path, logEnd: log.reachedSlot, before: slot) { throw error }
         guard log.baseSlot <= slot || mayStopEarly else {
             throw EngineError(
                 .damagedStore,
@@ -181,46 +176,20 @@ package final class StoppedTree {
     package var laterSlotCount: UInt64 { (source as? OwnLog)?.laterSlotCount ?? 0 }
 
     /// The last slot that can be applied.
-    package var lastSlot: Slot { source?.lastSlot ?? checkpointSlot }
+    package var lastSlot: Slot { replay.lastSlot }
 
-    /// Applies the next slot of the log, and leaves its results in `output`.
+    /// Applies the slots up to `last`, and calls `afterSlot` while `output` has the results of each.
     ///
-    /// - Returns: the slot's ballot. Nil at the end of the log, or if the value is missing here but peers have it.
-    /// - Throws: `.damaged` if the value is missing and no peer has it.
-    package func applyNext() throws(EngineError) -> Ballot? {
-        guard let ballot = try readNext() else { return nil }
-        try apply(tree.appliedSlot.next)
-        return ballot
-    }
-
-    /// Reads the next slot of the log into `proposal`.
-    private func readNext(_ step: String = "applying the log") throws(EngineError) -> Ballot? {
-        try source?.moveOn(to: nextSlot)
-        guard let source, nextSlot <= lastSlot else { return nil }
-        proposal.removeAll()
-        guard let ballot = try source.read(nextSlot, into: proposal) else { return nil }
-        let first = checkpointSlot.rawValue
-        WorkProgress.report(step, nextSlot.rawValue - first, of: lastSlot.rawValue - first, "slots")
-        nextSlot = nextSlot.next
-        // Each session numbers its commands, and the tree normally rejects a command that follows a gap in those
-        // numbers, because the missing commands come later in the log. After a corrupt slot was skipped, the missing
-        // commands may be lost for good, so allow such gaps.
-        tree.allowsSequenceGaps = source.hasLost
-        return ballot
-    }
-
-    private func apply(_ slot: Slot) throws(EngineError) {
-        let proposal = proposal
-        if let version = try? ProposalHeader(proposal.bytes).version, version > ProposalHeader.stateMachineVersion {
-            throw EngineError(
-                .newerVersion,
-                "slot \(slot.rawValue) holds commands of version \(version); use the release that wrote it")
-        }
-        output.removeAll()
-        do throws(StorageFault) {
-            try tree.apply(slot: slot, proposal: proposal.bytes, into: output)
-        } catch {
-            throw EngineError(.damagedStore, "the store could not be read while the log was applied: \(error)")
+    /// - Returns: false if the log ends before that slot, or lacks one that peers have.
+    @discardableResult
+    package func apply(
+        through last: Slot = Slot(rawValue: .max), afterSlot: (Ballot) throws(EngineError) -> Void = { _ in }
+    ) throws(EngineError) -> Bool {
+        try replay.run(through: last, activity: "applying the log") { () throws(EngineError) in
+            try replay.apply(to: &tree)
+            try afterSlot(replay.ballot)
+            try writeCheckpointIfLarge()
+            return true
         }
     }
 
@@ -230,24 +199,25 @@ package final class StoppedTree {
     @discardableResult
     package func advance(to moment: PointInTime = .end) throws(EngineError) -> Bool {
         output.keepsEvents = false
-        while !moment.isReached(by: tree.lastZxid) {
-            guard try readNext() != nil else { return moment.isReached(atEnd: tree.lastTime) && nextSlot > lastSlot }
+        if moment.isReached(by: tree.lastZxid) { return true }
+        let isReached = try replay.run(activity: "applying the log") { () throws(EngineError) in
             let proposal = proposal
             let header = try? ProposalHeader(proposal.bytes)
             if let header, moment.isBefore(header.time) {
                 nextTime = header.time
-                return true
+                return false
             }
             if case .zxid(let last) = moment, let header,
                 tree.lastZxid.rawValue + UInt64(header.commandCount) > last.rawValue
             {
                 try applySingly(header, through: last)
             } else {
-                try apply(tree.appliedSlot.next)
+                try replay.apply(to: &tree)
             }
             try writeCheckpointIfLarge()
+            return !moment.isReached(by: tree.lastZxid)
         }
-        return true
+        return isReached || moment.isReached(atEnd: tree.lastTime) && !isStuck
     }
 
     /// Reads the rest of the log after `advance`, and returns the earliest wall clock of a leader that found its clock
@@ -255,14 +225,18 @@ package final class StoppedTree {
     func earliestClockAfterSetback() -> WallClockTime? {
         lossAtPointInTime = loss
         var earliest: WallClockTime?
-        // A recovery must not depend on slots after its point in time, so an unreadable one ends the search.
-        repeat {
+        func examine() -> Bool {
             let proposal = proposal
-            guard let header = try? ProposalHeader(proposal.bytes), let wall = header.trailer?.wallClock,
+            if let header = try? ProposalHeader(proposal.bytes), let wall = header.trailer?.wallClock,
                 wall.rawValue < header.time.rawValue - PointInTime.clockToleranceMilliseconds
-            else { continue }
-            earliest = min(earliest ?? wall, wall)
-        } while (try? readNext("checking the later timestamps")) != nil
+            {
+                earliest = min(earliest ?? wall, wall)
+            }
+            return true
+        }
+        _ = examine()
+        // A recovery must not depend on slots after its point in time, so an unreadable one ends the search.
+        _ = try? replay.run(activity: "checking the later timestamps", examine)
         return earliest
     }
 
@@ -282,7 +256,7 @@ package final class StoppedTree {
                 command.header, identities: all.bytes.extracting(command.identities),
                 body: all.bytes.extracting(command.body), to: proposal)
             header.trailer?.append(to: proposal)
-            try apply(tree.appliedSlot.next)
+            try replay.apply(to: &tree)
         }
     }
 

@@ -37,16 +37,18 @@ package final class DurableLog: @unchecked Sendable {
     /// - Parameters:
     ///   - identity: the expected identity. Nil accepts the segments' identity, or generates one for a new log.
     ///   - firstSlotNeeded: the slot after the store's checkpoint. `RecoveredLog.accepted` omits older slots.
+    ///   - analysis: one that was made under the same lock, and since which no file has changed.
     ///   - onProgress: called by the log's threads after each durable group, on failure, and when the disk fills up or
     ///     has space again. It must not block or call the log.
     package static func open(
         fileSystem: any FileSystem, directory: FilePath, options: LogOptions = LogOptions(),
-        identity: LogIdentity? = nil, firstSlotNeeded: Slot, onProgress: @escaping @Sendable () -> Void
+        identity: LogIdentity? = nil, firstSlotNeeded: Slot, analysis: LogAnalysis? = nil,
+        onProgress: @escaping @Sendable () -> Void
     ) throws(LogError) -> (DurableLog, RecoveredLog) {
         let opening = LogOpening(
             fileSystem: fileSystem, directory: directory, options: options, firstSlotNeeded: firstSlotNeeded,
             onProgress: onProgress)
-        let parts = try opening.open(identity)
+        let parts = try opening.open(identity, analysis: analysis)
         return (DurableLog(parts), parts.recovered)
     }
 

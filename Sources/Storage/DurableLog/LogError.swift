@@ -55,7 +55,7 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 
     /// A cluster member must not start from a backup, because it would forget the votes that it has cast since.
-    package static let replacementRemedy =
+    private static let replacementRemedy =
         "a cluster member can rejoin with an empty data directory, and a standalone server can be restored from a "
         + "backup with aviaryctl restore"
 }

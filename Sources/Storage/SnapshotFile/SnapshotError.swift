@@ -6,6 +6,8 @@ package struct SnapshotError: Error, Equatable, Sendable, CustomStringConvertibl
     package enum Kind: Equatable, Sendable {
         /// The file does not begin with the snapshot magic.
         case notASnapshot
+        /// The file is a snapshot or a transaction log of ZooKeeper.
+        case ofZooKeeper
         /// It was written by a newer version of this software.
         case newerVersion(UInt32)
         /// The file ends too early, because it was never finished or was truncated.
@@ -56,6 +58,8 @@ extension SnapshotError.Kind {
     package var text: String {
         switch self {
         case .notASnapshot: "not an Aviary snapshot; check the path"
+        case .ofZooKeeper:
+            "this is a file of ZooKeeper; convert it with aviaryctl import-zookeeper, and use the new data directory"
         case .newerVersion(let version):
             """
             format version \(version) is newer than this binary supports (\(SnapshotFormat.version)); upgrade \

@@ -60,8 +60,16 @@ extension SnapshotHeader {
         static let checksum = SnapshotFormat.headerByteCount - 4
     }
 
+    /// ZooKeeper's snapshots and logs have a magic number, unless they are compressed with gzip or Snappy.
+    private static func isOfZooKeeper(_ bytes: RawSpan, _ path: FilePath) -> Bool {
+        let magic = [UInt8](copying: bytes.extracting(first: 4))
+        if ["ZKSN", "ZKLG"].contains(where: { $0.utf8.elementsEqual(magic) }) { return true }
+        return path.lastComponent?.string.hasPrefix("snapshot.") == true && (magic.first == 0x1F || magic.first == 0x82)
+    }
+
     /// Decodes a header, and returns it with its checksum.
     static func read(_ bytes: RawSpan, in path: FilePath) throws(SnapshotError) -> (SnapshotHeader, checksum: UInt32) {
+        if isOfZooKeeper(bytes, path) { throw SnapshotError(.ofZooKeeper, path, offset: 0, field: "magic") }
         guard bytes.byteCount >= SnapshotFormat.headerByteCount else {
             throw SnapshotError(.truncated, path, offset: UInt64(bytes.byteCount), field: "header")
         }

@@ -76,13 +76,11 @@ package final class StoreCrashCounter: Sendable {
     /// the store, even if all its pages can be read.
     package func requireRebuild() { change { $0.earlier = Self.weightOfRebuild } }
 
-    /// Returns whether `requireRebuild` was called, and clears that record. If the rebuild then fails, the following
-    /// start checks and uses the old store instead of rebuilding again.
-    package func takeRebuildRequirement() -> Bool {
-        guard state.withLock({ $0.earlier == Self.weightOfRebuild }) else { return false }
-        change { $0.earlier = Self.weightMax }
-        return true
-    }
+    package var isRebuildRequired: Bool { state.withLock { $0.earlier == Self.weightOfRebuild } }
+
+    /// Call this before a start rebuilds the store. If the rebuild then fails, the following start checks and uses the old
+    /// store instead of rebuilding again.
+    package func rebuildBegins() { change { $0.earlier = min($0.earlier, Self.weightMax) } }
 
     /// Call this when the store is closed cleanly, so that this run does not count as a crash.
     package func runEnds() { change { $0.own = 0 } }

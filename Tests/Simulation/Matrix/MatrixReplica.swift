@@ -44,6 +44,7 @@ final class MatrixReplica {
         do throws(EngineError) {
             let engine = try ReplicaEngine.open(
                 "/data", options: options, fileSystem: disk, openStore: { _ in SimulatedStore(base, disk) },
+                closedStore: FixedModelStore(base),
                 wallClock: { face.wall }, wake: {})
             engine.register(self)
             engine.connect(self)

@@ -107,6 +107,7 @@ final class ProcessStart {
         let mayCrash =
             world.phase == .safety && replica.runCount > 1 && !replica.isSpare && world.plan.nemeses.contains(.crash)
             && world.generator.oneIn(4)
+        let forecast = StartForecast(replica, commandVersionMax: commandVersionMax)
         let moment = Moment(skipping: mayCrash ? world.generator.index(40) : Int.max)
         if mayCrash { replica.disk.observe { _, image in moment.note(image) } }
         defer { replica.disk.observe(nil) }
@@ -120,16 +121,30 @@ final class ProcessStart {
             if moment.image != nil { survivor = (replica.base, replica.isStoreMissing) }
         }
         replica.base.missesPages = world.options.hasSmallSteps && world.options.hasColdPages
-        let engine = try ReplicaEngine.open(
-            "/data", options: engineOptions(cluster), fileSystem: replica.disk,
-            openStore: { _ throws(EngineError) in
-                if findsCorruption, replica.base.isCorrupt { throw EngineError(.damagedStore, "the store is corrupt") }
-                return replica.world.wrapStore(SimulatedStore(replica.base, replica.disk, mutant: mutant))
-            }, closedStore: closedStore, observer: replayed, wallClock: { face.wall }, wake: replica.wakeLine.wake)
+        let engine: ReplicaEngine
+        do throws(EngineError) {
+            engine = try ReplicaEngine.open(
+                "/data", options: engineOptions(cluster), fileSystem: replica.disk,
+                openStore: { _ throws(EngineError) in
+                    if findsCorruption, replica.base.isCorrupt {
+                        throw EngineError(.damagedStore, "the store is corrupt")
+                    }
+                    return replica.world.wrapStore(SimulatedStore(replica.base, replica.disk, mutant: mutant))
+                }, closedStore: closedStore, observer: replayed, wallClock: { face.wall }, wake: replica.wakeLine.wake)
+        } catch {
+            if let text = forecast?.check(failed: error) { world.fail(.safety, "\(replica): \(text)") }
+            throw error
+        }
+        if let text = forecast?.check(started: engine) { world.fail(.safety, "\(replica): \(text)") }
         guard let image = moment.image else { return engine }
         engine.abandon()
         if let survivor { (replica.base, replica.isStoreMissing) = survivor }
         throw PowerFailure(image: image)
+    }
+
+    /// Version 6 voids the decision of the mutant, which the leases must not depend on.
+    private var commandVersionMax: UInt16 {
+        world.options.mutant == .expiryAfterPause ? CommandVersion.fifth : replica.commandVersionMax
     }
 
     private func engineOptions(_ cluster: ReplicationOptions?) -> EngineOptions {
@@ -174,9 +189,7 @@ final class ProcessStart {
         options.logByteCountPerSnapshot = plan.logByteCountPerSnapshot
         options.logByteCountForPeers = plan.logTailByteCount
         if world.hardship.isFlooded { options.undurableByteCountMax = Hardship.undurableByteCountMax }
-        // Version 6 voids the decision, which the leases must not depend on.
-        options.commandVersionMax =
-            world.options.mutant == .expiryAfterPause ? CommandVersion.fifth : replica.commandVersionMax
+        options.commandVersionMax = commandVersionMax
         options.holdsUpgrades =
             world.heldUpgrade != nil && world.options.mutant != .holdIgnored
             && replica.commandVersionMax > ReplicaEngine.commandVersionMax

@@ -3,7 +3,7 @@ package import PosixIO
 package import ReplicaEngine
 package import SnapshotFile
 internal import Synchronization
-internal import SystemPackage
+package import SystemPackage
 package import TestDoubles
 package import ZnodeTree
 
@@ -139,15 +139,14 @@ private final class ModelReplacement: StoreReplacement {
     func abandon() { target.replace(with: ModelZnodeBase()) }
 }
 
-/// The model of a replica's store while it is closed, for the real `StoreRebuild`.
+/// The model of a replica's store while it is closed, for the real `DirectoryRecovery`.
 struct ClosedModelStore: ClosedStore {
     unowned let replica: SimulatedReplica
     let willReplace: () -> Void
 
-    func exists(in directory: DataDirectory) -> Bool { !replica.isStoreMissing }
-
-    func checkpointSlot(in directory: DataDirectory) -> Slot? {
-        (try? MetaRow.read(from: replica.base.makeReader()))?.appliedSlot
+    func survey(in directory: DataDirectory, of cluster: ClusterID) -> StoreFinding {
+        if replica.isStoreMissing { return StoreFinding(fault: EngineError(.damagedStore, "the store is missing")) }
+        return FixedModelStore(replica.base).survey(in: directory, of: cluster)
     }
 
     func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath? {
@@ -160,5 +159,28 @@ struct ClosedModelStore: ClosedStore {
         replica.isStoreMissing = false
         if snapshot != nil { replica.world.counters.storesRebuilt += 1 }
         return nil
+    }
+}
+
+/// The model of a store that only a peer's snapshot replaces.
+package struct FixedModelStore: ClosedStore {
+    private let base: ModelZnodeBase
+
+    package init(_ base: ModelZnodeBase) { self.base = base }
+
+    package var isRebuildable: Bool { false }
+
+    package func survey(in directory: DataDirectory, of cluster: ClusterID) -> StoreFinding {
+        do throws(StorageFault) {
+            return StoreFinding(checkpoint: try MetaRow.read(from: base.makeReader())?.appliedSlot ?? .none)
+        } catch {
+            return StoreFinding(fault: EngineError(.damagedStore, "the store cannot be read: \(error)"))
+        }
+    }
+
+    package func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure)
+        -> FilePath?
+    {
+        throw MaintenanceFailure("the model cannot be rebuilt")
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import AviaryClient
 import CoreTypes
+import DirectoryTools
 import ReplicaEngine
 import ToolOutput
 
@@ -18,7 +19,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
 
             A typed collection keeps its present version and list of indexes, and is marked for repair.
 
-            Example:
+            Examples:
+              aviaryctl restore-subtree /var/lib/aviary /config --undo-delete --dry-run
               aviaryctl restore-subtree /var/lib/aviary /config --to-time 2026-03-01T04:05:06 --dry-run
             """)
 
@@ -26,6 +28,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
 
     @OptionGroup var source: SourceOptions
     @Argument(help: "The root of the subtree in the source.") var path: String
+    @Flag(help: "Find the latest deletion in the subtree, show it, and restore the state just before it.")
+    var undoDelete = false
     @Option(help: "Restore the subtree at this path instead. Its parent must exist.") var into: String?
     @Option(help: "What to do if a znode exists with other data or another ACL.") var onConflict = ConflictPolicy.fail
     @Flag(help: "Do not raise sequence counters, which is faster. New sequential names may collide.")
@@ -56,17 +60,22 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     }
 
     func validate() throws {
-        for path in [path, into ?? path] where path != "/" {
-            guard path.hasPrefix("/"), !path.hasSuffix("/"), !path.isInSubtree("/zookeeper") else {
-                throw ValidationError(
-                    "\(shown(path.utf8)): give an absolute path outside /zookeeper, without a final slash")
+        for path in [path, into ?? path] {
+            try ZnodePath.validate(path)
+            guard !path.isInSubtree("/zookeeper") else {
+                throw ValidationError("\(shown(path.utf8)): give a path outside /zookeeper")
             }
+        }
+        guard !undoDelete || source.moment.point == .end else {
+            throw ValidationError("--undo-delete finds the point in time itself; omit --to-zxid and --to-time")
         }
     }
 
     func run() async throws {
         do {
-            let saved = try SavedSubtree(source.znodes, at: path, into: into ?? path)
+            var znodes = source.znodes
+            if undoDelete { znodes.moment = try DeletionSearch(source: znodes, path: path, json: json).run() }
+            let saved = try SavedSubtree(znodes, at: path, into: into ?? path)
             try await server.run(requestByteCountMax: Limits.frameByteCountCeiling) { client in
                 let plan = try await plan(saved, client)
                 if dryRun { report(plan) }
@@ -110,7 +119,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         }
         guard isInSource else {
             throw ExitCode(66).printing(
-                "\(shown(path.utf8)) is not in the source; choose a point in time before its deletion")
+                "\(shown(path.utf8)) is not in the source; pass --undo-delete, or choose a point in time before its deletion"
+            )
         }
         return totals
     }

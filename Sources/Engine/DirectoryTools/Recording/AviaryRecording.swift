@@ -45,13 +45,12 @@ struct AviaryRecording: Recording {
     func applyLog(_ body: (Int64, [RecordedHistory.Write]) -> Void) throws(EngineError) {
         let recorder = ChangeRecorder()
         tree.output.changes = recorder
-        while try tree.applyNext() != nil {
+        try tree.apply { _ throws(EngineError) in
             do throws(JuteError) {
                 try Self.decode(recorder.bytes, body)
             } catch {
                 throw EngineError(.damaged, "the changes before \(tree.position) cannot be decoded: \(error)")
             }
-            try tree.writeCheckpointIfLarge()
         }
         guard !tree.isStuck else {
             throw EngineError(

@@ -47,7 +47,7 @@ struct LogRestart {
         let first = try EngineError.ofLog { () throws(LogError) in
             try DurableLog.startSegment(fileSystem: fileSystem, directory: logPath, after: tree.tree.appliedSlot)
         }
-        return try directory.segments(before: first)
+        return try directory.directory.segments(before: first)
     }
 }
 
@@ -73,13 +73,5 @@ extension StoppedDirectory {
             cluster: identity.cluster, incarnation: identity.incarnation, time: tree.tree.lastTime,
             stateMachineVersion: UInt32(tree.tree.commandVersion))
         _ = try store.writeVerifiedSnapshot(to: snapshots.path(of: tree.checkpointSlot), origin: origin)
-    }
-
-    /// The files of the log that precede a segment, oldest first.
-    func segments(before first: FilePath) throws(EngineError) -> [FilePath] {
-        try EngineError.ofFiles("cannot read the transaction log") { () throws(FileError) in
-            let names = try directory.fileSystem.list(directory.logPath).filter { $0.hasPrefix("log-") }
-            return names.map { directory.logPath.appending($0) }.filter { $0.string < first.string }
-        }
     }
 }

@@ -11,16 +11,16 @@ package struct OfflineRebuild {
     private let logDirectory: String?
     /// The files in the store's directory before the rebuild. The small ones record that the store is corrupt or disputed.
     private let files: [(name: String, bytes: [UInt8]?)]
-    private let notice: String
+    private let rebuilt: (report: RebuildReport, notices: [String])
     private let replay = RebuildReplay()
 
     /// Complete after `finish`.
-    package var report: RepairReport { replay.report(amending: notice) }
+    package var report: RepairReport { replay.report(after: rebuilt.report, notices: rebuilt.notices) }
 
     /// Replaces the store with one that is as old as its snapshot.
     package init(_ path: String, logDirectory: String?) throws(EngineError) {
         (self.path, self.logDirectory) = (path, logDirectory)
-        let (folder, fileSystem) = (FilePath(path).appending("store"), RealFileSystem())
+        let (folder, fileSystem) = (FilePath(path).appending(entry: .store), RealFileSystem())
         files = ((try? fileSystem.list(folder)) ?? []).map {
             (
                 $0,
@@ -28,7 +28,7 @@ package struct OfflineRebuild {
                     ? nil : try? fileSystem.readFile(folder.appending($0), byteCountMax: 65_536)
             )
         }
-        notice = try StoreRebuild.run(path, logDirectory: logDirectory)
+        rebuilt = try DirectoryRecovery.rebuild(path, logDirectory: logDirectory)
     }
 
     /// Applies the log, and compacts the store. Each step is a durable checkpoint, as on a server.

@@ -34,10 +34,9 @@ final class RebuildReplay {
         var last = directory.state.policy == .alone ? log.highestSlot : log.chosenThrough
         if stopsWithJournal { last = min(last, comparison.lastSlot) }
         tree.output.keepsEvents = false
-        while tree.tree.appliedSlot < last, try tree.applyNext() != nil {
+        try tree.apply(through: last) { _ in
             let proposal = tree.proposal
             comparison.compare(tree.tree.appliedSlot, proposal: proposal.bytes, tree.output)
-            try tree.writeCheckpointIfLarge()
         }
         isComplete = tree.tree.appliedSlot >= comparison.lastSlot
         try tree.writeCheckpoint()
@@ -45,12 +44,11 @@ final class RebuildReplay {
         return store
     }
 
-    /// - Parameter notice: the report of `StoreRebuild`.
-    func report(amending notice: String) -> RepairReport {
-        let notice =
-            isComplete
-            ? notice : StoreRebuild.withoutAssurance(notice) + "; not all results were compared with the journal"
-        var lines = comparison?.report(amending: notice) ?? [notice]
+    func report(after rebuild: RebuildReport, notices: [String]) -> RepairReport {
+        var rebuild = rebuild
+        rebuild.isConfirmed = isComplete
+        var lines = notices + (comparison?.report(after: rebuild) ?? [rebuild.description])
+        if !isComplete { lines[notices.count] += "; not all results were compared with the journal" }
         if let journalNotice { lines.append(journalNotice) }
         return RepairReport(lines: lines, hasChangedResults: comparison?.differingSlot != nil)
     }
@@ -59,7 +57,7 @@ final class RebuildReplay {
     private func setJournalAside(in directory: DataDirectory, differingAt slot: Slot) {
         let aside = directory.path.appending("journal.differs-\(slot.rawValue)")
         do throws(FileError) {
-            try directory.fileSystem.rename(directory.path.appending("journal"), to: aside)
+            try directory.fileSystem.rename(directory.path.appending(entry: .journal), to: aside)
             try directory.fileSystem.syncDirectory(directory.path)
             journalNotice = "the old journal is kept as \(aside)"
         } catch {

@@ -100,7 +100,14 @@ struct ZooKeeperLog {
     func open() throws(EngineError) -> ZooKeeperStream? {
         let stream = try ZooKeeperStream(path)
         if stream.remainingByteCount == 0 { return nil }
-        guard try stream.int32() == Self.magic, try stream.int32() == 2 else {
+        let magic = try stream.int32()
+        guard magic != 0 else {
+            throw stream.damaged(
+                "the log begins with zeros, as after a crash before its first sync, and ZooKeeper refuses it too; if it is the "
+                    + "newest log and holds only zeros, move it away and repeat the command; otherwise use another server's files"
+            )
+        }
+        guard magic == Self.magic, try stream.int32() == 2 else {
             throw stream.damaged("not a ZooKeeper transaction log")
         }
         _ = try stream.int64()

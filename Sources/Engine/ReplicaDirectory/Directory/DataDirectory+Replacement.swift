@@ -4,11 +4,6 @@ package import SystemPackage
 
 /// Replaces the contents of a data directory that cannot be repaired.
 extension DataDirectory {
-    /// The entries of a data directory, other than its identity and its log.
-    private static let parts = [
-        "life", "store", "snapshots", "journal", "peers", "suspects", "addresses",
-    ]
-
     /// Replaces this directory's contents with those of its subdirectory `made`. The old contents are moved to the
     /// subdirectory `aside`, and the old log segments to a subdirectory of the same name in the log's directory.
     /// Durable on return.
@@ -24,25 +19,27 @@ extension DataDirectory {
         }
         do throws(FileError) {
             try fileSystem.createDirectories(kept)
-            let isKept = try fileSystem.exists(kept.appending("identity"))
+            let isKept = try fileSystem.exists(kept.appending(entry: .identity))
             if !isKept {
-                let former = try fileSystem.readFile(path.appending("identity"), byteCountMax: 4_096)
-                try unsafe fileSystem.replaceFile(kept.appending("identity"), with: former.span.bytes)
+                let former = try fileSystem.readFile(path.appending(entry: .identity), byteCountMax: 4_096)
+                try unsafe fileSystem.replaceFile(kept.appending(entry: .identity), with: former.span.bytes)
             }
         } catch {
             throw EngineError(file: error, purpose: "cannot move the old directory aside")
         }
         try write(.restored(identity, nil))
         do throws(FileError) {
-            for name in Self.parts { try move(path.appending(name), to: kept.appending(name)) }
+            for entry in DirectoryEntry.allCases where entry.isReplacedByRepair {
+                try move(path.appending(entry: entry), to: kept.appending(entry: entry))
+            }
             let oldLog = logPath.appending(aside)
             try fileSystem.createDirectories(oldLog)
             for name in try fileSystem.list(logPath) where name.hasPrefix("log-") || name.hasPrefix("cut-") {
                 try move(logPath.appending(name), to: oldLog.appending(name))
             }
             for place in [kept, path, oldLog, logPath] { try fileSystem.syncDirectory(place) }
-            for name in ["store", "snapshots"] where try fileSystem.exists(made.appending(name)) {
-                try fileSystem.rename(made.appending(name), to: path.appending(name))
+            for entry in [DirectoryEntry.store, .snapshots] where try fileSystem.exists(made.appending(entry: entry)) {
+                try fileSystem.rename(made.appending(entry: entry), to: path.appending(entry: entry))
             }
             try fileSystem.syncDirectory(path)
         } catch {
@@ -68,10 +65,10 @@ extension DataDirectory {
     /// are corrupt.
     package static func state(in path: FilePath, _ fileSystem: any FileSystem) throws(EngineError) -> DirectoryState? {
         do throws(EngineError) {
-            return try state(from: path.appending("identity"), fileSystem)
+            return try state(from: path.appending(entry: .identity), fileSystem)
         } catch {
             guard error.kind == .damaged else { throw error }
-            return try? state(from: path.appending(identityCopyName), fileSystem)
+            return try? state(from: path.appending(entry: .identityCopy), fileSystem)
         }
     }
 }

@@ -7,11 +7,7 @@ package import SystemPackage
 
 /// A replica's data directory: its layout, and the locks that keep other processes out.
 ///
-/// ```
-/// LOCK  identity  identity.copy  life  peers  log/  store/  snapshots/
-/// ```
-///
-/// The log may be in a separate directory.
+/// `DirectoryEntry` lists the entries. The log may be in a separate directory.
 ///
 /// Crash safety of the first start: the log and the store are created first, and the identity file last. Nothing is
 /// acknowledged before the identity is durable. So a directory without an identity holds no acknowledged data, unless
@@ -34,18 +30,15 @@ package final class DataDirectory: Sendable {
     /// Nil unless an offline tool opened the directory.
     let permissions: DirectoryPermissions?
 
-    package var storePath: FilePath { path.appending("store") }
-    package var snapshotPath: FilePath { path.appending("snapshots") }
+    package var storePath: FilePath { path.appending(entry: .store) }
+    package var snapshotPath: FilePath { path.appending(entry: .snapshots) }
     package var snapshots: SnapshotDirectory { SnapshotDirectory(snapshotPath, fileSystem: fileSystem) }
-    private var runNumberPath: FilePath { path.appending("life") }
-    private var identityPath: FilePath { path.appending("identity") }
-    package var identityCopyPath: FilePath { path.appending(Self.identityCopyName) }
-    /// The file name of the identity file's backup copy. A log archive also holds a file of this name, which identifies
-    /// the archive's source without making the archive look like a data directory.
-    package static let identityCopyName = "identity.copy"
+    private var runNumberPath: FilePath { path.appending(entry: .startCount) }
+    private var identityPath: FilePath { path.appending(entry: .identity) }
+    package var identityCopyPath: FilePath { path.appending(entry: .identityCopy) }
 
     /// The default location of the log.
-    static func logPath(in path: FilePath) -> FilePath { path.appending("log") }
+    static func logPath(in path: FilePath) -> FilePath { path.appending(entry: .log) }
 
     /// Creates the data directory and the log's directory if they are missing, and locks both.
     package init(
@@ -363,18 +356,6 @@ package final class DataDirectory: Sendable {
         return bytes.flatMap(MembershipCodec.decode)
     }
 
-    /// Rejects a log that belongs to another data directory, before any file is changed.
-    package func refuseForeignLog(_ identity: DirectoryIdentity) throws(EngineError) {
-        do throws(LogError) {
-            let owner = try DurableLog.owner(fileSystem: fileSystem, directory: logPath)
-            guard let owner, owner != identity.logIdentity else { return }
-        } catch {
-            throw EngineError(log: error)
-        }
-        throw EngineError(
-            .damaged, "\(path): \(logPath) holds the log of another data directory; \(remedyWithoutLog(identity))")
-    }
-
     /// The remedy to report when this directory's log is not at the configured location.
     package func remedyWithoutLog(_ identity: DirectoryIdentity) -> String {
         let places = [Self.logPath(in: path), path].filter { $0 != logPath }
@@ -389,13 +370,5 @@ package final class DataDirectory: Sendable {
     package func release() {
         permissions?.restoreOwner()
         locks?.release()
-    }
-}
-
-extension EngineError {
-    /// Wraps a file system error. The description gives `purpose`, then the file, operation and cause.
-    package init(file error: FileError, purpose: String) {
-        let kind: Kind = error.isOutOfSpace ? .diskFull : .directoryNotUsable
-        self.init(kind, "\(purpose): \(error)", isDiskError: error.provesCorruption)
     }
 }

@@ -31,7 +31,7 @@ struct DirectoryLocks: Sendable {
                 throw EngineError(lock: error, purpose: "cannot lock the data directory")
             }
         }
-        for directory in [logPath, path.appending("store"), path.appending("snapshots")] {
+        for directory in [logPath, path.appending(entry: .store), path.appending(entry: .snapshots)] {
             try create(directory, purpose: "cannot create the log, store and snapshot directories")
         }
         do throws(DirectoryLockError) {

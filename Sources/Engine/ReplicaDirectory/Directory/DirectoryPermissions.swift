@@ -9,13 +9,6 @@ struct DirectoryPermissions: Sendable {
     private let isLogDirectoryNew: Bool
     private let fileSystem = RealFileSystem()
 
-    private static let ownNames: Set<String> = [
-        "LOCK", "identity", "identity.copy", "life", "log", "store", "snapshots", "repaired", "journal", "peers",
-        "following", "migration", "addresses",
-    ]
-    /// Segments and the folders that a repair sets aside. Both directories can hold them.
-    private static let ownPrefixes = ["log-0", "spare-0", "cut-0", "damaged", "replaced-"]
-
     /// Call this before the log's directory is created.
     init(_ path: FilePath, logPath: FilePath) {
         self.path = path
@@ -27,7 +20,7 @@ struct DirectoryPermissions: Sendable {
     func requireReadable() throws(EngineError) {
         let files =
             entries(in: logPath) { $0.hasPrefix("log-") }
-            + entries(in: path.appending("snapshots")) { $0.hasPrefix("snapshot-") && !$0.contains(".") }
+            + entries(in: path.appending(entry: .snapshots)) { $0.hasPrefix("snapshot-") && !$0.contains(".") }
         let tables = path.appending("store/znodes")
         let ofStore =
             [path.appending("store/znodes.mdb"), tables.appending("manifest")] + entries(in: tables) { _ in true }
@@ -45,13 +38,13 @@ struct DirectoryPermissions: Sendable {
     /// `myid`, keep their owner.
     func restoreOwner() {
         var files = isLogDirectoryNew ? [logPath] : []
-        files += entries(in: path, where: Self.ownNames.contains)
+        files += entries(in: path) { DirectoryEntry(rawValue: $0)?.belongsToServer == true }
         for directory in [path, logPath] {
-            files += entries(in: directory) { Self.ownPrefixes.contains(where: $0.hasPrefix) }
+            files += entries(in: directory) { DirectoryEntry.prefixes.contains(where: $0.hasPrefix) }
         }
         // These two may be symbolic links to another disk.
-        files += entries(in: path.appending("store")) { $0.hasPrefix(StoreDirectory.prefix) }
-        files += entries(in: path.appending("snapshots")) { $0.hasPrefix("snapshot-") }
+        files += entries(in: path.appending(entry: .store)) { $0.hasPrefix(StoreDirectory.prefix) }
+        files += entries(in: path.appending(entry: .snapshots)) { $0.hasPrefix("snapshot-") }
         for file in files { fileSystem.inheritOwner(at: file, from: path) }
     }
 

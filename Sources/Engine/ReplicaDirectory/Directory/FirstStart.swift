@@ -45,7 +45,7 @@ struct FirstStart {
 
     private func isDataDirectory(_ directory: FilePath) throws(EngineError) -> Bool {
         do throws(FileError) {
-            return try fileSystem.exists(directory.appending("identity"))
+            return try fileSystem.exists(directory.appending(entry: .identity))
         } catch {
             throw EngineError(file: error, purpose: "cannot read the directory")
         }
@@ -80,7 +80,7 @@ struct FirstStart {
     }
 
     private func refuseStore() throws(EngineError) {
-        let store = path.appending("store")
+        let store = path.appending(entry: .store)
         if try names(in: store).isEmpty { return }
         let found: Slot?
         do throws(StoreError) { found = try ZnodeStore.checkpointSlot(in: store) } catch {
@@ -95,7 +95,7 @@ struct FirstStart {
     }
 
     private func refuseSnapshots() throws(EngineError) {
-        let snapshots = SnapshotDirectory(path.appending("snapshots"), fileSystem: fileSystem)
+        let snapshots = SnapshotDirectory(path.appending(entry: .snapshots), fileSystem: fileSystem)
         if try names(in: snapshots.path).isEmpty { return }
         let newest: Slot?
         do throws(SnapshotError) {
@@ -113,13 +113,18 @@ struct FirstStart {
     /// Rejects ZooKeeper's snapshots and transaction logs, which it keeps in the folder `version-2`.
     private func refuseZooKeeperData(in directory: FilePath) throws(EngineError) {
         let folder = directory.appending("version-2")
-        let found = try names(in: folder).first { $0.hasPrefix("snapshot.") || $0.hasPrefix("log.") }
+        let found = try names(in: folder).first(where: Self.isZooKeeperFile)
         guard let found else { return }
         throw EngineError(
             .directoryNotUsable,
             "\(folder.appending(found)) is ZooKeeper data, and \(path) has no Aviary data; convert it to a new "
                 + "directory and serve that one: \(importCommand); to start with an empty tree, use another directory, "
                 + "or move \(folder) away")
+    }
+
+    static func isZooKeeperFile(_ name: String) -> Bool {
+        let parts = name.split(separator: ".")
+        return parts.count > 1 && ["snapshot", "log"].contains(parts[0]) && parts[1].allSatisfy(\.isHexDigit)
     }
 
     private var importCommand: String {

@@ -23,7 +23,7 @@ package struct JournalFolder: Sendable {
     private let prefix: String
 
     package init(_ directory: DataDirectory, _ incarnation: Incarnation) {
-        path = directory.path.appending("journal")
+        path = directory.path.appending(entry: .journal)
         fileSystem = directory.fileSystem
         prefix = "j1-\(String(incarnation.value.low, radix: 16))-"
     }

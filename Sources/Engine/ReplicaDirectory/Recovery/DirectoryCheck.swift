@@ -1,5 +1,5 @@
 internal import Consensus
-package import CoreTypes
+internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
@@ -16,8 +16,6 @@ package struct DirectoryCheck: Sendable {
         package var isWhole: Bool
         /// A summary of the part's contents, or the problem with its location and remedy.
         package var text: String
-        /// For the store: the slot of its checkpoint, if that is readable.
-        package var slot = Slot.none
 
         package init(part: String, isWhole: Bool, text: String) {
             self.part = part
@@ -41,8 +39,9 @@ package struct DirectoryCheck: Sendable {
     /// Runs the checks. A second thread reads the snapshots.
     ///
     /// - Parameter onPart: called before each part. Checking a part takes as long as reading it from disk.
+    /// - Returns: also the survey, which includes these deeper findings; nil if the directory has never served.
     /// - Throws: if a file cannot be read for lack of a permission or a resource, which is not corruption.
-    package func run(onPart: (String) -> Void) throws(EngineError) -> [Finding] {
+    package func run(onPart: (String) -> Void) throws(EngineError) -> (findings: [Finding], survey: DirectorySurvey?) {
         defer { directory.release() }
         var findings: [Finding] = []
         func check(_ part: String, _ body: () throws(EngineError) -> (Bool, String)) throws(EngineError) {
@@ -50,14 +49,13 @@ package struct DirectoryCheck: Sendable {
             let (isWhole, text) = try body()
             findings.append(Finding(part: part, isWhole: isWhole, text: text))
         }
-        var slot = Slot.none
         try check("identity", identity)
         // A directory that awaits its cluster's bootstrap holds nothing else, except for a restored store.
         switch try? directory.readState() {
-        case .awaitingBootstrap, .restored(_, nil): return findings
+        case .awaitingBootstrap, .restored(_, nil): return (findings, nil)
         case .restored(_, .some):
-            try check("store") { () throws(EngineError) in try store(&slot) }
-            return findings
+            try check("store", store)
+            return (findings, nil)
         default: break
         }
         let ofSnapshots = Mutex<Result<[Finding], EngineError>>(.success([]))
@@ -68,13 +66,26 @@ package struct DirectoryCheck: Sendable {
         }
         defer { thread.join() }
         try check("log", log)
-        try check("store") { () throws(EngineError) in try store(&slot) }
-        findings[findings.count - 1].slot = slot
+        try check("store", store)
         onPart("snapshots")
         thread.join()
         findings += try ofSnapshots.withLock { $0 }.get()
-        try check("fit") { () throws(EngineError) in try fit(slot) }
-        return findings
+        let survey = survey(with: findings)
+        try check("fit") { () throws(EngineError) in try fit(survey) }
+        return (findings, survey)
+    }
+
+    private func survey(with findings: [Finding]) -> DirectorySurvey? {
+        guard let identity = try? directory.readIdentity() else { return nil }
+        var surveyor = DirectorySurveyor(directory, of: identity)
+        for finding in findings {
+            if finding.part == "store", !finding.isWhole {
+                surveyor.storeFault = EngineError(.damagedStore, "the store is corrupt")
+            } else if finding.part.hasPrefix("snapshot-"), finding.isWhole {
+                surveyor.snapshotVerdicts[directory.snapshotPath.appending(finding.part)] = true
+            }
+        }
+        return surveyor.survey()
     }
 
     /// Verifies every snapshot in a folder, except those that a running server removes meanwhile.
@@ -108,28 +119,16 @@ package struct DirectoryCheck: Sendable {
     }
 
     /// Checks that the identity, the store and the log are consistent with each other.
-    private func fit(_ slot: Slot) throws(EngineError) -> (Bool, String) {
-        guard let identity = try? directory.readIdentity() else {
-            return (false, "cannot check consistency without an identity file")
+    private func fit(_ survey: DirectorySurvey?) throws(EngineError) -> (Bool, String) {
+        guard let survey else { return (false, "cannot check consistency without an identity file") }
+        if let refusal = RecoveryPlan(survey, for: .repair).refusal {
+            return (false, try Self.corruption(refusal.error))
         }
-        do throws(LogError) {
-            let log = try DurableLog.inspect(
-                fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
-                firstSlotNeeded: slot.next)
-            guard log.identity.clusterID == identity.cluster, log.identity.incarnation == identity.incarnation else {
-                return (false, "\(directory.logPath) is the log of another directory; set --log-dir to the right one")
-            }
-            guard log.reachedSlot >= slot else {
-                return (
-                    false,
-                    "the store is at slot \(slot.rawValue), but the log ends at slot \(log.reachedSlot.rawValue): its "
-                        + "newest segments are missing or corrupt; restore them"
-                )
-            }
-            return (true, "the log continues from the store's slot \(slot.rawValue)")
-        } catch {
-            return (false, try Self.corruption(EngineError(log: error)))
-        }
+        let fit =
+            survey.rebuildCause.map { "\($0); it can be rebuilt" }
+            ?? "the log continues from the store's slot \(survey.store.checkpoint.rawValue)"
+        guard let refusal = RecoveryPlan(survey).refusal else { return (true, fit) }
+        return (true, "\(fit); the server would not start: \(refusal.error)")
     }
 
     private func identity() throws(EngineError) -> (Bool, String) {
@@ -185,7 +184,7 @@ package struct DirectoryCheck: Sendable {
         return try store.verify(pace)
     }
 
-    private func store(_ slot: inout Slot) throws(EngineError) -> (Bool, String) {
+    private func store() throws(EngineError) -> (Bool, String) {
         guard StoreDirectory(directory.storePath).hasStore else {
             return (false, "\(directory.storePath): the store is missing; run aviaryctl rebuild")
         }
@@ -196,7 +195,6 @@ package struct DirectoryCheck: Sendable {
             options.residentByteCountMax = 64 * 1_048_576
             let store = try ZnodeStore.open(directory.storePath, options: options)
             if let identity = try? directory.readIdentity() { try store.claim(for: identity.cluster) }
-            slot = (try? store.meta())?.slot ?? .none
             let report = try Self.verifyRows(of: store)
             guard report.isWhole else {
                 return (false, report.findings.map(\.description).joined(separator: "\n"))
@@ -205,35 +203,5 @@ package struct DirectoryCheck: Sendable {
         } catch {
             return (false, try Self.corruption(EngineError(store: error)))
         }
-    }
-}
-
-extension DataDirectory {
-    /// Whether a path is a data directory. An archive's folder also has a copy of the identity, but no store.
-    package static func exists(at path: FilePath) throws(EngineError) -> Bool {
-        let fileSystem = RealFileSystem()
-        do throws(FileError) {
-            if try fileSystem.exists(path.appending("identity")) { return true }
-            guard try fileSystem.exists(path.appending(identityCopyName)) else { return false }
-            return try fileSystem.exists(path.appending("store"))
-        } catch {
-            if error.errno == .notDirectory { return false }
-            throw EngineError(file: error, purpose: "cannot read the data directory")
-        }
-    }
-
-    /// Locks an existing data directory for an offline tool.
-    package static func existing(_ path: String, logDirectory: String?) throws(EngineError) -> DataDirectory {
-        let fileSystem = RealFileSystem()
-        guard try exists(at: FilePath(path)) else {
-            throw EngineError(.directoryNotUsable, "\(path): not a data directory: it has no \"identity\" file")
-        }
-        do throws(StoreError) { try ZnodeStore.checkLibrary(for: FilePath(path)) } catch {
-            throw EngineError(store: error)
-        }
-        let directory = try DataDirectory(
-            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: fileSystem, access: .tool)
-        try directory.permissions?.requireReadable()
-        return directory
     }
 }

@@ -14,7 +14,8 @@ package struct RollbackPreparation {
 
     /// Call this before the log is opened. Returns nil if there is nothing to prepare.
     package init?(
-        _ directory: DataDirectory, _ known: DirectoryIdentity?, _ store: any EngineStore, isRestored: Bool,
+        _ directory: DataDirectory, of known: DirectoryIdentity?, store: any EngineStore, checkpoint: Slot,
+        isRestored: Bool,
         holdsUpgrades: Bool
     ) {
         guard let store = store as? DiskStore else { return nil }
@@ -27,9 +28,8 @@ package struct RollbackPreparation {
             return
         }
         guard store.hasLegacyFile else { return nil }
-        var trial = StoreRebuild(directory, known, isTrial: true)
-        trial.mayUsePeers = false
-        needsSnapshot = (try? trial.run(EngineError(.damagedStore, "a rollback"))) == nil
+        needsSnapshot =
+            DirectorySurveyor(directory, of: known).findSources(usesPeers: false, checkpoint: checkpoint).base == nil
     }
 
     /// Call this before a first start writes the identity, because the legacy file lacks a restored tree's epoch.

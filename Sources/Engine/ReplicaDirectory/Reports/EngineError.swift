@@ -1,4 +1,7 @@
 package import DurableLog
+package import PosixIO
+package import SnapshotFile
+package import ZnodeStore
 
 /// An error from opening the engine or submitting a command. The description gives the failure, its location and the
 /// remedy.
@@ -11,6 +14,8 @@ package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable 
         case newerVersion
         /// The directory cannot be read or written.
         case directoryNotUsable
+        /// The configuration contradicts the directory, so a retry cannot succeed.
+        case misconfigured
         /// The data on disk is corrupt or inconsistent.
         case damaged
         /// The store is corrupt, missing, or older than the start of the log. Startup tries to rebuild it before
@@ -32,7 +37,8 @@ package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable 
     package init(_ kind: Kind, _ description: String, isDiskError: Bool = false) {
         self.kind = kind
         self.description = description
-        isAccessFailure = !isDiskError && [.directoryInUse, .directoryNotUsable, .diskFull].contains(kind)
+        isAccessFailure =
+            !isDiskError && [.directoryInUse, .directoryNotUsable, .misconfigured, .diskFull].contains(kind)
     }
 
     /// Returns the result of `body`, or nil if the data that it reads is corrupt. Rethrows an access failure.
@@ -47,6 +53,37 @@ package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable 
 }
 
 extension EngineError {
+    /// Wraps a file system error. The description gives `purpose`, then the file, operation and cause.
+    package init(file error: FileError, purpose: String) {
+        let kind: Kind = error.isOutOfSpace ? .diskFull : .directoryNotUsable
+        self.init(kind, "\(purpose): \(error)", isDiskError: error.provesCorruption)
+    }
+
+    /// Wraps an error from reading a snapshot.
+    package init(snapshot error: SnapshotError) {
+        let kind: Kind =
+            switch error.kind {
+            case .file: .directoryNotUsable
+            case .newerVersion: .newerVersion
+            default: .damaged
+            }
+        let isDiskError = if case .file(let cause) = error.kind { cause.provesCorruption } else { false }
+        self.init(kind, error.description, isDiskError: isDiskError)
+    }
+
+    /// Wraps an error from the store.
+    package init(store error: StoreError) {
+        let kind: Kind =
+            switch error.kind {
+            case .outOfSpace: .diskFull
+            case .newerVersion: .newerVersion
+            case .mapFull, .failed, .ioError, .cancelled, .unsupportedLibrary:
+                .directoryNotUsable
+            default: .damagedStore
+            }
+        self.init(kind, error.description, isDiskError: error.kind == .ioError)
+    }
+
     /// Wraps an error from the transaction log.
     package init(log error: LogError) {
         switch error {
@@ -55,6 +92,46 @@ extension EngineError {
         case .options: self.init(.directoryNotUsable, error.description)
         case .missing, .identityMismatch, .damaged, .missingSegment: self.init(.damaged, error.description)
         case .missingSlots: self.init(.damagedStore, error.description)
+        }
+    }
+}
+
+extension EngineError {
+    /// Runs file operations, and converts their error.
+    package static func ofFiles<Result>(_ purpose: String, _ body: () throws(FileError) -> Result) throws(EngineError)
+        -> Result
+    {
+        do throws(FileError) {
+            return try body()
+        } catch {
+            throw EngineError(file: error, purpose: purpose)
+        }
+    }
+
+    /// Runs `body`, and converts its `SnapshotError`.
+    package static func ofSnapshots<Result>(_ body: () throws(SnapshotError) -> Result) throws(EngineError) -> Result {
+        do throws(SnapshotError) {
+            return try body()
+        } catch {
+            throw EngineError(snapshot: error)
+        }
+    }
+
+    /// Runs `body`, and converts its `StoreError`.
+    package static func ofStore<Result>(_ body: () throws(StoreError) -> Result) throws(EngineError) -> Result {
+        do throws(StoreError) {
+            return try body()
+        } catch {
+            throw EngineError(store: error)
+        }
+    }
+
+    /// Runs `body`, and converts its `LogError`.
+    package static func ofLog<Result>(_ body: () throws(LogError) -> Result) throws(EngineError) -> Result {
+        do throws(LogError) {
+            return try body()
+        } catch {
+            throw EngineError(log: error)
         }
     }
 }

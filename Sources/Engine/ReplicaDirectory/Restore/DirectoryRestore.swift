@@ -1,7 +1,7 @@
 internal import Consensus
 package import CoreTypes
 internal import PosixIO
-package import SnapshotFile
+internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeStore
 internal import ZnodeTree
@@ -155,19 +155,5 @@ package struct DirectoryRestore {
         } catch {
             throw EngineError(.damaged, "\(snapshot): \(error)")
         }
-    }
-}
-
-extension EngineError {
-    /// Wraps an error from reading a snapshot.
-    package init(snapshot error: SnapshotError) {
-        let kind: Kind =
-            switch error.kind {
-            case .file: .directoryNotUsable
-            case .newerVersion: .newerVersion
-            default: .damaged
-            }
-        let isDiskError = if case .file(let cause) = error.kind { cause.provesCorruption } else { false }
-        self.init(kind, error.description, isDiskError: isDiskError)
     }
 }

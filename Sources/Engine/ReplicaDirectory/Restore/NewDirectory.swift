@@ -34,10 +34,10 @@ package struct NewDirectory {
     }
 
     /// The folder whose presence marks the incomplete store as a copy of a running ZooKeeper.
-    package var followPath: FilePath { path.appending("following") }
+    package var followPath: FilePath { path.appending(entry: .following) }
 
     /// The folder that identifies this directory to `aviaryctl migrate`.
-    package var migrationPath: FilePath { path.appending("migration") }
+    package var migrationPath: FilePath { path.appending(entry: .migration) }
 
     /// Locks the directory, and marks it as incomplete. The caller builds the store, calls `complete`, and releases the
     /// directory.
@@ -97,7 +97,9 @@ package struct NewDirectory {
         try directory.discardUnusedLog()
         try directory.write(.restored(ReplicaIdentity(replica: .none, incarnation: identity.incarnation), nil))
         try removeStore(of: directory)
-        for name in ["life", "peers", "journal", "addresses"] { try? fileSystem.removeAll(path.appending(name)) }
+        for entry in DirectoryEntry.allCases where entry.isReplacedByRepair && !entry.isCreatedByLocking {
+            try? fileSystem.removeAll(path.appending(entry: entry))
+        }
     }
 
     private static func newIdentity() -> ReplicaIdentity {
@@ -105,10 +107,11 @@ package struct NewDirectory {
         return ReplicaIdentity(replica: .none, incarnation: Incarnation(Identifier128(using: &random)))
     }
 
-    /// Files that hold no data, and may therefore exist in the target directory.
-    private static let harmless: Set<String> = [
-        "LOCK", "identity.new", "identity.copy", "identity.copy.new", "myid", "migration",
-    ]
+    /// Whether a file holds no data, and may therefore exist in the target directory.
+    private static func isHarmless(_ name: String) -> Bool {
+        DirectoryEntry(rawValue: name)?.onRestore == .ignore
+            || [DirectoryEntry.identity, .identityCopy].contains { name == $0.rawValue + ".new" }
+    }
 
     /// Whether a name is of the kind that file systems and network storage appliances put on an empty volume, such as
     /// `.snapshot`, `.zfs`, `#recycle` or `@eaDir`. No file of a data directory has such a name.
@@ -123,22 +126,20 @@ package struct NewDirectory {
 
     /// The path prefix of a work folder. The caller appends a unique identifier.
     package var workBeginning: FilePath { path.appending("restoring") }
-    /// The entries that `make` creates, which an interrupted run may have left.
-    private static let own: Set<String> = ["identity", "store", "following"]
 
     /// Rejects a directory that holds any data, so that nothing is ever overwritten.
     package func refuseContents() throws(EngineError) {
-        let state = try? DataDirectory.state(from: path.appending("identity"), fileSystem)
+        let state = try? DataDirectory.state(from: path.appending(entry: .identity), fileSystem)
         let isUnfinished = if case .restored(_, nil)? = state { true } else { false }
-        var found = try names(in: path).filter { !Self.harmless.contains($0) && !Self.isWork($0) }
-        if isUnfinished { found.removeAll { Self.own.contains($0) } }
-        for name in ["log", "snapshots", "store"] where found.contains(name) {
+        var found = try names(in: path).filter { !Self.isHarmless($0) && !Self.isWork($0) }
+        if isUnfinished { found.removeAll { DirectoryEntry(rawValue: $0)?.onRestore == .replaceIfUnfinished } }
+        for name in found where DirectoryEntry(rawValue: name)?.isCreatedByLocking == true {
             if try names(in: path.appending(name)).isEmpty { found.removeAll { $0 == name } }
         }
         var place = path
         if found.isEmpty, let logPath, logPath != path {
             place = logPath
-            found = try names(in: logPath).filter { !Self.harmless.contains($0) }
+            found = try names(in: logPath).filter { !Self.isHarmless($0) }
         }
         guard !found.isEmpty else { return }
         let more = found.count > 5 ? " and \(found.count - 5) more" : ""

@@ -4,12 +4,29 @@ package import SnapshotFile
 package import SystemPackage
 internal import ZnodeStore
 
-/// The operations on a closed store that a rebuild needs. The simulator implements them on its model of the store.
-package protocol ClosedStore {
-    func exists(in directory: DataDirectory) -> Bool
+/// What a survey has found in a store.
+package struct StoreFinding: Sendable {
+    /// The slot of the last checkpoint; `none` if there is none, or if it is unreadable.
+    package var checkpoint: Slot
+    /// Why the store cannot be used.
+    package var fault: EngineError?
 
-    /// The slot of the last checkpoint; nil if the store is missing or too corrupt to say.
-    func checkpointSlot(in directory: DataDirectory) throws(MaintenanceFailure) -> Slot?
+    package init(checkpoint: Slot = .none, fault: EngineError? = nil) {
+        self.checkpoint = checkpoint
+        self.fault = fault
+    }
+}
+
+/// The operations on a closed store that a recovery needs. The simulator implements them on its model of the store.
+package protocol ClosedStore {
+    /// False for a model that only a peer's snapshot can replace.
+    var isRebuildable: Bool { get }
+
+    /// Reads the store's checkpoint, but not its rows. Changes nothing.
+    func survey(in directory: DataDirectory, of cluster: ClusterID) -> StoreFinding
+
+    /// See `StoreCrashCounter.rebuildBegins`.
+    func rebuildBegins(in directory: DataDirectory)
 
     /// Replaces the store with the contents of a snapshot, or with an empty store. Durable on return.
     ///
@@ -18,20 +35,48 @@ package protocol ClosedStore {
     func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath?
 }
 
+extension ClosedStore {
+    package var isRebuildable: Bool { true }
+    package func rebuildBegins(in directory: DataDirectory) {}
+}
+
 /// The LMDB files of a data directory.
 package struct ClosedDiskStore: ClosedStore {
-    package init() {}
+    /// The size up to which a survey checks all pages.
+    private let checkedByteCountMax: Int
 
-    package func exists(in directory: DataDirectory) -> Bool {
-        StoreDirectory(directory.storePath).hasStore
+    package init(checkedByteCountMax: Int = 0) { self.checkedByteCountMax = checkedByteCountMax }
+
+    package func survey(in directory: DataDirectory, of cluster: ClusterID) -> StoreFinding {
+        let path = directory.storePath
+        guard StoreDirectory(path).hasStore else {
+            return StoreFinding(fault: EngineError(.damagedStore, "the store was missing from \(path)"))
+        }
+        var finding = StoreFinding()
+        let crashes = StoreCrashCounter(in: path, fileSystem: directory.fileSystem)
+        do throws(StoreError) {
+            var options = ZnodeStoreOptions()
+            options.isReadOnly = true
+            options.pagesCheckedByteCountMax = 0
+            let store = try ZnodeStore.open(path, options: options)
+            try store.claim(for: cluster)
+            finding.checkpoint = try store.meta()?.slot ?? .none
+            if checkedByteCountMax > 0 {
+                options.pagesCheckedByteCountMax = crashes.needsFullPageCheck ? .max : checkedByteCountMax
+                _ = try ZnodeStore.open(path, options: options)
+            }
+        } catch {
+            finding.fault = EngineError(store: error)
+        }
+        if crashes.isRebuildRequired, finding.fault?.isAccessFailure != true, finding.fault?.kind != .newerVersion {
+            finding.fault = EngineError(
+                .damagedStore, "\(path): the previous run found corruption or failed with an I/O error")
+        }
+        return finding
     }
 
-    package func checkpointSlot(in directory: DataDirectory) throws(MaintenanceFailure) -> Slot? {
-        do throws(StoreError) {
-            return try ZnodeStore.checkpointSlot(in: directory.storePath)
-        } catch {
-            throw MaintenanceFailure(error)
-        }
+    package func rebuildBegins(in directory: DataDirectory) {
+        StoreCrashCounter(in: directory.storePath, fileSystem: directory.fileSystem).rebuildBegins()
     }
 
     package func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure)

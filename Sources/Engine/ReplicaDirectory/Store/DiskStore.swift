@@ -40,9 +40,6 @@ package final class DiskStore: EngineStore {
         path = directory.storePath
         self.options = options
         deaths = StoreCrashCounter(in: path, fileSystem: fileSystem)
-        if deaths.takeRebuildRequirement() {
-            throw EngineError(.damagedStore, "\(path): the previous run found corruption or failed with an I/O error")
-        }
         let isSuspect = deaths.needsFullPageCheck
         if isSuspect { options.pagesCheckedByteCountMax = .max }
         deaths.runBegins()
@@ -244,20 +241,5 @@ extension StorePreparation: StoreReplacement {
 extension MaintenanceFailure {
     init(_ error: StoreError) {
         self = error.kind == .cancelled ? .cancelled : Self(error.description, isOutOfSpace: error.isOutOfSpace)
-    }
-}
-
-extension EngineError {
-    /// Wraps an error from the store.
-    package init(store error: StoreError) {
-        let kind: Kind =
-            switch error.kind {
-            case .outOfSpace: .diskFull
-            case .newerVersion: .newerVersion
-            case .mapFull, .failed, .ioError, .cancelled, .unsupportedLibrary:
-                .directoryNotUsable
-            default: .damagedStore
-            }
-        self.init(kind, error.description, isDiskError: error.kind == .ioError)
     }
 }

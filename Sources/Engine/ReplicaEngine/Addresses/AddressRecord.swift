@@ -13,7 +13,6 @@ struct AddressRecord: Equatable, Sendable {
     var isMoving = false
     var lines = ServerList([])
 
-    static let name = "addresses"
     private static let byteCountMax = 131_072
 
     var text: String {
@@ -29,14 +28,15 @@ struct AddressRecord: Equatable, Sendable {
 
     /// Returns nil if the file is missing, unreadable or corrupt.
     static func read(in directory: DataDirectory) -> AddressRecord? {
-        let bytes = try? directory.fileSystem.readFile(directory.path.appending(name), byteCountMax: byteCountMax)
+        let bytes = try? directory.fileSystem.readFile(
+            directory.path.appending(entry: .addresses), byteCountMax: byteCountMax)
         return bytes.flatMap { AddressRecord(parsing: String(decoding: $0, as: UTF8.self)) }
     }
 
     /// Durable on return. A failure leaves the older contents.
     func write(in directory: DataDirectory) throws(FileError) {
         let bytes = Array(text.utf8)
-        try unsafe directory.fileSystem.replaceFile(directory.path.appending(Self.name), with: bytes.span.bytes)
+        try unsafe directory.fileSystem.replaceFile(directory.path.appending(entry: .addresses), with: bytes.span.bytes)
     }
 }
 

@@ -27,6 +27,9 @@ package enum BootstrapRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     /// number.
     case otherServerID(configured: ServerID, founded: ServerID)
 
+    package static let lostQuorumRemedy =
+        "if a majority of the voters is lost for good, build a new cluster from this directory with aviaryctl recover-quorum"
+
     /// True if this replica must stop. False if it should close the connection to the peer and reconnect later.
     package var isFatal: Bool { peer == nil }
 
@@ -54,6 +57,7 @@ package enum BootstrapRefusal: Error, Hashable, Sendable, CustomStringConvertibl
             "the configuration names the voters \(text(configured)), but the cluster's last known voters are "
                 + "\(text(founded)); editing the configuration does not change the members: start this server with the "
                 + "former list (or with reconfigEnabled=true, if it has data), then \(change(from: founded.map { ids[$0] }, to: configured.map { ids[$0] }))"
+                + (founded.count { configured.contains($0) } * 2 > founded.count ? "" : "; " + Self.lostQuorumRemedy)
         case .peerVotersMismatch(let peer, let own, let theirs):
             "this server is configured with voters \(text(own)), but server \(ids[peer]) with \(text(theirs)): "
                 + "make them the same; to change the voters of an existing cluster, use aviaryctl cluster"

@@ -27,7 +27,7 @@ final class DigestExchange {
     private var comparison = DigestComparison()
     private var reportTick = Tick(rawValue: 0)
     private var slotAtLastTick: Slot?
-    /// Whether the store's directory has the marker `DigestMismatch.undecided`.
+    /// Whether the store's directory has the marker `DirectoryMarker.undecided`.
     private var isDisputeRecorded: Bool
 
     private static let periodMilliseconds: UInt64 = 1_000
@@ -49,7 +49,7 @@ final class DigestExchange {
         self.deferred = deferred
         self.history = history
         self.suspects = suspects
-        isDisputeRecorded = cluster.isClustered && DigestMismatch.undecided.isRecorded(in: directory)
+        isDisputeRecorded = cluster.isClustered && DirectoryMarker.undecided.isRecorded(in: directory)
         comparison.isDisputed = isDisputeRecorded
     }
 
@@ -100,27 +100,27 @@ final class DigestExchange {
         switch verdict {
         case .undecided:
             guard isDisputed, !exchange(&isDisputeRecorded, with: true) else { return }
-            DigestMismatch.undecided.record(
+            DirectoryMarker.undecided.record(
                 "the tree at slot \(slot.rawValue) differs from another voter's", in: directory, diagnostics)
         case .agreed:
             diagnostics.counters.agreedDigests += 1
             suspects.treeConfirmed(at: slot)
             guard exchange(&isDisputeRecorded, with: false) else { return }
             // If the marker survives, the next start only waits for one more comparison.
-            try? DigestMismatch.undecided.forget(in: directory)
+            try? DirectoryMarker.undecided.forget(in: directory)
         case .differs:
             let reason = "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas"
             suspects.outvoted(byHistory: false)
-            DigestMismatch.outvoted.record(reason, in: directory, diagnostics)
+            DirectoryMarker.outvoted.record(reason, in: directory, diagnostics)
             faults.storeFailed(reason)
         case .noQuorumAgrees:
             let reason =
                 "digest mismatch: the replicas' trees differ at slot \(slot.rawValue), and no quorum agrees on one"
-            DigestMismatch.disputed.record(reason, in: directory, diagnostics)
+            DirectoryMarker.disputed.record(reason, in: directory, diagnostics)
             // Send the queued digest before stopping. The peers need it to conclude, like this replica, that no quorum
             // agrees.
             links.flush()
-            faults.stop("\(reason); \(DigestMismatch.remedy(directory))")
+            faults.stop("\(reason); \(DirectoryMarker.disputed.remedy(in: directory.path))")
         }
     }
 }

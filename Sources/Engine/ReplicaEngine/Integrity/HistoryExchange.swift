@@ -69,7 +69,7 @@ final class HistoryExchange {
             let range = "slots \(first.rawValue) to \(slot.rawValue)"
             let reason = "history mismatch: a value in \(range) differs from that of the other replicas"
             suspects.outvoted(byHistory: true)
-            DigestMismatch.outvoted.record(reason, in: directory, diagnostics)
+            DirectoryMarker.outvoted.record(reason, in: directory, diagnostics)
             return faults.storeFailed(reason)
         }
         guard exchange(&loggedPeriod, with: first) != first else { return }
@@ -85,9 +85,9 @@ final class HistoryExchange {
     }
 }
 
-extension DigestMismatch {
+extension DirectoryMarker {
     func record(_ reason: String, in directory: DataDirectory, _ diagnostics: Diagnostics) {
-        do throws(FileError) { try record(reason, in: directory) } catch {
+        do throws(FileError) { try record(reason, in: directory.path, directory.fileSystem) } catch {
             diagnostics.log("cannot record the digest mismatch, so a restart would serve this tree", ["error": error])
         }
     }

@@ -38,7 +38,7 @@ final class PeerMemory {
 
     func load() {
         guard let file = PeersFile.read(in: directory) else {
-            let path = directory.path.appending(PeersFile.name)
+            let path = directory.path.appending(entry: .peers)
             return diagnostics.log("ignoring an unreadable file; it will be written again", ["path": path])
         }
         saved = file

@@ -13,7 +13,6 @@ struct PeersFile: Equatable {
     var formerVoters: [ReplicaIdentity] = []
     var duplicates: [ReplicaIdentity] = []
 
-    static let name = "peers"
     /// Enough for two lines for each of the 254 replica numbers, and for the three lists of directories.
     private static let byteCountMax = 65_536
 
@@ -69,7 +68,7 @@ struct PeersFile: Equatable {
 
     /// Returns an empty value if the file is missing, and nil if it is corrupt or unreadable.
     static func read(in directory: DataDirectory) -> PeersFile? {
-        let path = directory.path.appending(name)
+        let path = directory.path.appending(entry: .peers)
         if (try? directory.fileSystem.exists(path)) == false { return PeersFile() }
         let bytes = try? directory.fileSystem.readFile(path, byteCountMax: byteCountMax)
         return bytes.flatMap { PeersFile(String(decoding: $0, as: UTF8.self)) }
@@ -78,6 +77,6 @@ struct PeersFile: Equatable {
     /// Replaces the file. A failure leaves the older contents.
     func write(in directory: DataDirectory) throws(FileError) {
         let bytes = Array(text.utf8)
-        try unsafe directory.fileSystem.replaceFile(directory.path.appending(Self.name), with: bytes.span.bytes)
+        try unsafe directory.fileSystem.replaceFile(directory.path.appending(entry: .peers), with: bytes.span.bytes)
     }
 }

@@ -43,7 +43,7 @@ final class SuspectSessions {
         guard let saved = SuspectsFile.read(in: directory) else {
             return diagnostics.log(
                 "cannot read the suspect sessions; expire this server's former sessions and delete the file",
-                ["path": directory.path.appending(SuspectsFile.name)])
+                ["path": directory.path.appending(entry: .suspects)])
         }
         file = saved
     }

@@ -7,7 +7,6 @@ internal import SystemPackage
 struct SuspectsFile: Equatable {
     var sessions: Set<SessionID> = []
 
-    static let name = "suspects"
     private static let byteCountMax = 64 * Limits.sessionCountMax
 
     var text: String {
@@ -24,7 +23,7 @@ struct SuspectsFile: Equatable {
 
     /// Returns an empty value if the file is missing, and nil if it is corrupt or unreadable.
     static func read(in directory: DataDirectory) -> SuspectsFile? {
-        let path = directory.path.appending(name)
+        let path = directory.path.appending(entry: .suspects)
         if (try? directory.fileSystem.exists(path)) == false { return SuspectsFile() }
         let bytes = try? directory.fileSystem.readFile(path, byteCountMax: byteCountMax)
         return bytes.flatMap { parse(String(decoding: $0, as: UTF8.self)) }
@@ -33,9 +32,11 @@ struct SuspectsFile: Equatable {
     /// Replaces the file. Durable on return.
     func write(in directory: DataDirectory) throws(FileError) {
         let bytes = Array(text.utf8)
-        try unsafe directory.fileSystem.replaceFile(directory.path.appending(Self.name), with: bytes.span.bytes)
+        try unsafe directory.fileSystem.replaceFile(directory.path.appending(entry: .suspects), with: bytes.span.bytes)
     }
 
     /// A file that survives lists only ended sessions, and the next start removes it.
-    static func remove(in directory: DataDirectory) { try? directory.fileSystem.remove(directory.path.appending(name)) }
+    static func remove(in directory: DataDirectory) {
+        try? directory.fileSystem.remove(directory.path.appending(entry: .suspects))
+    }
 }

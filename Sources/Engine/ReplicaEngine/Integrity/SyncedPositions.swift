@@ -101,30 +101,11 @@ final class SyncedPositions {
         let reason =
             "the data directory is an old copy: server \(cluster.serverID(of: peer)) saw it sync slot \(position.slot.rawValue) and "
             + "ballot round \(position.promised.round), but it ends at slot \(slot.rawValue) and round \(promised.round)"
-        let bytes = Array("\(reason)\n".utf8)
         do throws(FileError) {
-            try unsafe directory.fileSystem.replaceFile(Self.markerPath(in: directory), with: bytes.span.bytes)
+            try DirectoryMarker.outdated.record(reason, in: directory.path, directory.fileSystem)
         } catch {
             diagnostics.log("cannot mark the data directory as an old copy", ["error": error])
         }
-        faults.stop("\(reason); \(Self.remedy(directory))")
-    }
-
-    /// Throws if a marker file says that the data directory is an outdated copy. The marker is needed because the peers
-    /// that detected this may be down at the next start.
-    static func refuseMarked(_ directory: DataDirectory) throws(EngineError) {
-        guard (try? directory.fileSystem.exists(markerPath(in: directory))) == true else { return }
-        throw EngineError(.damaged, "\(directory.path): the data directory is an old copy; \(remedy(directory))")
-    }
-
-    /// The path of the file that marks the data directory as an outdated copy. Only the file's presence matters. It
-    /// holds one line of explanation for the operator.
-    private static func markerPath(in directory: DataDirectory) -> FilePath { directory.path.appending("outdated") }
-
-    private static func remedy(_ directory: DataDirectory) -> String {
-        "its vote could lose acknowledged writes; if a quorum of other voters runs, start this server with an empty data "
-            + "directory; if not, keep all directories and see aviaryctl recover-quorum; to roll back the whole cluster, "
-            + "stop all servers, restore each, and delete \(markerPath(in: directory)) and every server's file "
-            + PeersFile.name
+        faults.stop("\(reason); \(DirectoryMarker.outdated.remedy(in: directory.path))")
     }
 }

@@ -83,6 +83,11 @@ struct DiskSpace {
             || dataHeadroom < 0 && (newestSnapshotByteCount ?? 0) - copyByteCount >= segmentByteCount
     }
 
+    /// Whether a snapshot that has run out of space is worth an early retry. Other jobs may have held the space only briefly.
+    var mayFitSnapshot: Bool {
+        historyByteCount > 0 || needsSnapshot || freeByteCount > newestSnapshotByteCount ?? copyByteCount
+    }
+
     /// The free space that another segment needs, so that it leaves a running snapshot or compaction its space.
     func byteCountForSegment(beside job: Job?) -> Int {
         guard let job, logFreeByteCount == nil else { return segmentByteCount }

@@ -287,7 +287,9 @@ final class MaintenanceScheduler {
     /// The merge keeps the runs within their limit, which a tight disk cannot afford.
     private var isCompactionDue: Bool {
         let gain = shape.usedByteCount - shape.packedByteCount
-        return !isCompact && gain > max(-space.dataDeficit, shape.packedByteCount / 8, space.segmentByteCount / 4)
+        // While overwrites are refused, no write pays for a merge.
+        let divisor = space.room(for: .overwrite) < 0 ? 32 : 8
+        return !isCompact && gain > max(-space.dataDeficit, shape.packedByteCount / divisor, space.segmentByteCount / 4)
     }
 
     private func isSnapshotDue(now: Tick, logDivisor: Int) -> Bool {

@@ -294,7 +294,7 @@ final class SnapshotReceiver {
                 try store.switchToPrepared()
                 return try ZnodeTree.open(store)
             }
-            try DigestMismatch.forget(in: directory)
+            for marker in DirectoryMarker.ofStore { try marker.forget(in: directory) }
         } catch {
             return faults.stop("cannot switch to the store built from a peer's snapshot: \(error); restart this server")
         }

@@ -10,7 +10,7 @@ internal import ZnodeTree
 ///
 /// The steps, in order:
 /// 1. Check that a directory without an identity holds no data, then take the locks, so that no other process writes.
-/// 2. Open the store, which determines the first slot needed from the log.
+/// 2. Execute the directory's `RecoveryPlan`, and open the store, which determines the first slot needed from the log.
 /// 3. Open the log. Recovery syncs the records that it reads before they are used, and may truncate a torn tail.
 /// 4. On a first start, write the identity. It becomes durable after the log and the store exist, and before anything
 ///    is acknowledged, so a directory without one holds no acknowledged data.
@@ -21,13 +21,22 @@ struct EngineOpening {
     let options: EngineOptions
     let fileSystem: any FileSystem
     let openStore: (DataDirectory) throws(EngineError) -> any EngineStore
-    /// Nil if the store cannot be rebuilt.
-    let closedStore: (any ClosedStore)?
+    let closedStore: any ClosedStore
     let observer: (any ApplyObserver)?
     let wallClock: @Sendable () -> WallClockTime
     let wake: @Sendable () -> Void
     private let progress = WakeSignal()
     private let startNanoseconds = MonotonicClock.nanoseconds
+
+    /// A directory whose recovery plan has been executed.
+    private struct Start {
+        let directory: DataDirectory
+        /// Nil at a first start.
+        var known: DirectoryIdentity?
+        var analysis: LogAnalysis?
+        var notices: [String]
+        var rebuild: RebuildReport?
+    }
 
     /// Reports a background thread's progress, both during opening and afterwards.
     private var onOutcome: @Sendable () -> Void {
@@ -42,17 +51,13 @@ struct EngineOpening {
             path, logDirectory: options.logDirectory.map { FilePath($0) },
             incarnation: options.cluster?.founding.incarnation, fileSystem: fileSystem)
         do throws(EngineError) {
-            let damage = try directory.repairIdentity()
-            let known = try identity(of: directory)
-            if let known {
-                try refuse(commandVersion: known.commandVersion)
-                try directory.refuseForeignLog(known)
-                try refuseOtherVoters(directory, known)
-                try DigestMismatch.refuseDisputed(directory)
-                try SyncedPositions.refuseMarked(directory)
+            guard let known = try identity(of: directory) else {
+                let damage = try directory.repairIdentity()
+                let notices = damage.map { ["\($0); the identity file was restored from its copy"] } ?? []
+                return try open(Start(directory: directory, notices: notices))
             }
-            let notices = damage.map { ["\($0); rewrote the identity file from its copy"] } ?? []
-            return try openOrRebuild(directory, known, notices: notices)
+            try refuseOtherVoters(directory, known)
+            return try recoverAndOpen(directory, known)
         } catch {
             directory.release()
             throw error
@@ -67,9 +72,10 @@ struct EngineOpening {
         guard let founding = identity?.founding else { return identity }
         let members = founding.membership.members.map { founding.serverIDs[$0.identity.replica] }.listed
         throw EngineError(
-            .directoryNotUsable,
+            .misconfigured,
             "\(path): the directory belongs to a cluster with the initial members \(members); open it with a "
-                + "configuration that lists them or the current members, even if it is the only server left")
+                + "configuration that lists them or the current members, even if it is the only server left; "
+                + BootstrapRefusal.lostQuorumRemedy)
     }
 
     /// Refuses to start a former sole voter whose configuration omits voters that were added later. The bootstrap
@@ -82,40 +88,34 @@ struct EngineOpening {
         else { return }
         let ids = ServerIDTable((options.cluster?.servers?.ids ?? []) + known.initialServerIDs.extended)
         throw EngineError(
-            .directoryNotUsable,
+            .misconfigured,
             "\(path): the voters of this cluster are \(ids.listed(voters)), but the configuration lists "
-                + "\(ids.listed(configured)); list all voters")
+                + "\(ids.listed(configured)); list all voters; " + BootstrapRefusal.lostQuorumRemedy)
     }
 
-    private func refuse(commandVersion version: UInt16) throws(EngineError) {
-        guard version > options.commandVersionMax else { return }
-        throw EngineError(
-            .newerVersion,
-            "\(path): the directory holds commands of version \(version), but this binary supports them only "
-                + "up to version \(options.commandVersionMax); use the newer version that wrote them")
-    }
-
-    /// Opens the engine. If the store is corrupt or missing, makes one attempt to rebuild it from the local snapshots
-    /// and log.
-    private func openOrRebuild(
-        _ directory: DataDirectory, _ known: DirectoryIdentity?, notices: [String]
-    ) throws(EngineError) -> ReplicaEngine {
-        do throws(EngineError) {
-            if known != nil, closedStore?.exists(in: directory) == false {
-                throw EngineError(.damagedStore, "the store was missing from \(directory.storePath)")
+    /// Corruption that shows only when the store is opened or the log is replayed is a further finding, and leads to a second plan.
+    private func recoverAndOpen(_ directory: DataDirectory, _ known: DirectoryIdentity) throws(EngineError)
+        -> ReplicaEngine
+    {
+        var recovery = DirectoryRecovery(DirectorySurveyor(directory, of: known, store: closedStore))
+        while true {
+            let analysis = try recovery.run(for: .start(commandVersionMax: options.commandVersionMax))
+            // An older release keeps no copy of the identity.
+            _ = try directory.repairIdentity()
+            do throws(EngineError) {
+                return try open(
+                    Start(
+                        directory: directory, known: known, analysis: analysis, notices: recovery.notices,
+                        rebuild: recovery.rebuild))
+            } catch {
+                guard error.kind == .damagedStore, recovery.rebuild == nil else { throw error }
+                recovery.surveyor.storeFault = error
             }
-            return try open(directory, known, notices: notices, rebuildNotice: nil)
-        } catch {
-            guard error.kind == .damagedStore, let known, let closedStore else { throw error }
-            let notice = try StoreRebuild(directory, known, store: closedStore).run(error)
-            return try open(directory, known, notices: notices, rebuildNotice: notice)
         }
     }
 
-    private func open(
-        _ directory: DataDirectory, _ known: DirectoryIdentity?, notices: [String], rebuildNotice: String?
-    ) throws(EngineError) -> ReplicaEngine {
-        let store = try openStore(directory)
+    private func open(_ start: Start) throws(EngineError) -> ReplicaEngine {
+        let store = try openStore(start.directory)
         let tree: ZnodeTree
         do throws(StorageFault) {
             tree = try ZnodeTree.open(store)
@@ -124,22 +124,25 @@ struct EngineOpening {
             throw EngineError(.damagedStore, "the store cannot be read: \(error)")
         }
         do throws(EngineError) {
-            return try open(directory, known, store, tree, notices, rebuildNotice)
+            return try open(start, store: store, tree: tree)
         } catch {
             store.close()
             throw error
         }
     }
 
-    private func open(
-        _ directory: DataDirectory, _ known: DirectoryIdentity?, _ store: any EngineStore, _ tree: consuming ZnodeTree,
-        _ notices: [String], _ rebuildNotice: String?
-    ) throws(EngineError) -> ReplicaEngine {
-        let endsInstallation = closedStore != nil && rebuildNotice == nil
+    private func open(_ start: Start, store: any EngineStore, tree: consuming ZnodeTree) throws(EngineError)
+        -> ReplicaEngine
+    {
+        let directory = start.directory
+        let known = start.known
         var report = ReplayReport()
-        (report.notices, report.storeWarning) = (notices, store.warning)
+        report.notices = start.notices
+        report.wasRebuilt = start.rebuild != nil
+        report.storeWarning = store.warning
         if let notice = store.conversionNotice { report.notices.append(notice) }
-        (report.checkpointSlot, report.storeSlot) = (tree.appliedSlot, tree.appliedSlot)
+        report.checkpointSlot = tree.appliedSlot
+        report.storeSlot = tree.appliedSlot
         let base = known == nil ? try directory.restoredBase(in: &tree) : nil
         if let base {
             let epoch: RestoreEpoch? =
@@ -147,22 +150,15 @@ struct EngineOpening {
             try epoch?.begin(in: &tree, store, after: base)
         }
         let rollback = RollbackPreparation(
-            directory, known, store, isRestored: base != nil, holdsUpgrades: options.holdsUpgrades)
-        var (log, recovered) = try openLog(directory, known, after: tree.appliedSlot, mayBegin: base != nil)
+            directory, of: known, store: store, checkpoint: tree.appliedSlot, isRestored: base != nil,
+            holdsUpgrades: options.holdsUpgrades)
+        var (log, recovered) = try openLog(start, after: tree.appliedSlot, mayBegin: base != nil)
         recovered.applyBase()
         report.log = recovered.report
         do throws(EngineError) {
-            if endsInstallation, recovered.baseSlot > tree.appliedSlot {
-                let slot = recovered.baseSlot.rawValue
-                throw EngineError(
-                    .damagedStore, "the store is older than the snapshot at slot \(slot) that should have replaced it")
+            if let error = EngineError(path, commandVersion: tree.commandVersion, above: options.commandVersionMax) {
+                throw error
             }
-            if endsInstallation, log.firstRetainedSlot > tree.appliedSlot.next,
-                newestSnapshot(directory, through: recovered.reachedSlot) > tree.appliedSlot
-            {
-                throw EngineError(.damagedStore, "the store is older than the first slot of the transaction log")
-            }
-            try refuse(commandVersion: tree.commandVersion)
             try rollback?.run(tree, log: recovered.identity, replica: options.replica, time: wallClock())
             var identity = try settleIdentity(directory, known, recovered, log, base)
             try store.claim(for: identity.cluster)
@@ -177,14 +173,20 @@ struct EngineOpening {
             let isShared = options.cluster != nil && !(known ?? identity).isStandalone
             let checkpoint = JournalPosition(slot: tree.appliedSlot, zxid: tree.lastZxid)
             let folder = JournalFolder(directory, identity.incarnation)
-            let comparison = rebuildNotice == nil ? nil : JournalComparison(folder, after: checkpoint.slot)
+            let comparison = start.rebuild == nil ? nil : JournalComparison(folder, after: checkpoint.slot)
             let journal = options.journal.map { Journal(folder, at: checkpoint, $0, wallClock: wallClock) }
-            try LogReplay(path: path, options: options, store: store, observer: observer, comparison: comparison).run(
-                recovered, log, journal, into: &tree, isShared: isShared, &report)
-            if let rebuildNotice, let comparison { report.notices += comparison.report(amending: rebuildNotice) }
+            // A first start has no plan.
+            if let error = EngineError(path, logEnd: recovered.reachedSlot, before: tree.appliedSlot) { throw error }
+            try StartReplay(
+                options: options, store: store, observer: observer, comparison: comparison, journal: journal
+            ).run(
+                StartProposals(log, recovered: recovered, isShared: isShared, path: path), into: &tree, report: &report)
+            if let rebuild = start.rebuild, let comparison { report.notices += comparison.report(after: rebuild) }
             let life = try directory.takeRunNumber(
                 atLeast: max(recovered.promised.round + 1, identity.firstRunNumber))
-            return try makeEngine(directory, identity, store, tree, log, recovered, report, life, journal)
+            return try makeEngine(
+                directory: directory, identity: identity, store: store, tree: tree, log: log, recovered: recovered,
+                report: report, runNumber: life, journal: journal)
         } catch {
             log.close()
             // Recovery has truncated the log's torn last group. Include that in the error, because the next start will
@@ -200,8 +202,9 @@ struct EngineOpening {
     // MARK: Log
 
     private func openLog(
-        _ directory: DataDirectory, _ known: DirectoryIdentity?, after checkpoint: Slot, mayBegin: Bool
+        _ start: Start, after checkpoint: Slot, mayBegin: Bool
     ) throws(EngineError) -> (DurableLog, RecoveredLog) {
+        let known = start.known
         var logOptions = options.log
         // The identity and any checkpoint are written after the log is created. So if either exists, the log must exist
         // too, unless the store was restored from a snapshot.
@@ -210,26 +213,14 @@ struct EngineOpening {
         let expected =
             known?.logIdentity
             ?? founding.map { LogIdentity(clusterID: $0.cluster, incarnation: $0.incarnation) }
-        if options.cluster != nil {
-            logOptions.policy = known?.policy ?? .cluster
-            logOptions.retainedTailByteCount = options.logByteCountForPeers
-        }
-        do throws(LogError) {
-            return try DurableLog.open(
-                fileSystem: fileSystem, directory: directory.logPath, options: logOptions, identity: expected,
-                firstSlotNeeded: checkpoint.next, onProgress: onOutcome)
-        } catch {
-            if case .missing = error, let known {
-                let rest =
-                    known.isStandaloneOrSoleVoter
-                    ? "restore a snapshot: aviaryctl restore SNAPSHOT DIRECTORY"
-                    : "start with an empty data directory to copy the data from the other servers"
-                throw EngineError(
-                    .damaged,
-                    "\(path): there is no transaction log in \(directory.logPath); "
-                        + "\(directory.remedyWithoutLog(known)); if it is lost, \(rest)")
-            }
-            throw EngineError(log: error)
+        logOptions.policy = known?.policy ?? (options.cluster == nil ? .alone : .cluster)
+        if options.cluster != nil { logOptions.retainedTailByteCount = options.logByteCountForPeers }
+        return try EngineError.ofLog { () throws(LogError) in
+            try DurableLog.open(
+                fileSystem: fileSystem, directory: start.directory.logPath, options: logOptions, identity: expected,
+                firstSlotNeeded: checkpoint.next,
+                analysis: start.analysis?.firstSlotNeeded == checkpoint.next ? start.analysis : nil,
+                onProgress: onOutcome)
         }
     }
 
@@ -298,9 +289,8 @@ struct EngineOpening {
     // MARK: Engine
 
     private func makeEngine(
-        _ directory: DataDirectory, _ identity: DirectoryIdentity, _ store: any EngineStore,
-        _ tree: consuming ZnodeTree,
-        _ log: DurableLog, _ recovered: RecoveredLog, _ report: ReplayReport, _ runNumber: UInt64, _ journal: Journal?
+        directory: DataDirectory, identity: DirectoryIdentity, store: any EngineStore, tree: consuming ZnodeTree,
+        log: DurableLog, recovered: RecoveredLog, report: ReplayReport, runNumber: UInt64, journal: Journal?
     ) throws(EngineError) -> ReplicaEngine {
         let now = options.clock()
         let memberships = try memberships(of: tree, identity)
@@ -381,7 +371,7 @@ extension ReplicaEngine {
         integrity.peerMemory.load()
         integrity.suspects.load()
         step { $0.start(at: time.now, into: &$1) }
-        if DigestMismatch.outvoted.isRecorded(in: directory) {
+        if DirectoryMarker.outvoted.isRecorded(in: directory) {
             storeFailed(
                 "digest mismatch: before this start, the tree was found to differ from that of the other replicas")
         }

@@ -1,5 +1,4 @@
 package import CoreTypes
-internal import DurableLog
 package import PosixIO
 package import SystemPackage
 
@@ -9,27 +8,21 @@ extension ReplicaEngine {
     /// - Parameters:
     ///   - path: the data directory, which is created if it is missing.
     ///   - openStore: opens the directory's store.
-    ///   - closedStore: rebuilds the store if it is corrupt or missing.
+    ///   - closedStore: surveys the store, and rebuilds it if it is corrupt or missing.
     ///   - observer: also sees the slots that are replayed.
     ///   - wake: called by the engine's other threads when the driver should call `processCompletions`. It must not
     ///     block.
-    /// - Throws: `EngineError`. After an error, nothing is left open and nothing has been deleted.
+    /// - Throws: `EngineError`. After an error, nothing is left open.
     package static func open(
         _ path: FilePath, options: EngineOptions, fileSystem: any FileSystem = RealFileSystem(),
         openStore: @escaping (DataDirectory) throws(EngineError) -> any EngineStore,
-        closedStore: (any ClosedStore)? = nil, observer: (any ApplyObserver)? = nil,
+        closedStore: any ClosedStore, observer: (any ApplyObserver)? = nil,
         wallClock: @escaping @Sendable () -> WallClockTime = { WallClock.now }, wake: @escaping @Sendable () -> Void
     ) throws(EngineError) -> ReplicaEngine {
-        do throws(EngineError) {
-            return try EngineOpening(
-                path: path, options: options, fileSystem: fileSystem, openStore: openStore, closedStore: closedStore,
-                observer: observer, wallClock: wallClock, wake: wake
-            ).open()
-        } catch {
-            // The log's errors do not give this advice themselves, because `aviaryctl verify` prints them too.
-            guard error.description.contains(LogError.replacementRemedy) else { throw error }
-            throw EngineError(error.kind, "\(error); first run aviaryctl verify on the data directory")
-        }
+        try EngineOpening(
+            path: path, options: options, fileSystem: fileSystem, openStore: openStore, closedStore: closedStore,
+            observer: observer, wallClock: wallClock, wake: wake
+        ).open()
     }
 
     /// Opens a directory on the real file system, with an LMDB store.

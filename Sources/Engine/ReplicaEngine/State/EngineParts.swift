@@ -46,6 +46,7 @@ package struct ReplayReport: Sendable {
     package var openNanoseconds: UInt64 = 0
     /// Messages for the operator, such as a rebuilt store or data that could not be verified.
     package var notices: [String] = []
+    package var wasRebuilt = false
     /// `EngineStore.warning` at startup.
     package var storeWarning: String?
 }

@@ -55,9 +55,7 @@ package final class StoppedLog {
         recovered = recovery.log
         files = recovery.live
         endGroup = recovery.position.groupOrdinal
-        segments = recovery.live.map {
-            Segment(path: $0.path, byteCount: $0.header.segmentByteCount, highestSlotBefore: $0.highestSlotBefore)
-        }
+        segments = recovery.live.map(Segment.init)
         var catalog = SegmentCatalog()
         catalog.live = recovery.live
         shared = LogShared(

@@ -33,7 +33,7 @@ struct LogFiles {
     private(set) var unfinished: [FilePath] = []
     /// The faults of whole files that were tolerated, in ascending order. A run of missing segments has one entry.
     private(set) var faults: [(ordinal: UInt64, damage: LogDamage)] = []
-    private let tolerance: SegmentTolerance
+    let tolerance: SegmentTolerance
     private var openFiles: [SegmentFile] = []
 
     /// Lists a directory and reads all segment headers.
@@ -66,6 +66,19 @@ struct LogFiles {
             case .cut, nil: continue
             }
         }
+    }
+
+    /// Returns the log's identity, after checking that all segments agree with each other and with `expected`.
+    func owner(expected: LogIdentity?) throws(LogError) -> LogIdentity? {
+        var owner = expected
+        for segment in segments {
+            let found = segment.header.identity
+            if let owner, owner != found {
+                throw .identityMismatch(path: segment.path, expected: owner, found: found)
+            }
+            owner = found
+        }
+        return owner
     }
 
     /// Returns the consecutive archived segments that directly precede the log's first segment, in ascending order.

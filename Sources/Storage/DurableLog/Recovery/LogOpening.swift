@@ -21,19 +21,26 @@ struct LogOpening {
         var probe: [SyncModeProbe.Result]
     }
 
-    func open(_ identity: LogIdentity?) throws(LogError) -> Parts {
+    func open(_ identity: LogIdentity?, analysis: LogAnalysis?) throws(LogError) -> Parts {
         if let flaw = options.flaw { throw .options(flaw) }
-        let start = MonotonicClock.nanoseconds
+        let start = MonotonicClock.nanoseconds - (analysis?.nanoseconds ?? 0)
         var random = options.makeGenerator()
-        let files = try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .strict)
-        let owner = try Self.owner(of: files, expected: identity) ?? LogIdentity(using: &random)
-        var recovery = LogRecovery(
-            policy: options.policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
-        try recovery.run(files)
+        let files =
+            if let analysis { analysis.files } else {
+                try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .strict)
+            }
+        let owner = try files.owner(expected: identity) ?? LogIdentity(using: &random)
+        var recovery =
+            analysis?.recovery ?? LogRecovery(policy: options.policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
+        if analysis == nil { try recovery.run(files) }
+        invariant(
+            recovery.policy == options.policy && recovery.firstSlotNeeded == firstSlotNeeded
+                && files.tolerance == .strict,
+            "the log was analyzed for another start")
         var log = recovery.log
         log.report.isNew = log.report.groupCount == 0
         if log.report.isNew, !options.mayCreate { throw .missing(directory: directory) }
-        if options.policy == .alone { try checkSlots(log) }
+        if let gap = recovery.missingSlots(in: directory) { throw gap }
         do throws(FileError) {
             if options.syncMode != .unsafeNoSync {
                 try sync(files, after: log.report)
@@ -60,7 +67,7 @@ struct LogOpening {
     /// See `DurableLog.startSegment`.
     func startSegment() throws(LogError) -> FilePath {
         let files = try LogFiles(fileSystem, directory, isSyncing: true, tolerance: .salvaging)
-        guard let owner = try Self.owner(of: files, expected: nil) else { throw .missing(directory: directory) }
+        guard let owner = try files.owner(expected: nil) else { throw .missing(directory: directory) }
         var recovery = LogRecovery(policy: .cluster, firstSlotNeeded: firstSlotNeeded, identity: owner)
         try recovery.run(files)
         let log = recovery.log
@@ -95,38 +102,13 @@ struct LogOpening {
     ) throws(LogError) -> LogRecovery {
         let files = try LogFiles(
             fileSystem, directory, isSyncing: false, archive: archive, tolerance: tolerance)
-        guard let owner = try owner(of: files, expected: nil) else {
+        guard let owner = try files.owner(expected: nil) else {
             throw files.faults.first.map { .damaged($0.damage) } ?? .missing(directory: directory)
         }
         var recovery = LogRecovery(
             policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner, segmentCountMax: segmentCountMax)
         try recovery.run(files)
         return recovery
-    }
-
-    /// Returns the log's identity, after checking that all segments agree with each other and with `expected`.
-    private static func owner(of files: LogFiles, expected: LogIdentity?) throws(LogError) -> LogIdentity? {
-        var owner = expected
-        for segment in files.segments {
-            let found = segment.header.identity
-            if let owner, owner != found {
-                throw .identityMismatch(path: segment.path, expected: owner, found: found)
-            }
-            owner = found
-        }
-        return owner
-    }
-
-    /// Checks that no slot is missing. A standalone log has no gaps, so a gap means that data was removed.
-    private func checkSlots(_ log: RecoveredLog) throws(LogError) {
-        var next = max(firstSlotNeeded, Slot(rawValue: 1), (log.base?.slot ?? .none).next)
-        for entry in log.accepted where entry.slot >= next {
-            guard entry.slot == next else {
-                throw .missingSlots(directory: directory, first: next, last: entry.slot.previous)
-            }
-            next = next.next
-        }
-        if log.highestSlot >= next { throw .missingSlots(directory: directory, first: next, last: log.highestSlot) }
     }
 
     /// Zeroes and syncs the block in which the next group will begin, before any append, so that the remains of an

@@ -76,6 +76,19 @@ struct LogRecovery {
         if !isWindowFull { log.lostEnd = lost?.damage }
     }
 
+    /// The first gap in the needed slots of a standalone log.
+    func missingSlots(in directory: FilePath) -> LogError? {
+        guard policy == .alone else { return nil }
+        var next = max(firstSlotNeeded, Slot(rawValue: 1), (log.base?.slot ?? .none).next)
+        for entry in log.accepted where entry.slot >= next {
+            guard entry.slot == next else {
+                return .missingSlots(directory: directory, first: next, last: entry.slot.previous)
+            }
+            next = next.next
+        }
+        return log.highestSlot < next ? nil : .missingSlots(directory: directory, first: next, last: log.highestSlot)
+    }
+
     /// Returns the index of the first segment that recovery must scan: the last one before which the log holds no
     /// needed slot. Also adds all segments to `live`.
     private mutating func choose(_ segments: [LogFiles.Segment]) throws(LogError) -> Int {

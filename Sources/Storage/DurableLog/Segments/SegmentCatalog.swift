@@ -47,6 +47,7 @@ struct SegmentCatalog {
 
     /// Retires the oldest segments of history that have no slot above `slot`.
     mutating func retire(through slot: Slot) {
+        invariant(historyCount == 0 || historyCount < live.count, "the active segment must not be history")
         while historyCount > 0, live[1].highestSlotBefore <= slot {
             retiring.append(live.removeFirst())
             historyCount -= 1

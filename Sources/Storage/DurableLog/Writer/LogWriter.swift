@@ -185,6 +185,7 @@ final class LogWriter: @unchecked Sendable {
         shared.locked {
             shared.counters.groupCount += 1
             shared.counters.writtenByteCount += UInt64(buffer.byteCount)
+            invariant(shared.catalog.live.last?.ordinal ?? 0 < segment.header.ordinal, "segments must be used in order")
             shared.catalog.live.append(
                 LiveSegment(
                     header: segment.header, file: reading,
@@ -197,7 +198,10 @@ final class LogWriter: @unchecked Sendable {
 
     /// Closes a group and makes it durable at the writer's position.
     private func write(_ group: GroupBuffer, _ flags: GroupFlags) throws(FileError) {
-        guard let segment = position.segment else { return }
+        guard let segment = position.segment else { invariantBroken("a group has no segment", #fileID, #line) }
+        invariant(
+            position.offset % UInt64(Layout.blockByteCount) == 0, "a group must not share a block with a synced one")
+        invariant(UInt64(group.byteCount) <= position.byteCountLeft, "a group must fit in its segment")
         // Use the group's value, not the latest `shared.chosenThrough`. A header must not declare a slot chosen whose
         // record is in a later group, because a crash could lose that record.
         let (promised, chosenThrough) = shared.locked { (shared.promised, group.chosenThrough) }
@@ -277,6 +281,9 @@ final class LogWriter: @unchecked Sendable {
             shared.counters.recordCount += UInt64(group.entries.count)
             shared.counters.writtenByteCount += UInt64(group.byteCount)
             shared.controller.released(group.writerCount, at: lastWriteNanoseconds)
+            invariant(
+                group.lastSequence.rawValue >= shared.durableSequence.load(ordering: .relaxed),
+                "groups must become durable in append order")
             shared.durableSequence.store(group.lastSequence.rawValue, ordering: .releasing)
             shared.inFlight = nil
             shared.recycle(group)

@@ -63,13 +63,15 @@ package final class JournalComparison {
 
     /// The lines for the operator.
     ///
-    /// - Parameter notice: the report of `StoreRebuild`, which precedes the replay.
-    package func report(amending notice: String) -> [String] {
-        guard differenceCount > 0 else { return [notice] }
+    /// - Parameter rebuild: the report of the rebuild that preceded the replay.
+    package func report(after rebuild: RebuildReport) -> [String] {
+        guard differenceCount > 0 else { return [rebuild.description] }
+        var rebuild = rebuild
+        rebuild.isConfirmed = false
         let summary =
             "the rebuild changed the results of answered writes: \(differenceCount) in total, \(examples.count) listed; "
             + "check those znodes, and restart the clients that use them"
-        return [StoreRebuild.withoutAssurance(notice), summary] + examples
+        return [rebuild.description, summary] + examples
     }
 
     /// Nil if the journal lacks the slot.

@@ -2,29 +2,6 @@ internal import CoreTypes
 internal import DurableLog
 internal import ReplicaDirectory
 
-/// A source of the proposals for the slots after a checkpoint.
-protocol ProposalSource: AnyObject {
-    /// Prepares to read a slot.
-    func moveOn(to slot: Slot) throws(EngineError)
-
-    /// The last slot that may have a proposal.
-    var lastSlot: Slot { get }
-
-    /// Whether reading has skipped a corrupt slot that was chosen, or may have been chosen. The writes in such a slot
-    /// are lost.
-    var hasLost: Bool { get }
-
-    /// Appends a slot's proposal, which is empty for a no-op. Slots must be read in order.
-    ///
-    /// - Returns: the proposal's ballot, or nil if the value is missing here but peers have it.
-    /// - Throws: `.damaged` if the value is missing and no peer has it.
-    func read(_ slot: Slot, into proposal: ByteBuilder) throws(EngineError) -> Ballot?
-}
-
-extension ProposalSource {
-    func moveOn(to slot: Slot) throws(EngineError) {}
-}
-
 /// Supplies the proposals in one data directory's transaction log, reading it as a starting server would. For a sole
 /// voter, every accepted slot is chosen. In a cluster, only the slots that the log records as chosen are read.
 ///
@@ -98,11 +75,13 @@ final class OwnLog: ProposalSource {
                         "the gap is from \($0); "
                     }
                     ?? window.map { "the oldest restorable point in time is \($0.start); " } ?? ""
-                throw EngineError(
-                    .damagedStore,
+                var error = EngineError(
+                    .directoryNotUsable,
                     "\(directory.name): the history lacks slots \(slot.rawValue) to \(skipped.upperBound.rawValue), which this "
                         + "server received as a snapshot; \(extent)choose another point in time, or use another server's history"
                 )
+                error.isAccessFailure = false
+                throw error
             }
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to

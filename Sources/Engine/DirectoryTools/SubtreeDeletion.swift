@@ -1,0 +1,80 @@
+package import CoreTypes
+package import ReplicaDirectory
+package import SystemPackage
+internal import ZooKeeperWire
+
+/// A run of successful deletes in a subtree, such as one recursive delete. They come from one session, without a pause, and
+/// without another change of that session in between.
+package struct SubtreeDeletion: Sendable {
+    package let first: LoggedCommand
+    /// The zxid that precedes the run.
+    package let zxidBefore: Zxid
+    package private(set) var lastTime: WallClockTime
+    package private(set) var lastPath: [UInt8] = []
+    package private(set) var deleteCount = 0
+    /// The zxid of the last delete.
+    private var lastZxid: Zxid
+
+    package static let pauseMillisecondsMax: Int64 = 5_000
+
+    /// Returns the latest runs, newest first, and the number of requests without a known result.
+    package static func latest(
+        _ count: Int, in directory: StoppedDirectory, at path: String, scratch: FilePath
+    ) throws(EngineError) -> (deletions: [SubtreeDeletion], unknownCount: Int) {
+        var filter = CommandHistory.Filter()
+        filter.path = Array(path.utf8)
+        filter.kinds = [.create, .set, .delete]
+        let history = try CommandHistory(directory, filter, withResults: true, scratch: scratch)
+        var runs = Runs(keptCount: count)
+        try history.run { entry in
+            if case .command(let command) = entry { runs.add(command, filter) }
+            return true
+        }
+        return (runs.latest(), history.unknownResultCount)
+    }
+
+    private struct Runs {
+        let keptCount: Int
+        /// By the zxid before the run.
+        var all: [Zxid: SubtreeDeletion] = [:]
+        /// The runs that a session can continue.
+        var open: [SessionID: Zxid] = [:]
+        var lastZxid = Zxid(rawValue: 0)
+        var pruneCount = 1_024
+
+        mutating func add(_ command: LoggedCommand, _ filter: CommandHistory.Filter) {
+            // A log can hold a slot twice.
+            guard command.result?.error == .ok, let zxid = command.result?.zxid, zxid > lastZxid else { return }
+            lastZxid = zxid
+            let deletes = command.operations.filter { $0.name == "delete" && filter.wants(path: $0) }
+            guard let last = deletes.last else { return open[command.session] = nil }
+            let before = Zxid(rawValue: zxid.rawValue - 1)
+            var run = SubtreeDeletion(first: command, zxidBefore: before, lastTime: command.time, lastZxid: zxid)
+            if let former = open[command.session].flatMap({ all[$0] }), !former.isOver(at: command.time) {
+                run = former
+            }
+            run.lastTime = command.time
+            run.lastZxid = zxid
+            run.lastPath = last.path
+            run.deleteCount += deletes.count
+            all[run.zxidBefore] = run
+            open[command.session] = run.zxidBefore
+            if all.count >= pruneCount { prune(at: command.time) }
+        }
+
+        func latest() -> [SubtreeDeletion] { Array(all.values.sorted { $0.lastZxid > $1.lastZxid }.prefix(keptCount)) }
+
+        private mutating func prune(at time: WallClockTime) {
+            let kept = Set(latest().map(\.zxidBefore))
+            all = all.filter {
+                kept.contains($0.key) || open[$0.value.first.session] == $0.key && !$0.value.isOver(at: time)
+            }
+            open = open.filter { all[$0.value] != nil }
+            pruneCount = max(pruneCount, 2 * all.count)
+        }
+    }
+
+    private func isOver(at time: WallClockTime) -> Bool {
+        time.rawValue - lastTime.rawValue > Self.pauseMillisecondsMax
+    }
+}

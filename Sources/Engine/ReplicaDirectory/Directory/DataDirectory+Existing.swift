@@ -1,0 +1,49 @@
+internal import Consensus
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import SnapshotFile
+internal import Synchronization
+package import SystemPackage
+internal import ZnodeStore
+
+extension DataDirectory {
+    /// Whether a path is a data directory. An archive's folder also has a copy of the identity, but no store.
+    package static func exists(at path: FilePath) throws(EngineError) -> Bool {
+        let fileSystem = RealFileSystem()
+        do throws(FileError) {
+            if try fileSystem.exists(path.appending(entry: .identity)) { return true }
+            guard try fileSystem.exists(path.appending(entry: .identityCopy)) else { return false }
+            return try fileSystem.exists(path.appending(entry: .store))
+        } catch {
+            if error.errno == .notDirectory { return false }
+            throw EngineError(file: error, purpose: "cannot read the data directory")
+        }
+    }
+
+    /// The error for a path that is ZooKeeper's `dataDir`, or the folder `version-2` in it.
+    package static func zooKeeperRefusal(of path: FilePath) -> EngineError? {
+        let names = [path, path.appending("version-2")].flatMap { (try? RealFileSystem().list($0)) ?? [] }
+        guard names.contains(where: FirstStart.isZooKeeperFile) else { return nil }
+        return EngineError(
+            .directoryNotUsable,
+            "\(path) holds ZooKeeper's data; convert it with aviaryctl import-zookeeper, and use the new data directory"
+        )
+    }
+
+    /// Locks an existing data directory for an offline tool.
+    package static func existing(_ path: String, logDirectory: String?) throws(EngineError) -> DataDirectory {
+        let fileSystem = RealFileSystem()
+        guard try exists(at: FilePath(path)) else {
+            throw zooKeeperRefusal(of: FilePath(path))
+                ?? EngineError(.directoryNotUsable, "\(path): not a data directory: it has no \"identity\" file")
+        }
+        do throws(StoreError) { try ZnodeStore.checkLibrary(for: FilePath(path)) } catch {
+            throw EngineError(store: error)
+        }
+        let directory = try DataDirectory(
+            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: fileSystem, access: .tool)
+        try directory.permissions?.requireReadable()
+        return directory
+    }
+}

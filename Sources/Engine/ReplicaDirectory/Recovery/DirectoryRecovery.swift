@@ -1,0 +1,178 @@
+internal import CoreTypes
+package import DurableLog
+internal import PosixIO
+internal import SnapshotFile
+package import SystemPackage
+
+/// Executes the `RecoveryPlan` of a locked directory.
+///
+/// Crash safety: the new store of a rebuild is built next to the old one. The old store is renamed only once the new one is
+/// complete and durable, and never over another one. A crash between the two renames leaves no store, and the next start
+/// repeats the rebuild.
+package struct DirectoryRecovery {
+    package var surveyor: DirectorySurveyor
+    /// What was done, except for the rebuild.
+    package private(set) var notices: [String] = []
+    /// Nil unless the store was rebuilt.
+    package private(set) var rebuild: RebuildReport?
+
+    private var directory: DataDirectory { surveyor.directory }
+
+    package init(_ surveyor: DirectorySurveyor) { self.surveyor = surveyor }
+
+    /// Surveys the directory, and takes the steps of its plan.
+    ///
+    /// - Returns: the analysis of the log, if no step has outdated it.
+    /// - Throws: the plan's refusal, or the failure of a step.
+    @discardableResult
+    package mutating func run(for purpose: RecoveryPlan.Purpose) throws(EngineError) -> LogAnalysis? {
+        while true {
+            let (survey, analysis) = surveyor.surveyForStart()
+            let plan = RecoveryPlan(survey, for: purpose)
+            if case .start = purpose, survey.rebuildCause != nil, ![.version, .marker].contains(plan.refusal?.obstacle)
+            {
+                surveyor.store.rebuildBegins(in: directory)
+            }
+            if case (let obstacle, var error)? = plan.refusal {
+                if case .start = purpose, obstacle != .marker, [.damaged, .damagedStore].contains(error.kind) {
+                    error.description += "; first run aviaryctl verify on the data directory"
+                }
+                throw error
+            }
+            var isComplete = true
+            for step in plan.steps {
+                guard case .rebuildStore(let base) = step else {
+                    notices.append(try directory.perform(step))
+                    continue
+                }
+                isComplete = try rebuildStore(from: base, survey)
+            }
+            if isComplete { return plan.steps.isEmpty ? analysis : nil }
+            surveyor.storeFault = survey.rebuildCause
+        }
+    }
+
+    /// - Returns: false after a failure that another plan can avoid.
+    private mutating func rebuildStore(from base: RebuildBase, _ survey: DirectorySurvey) throws(EngineError) -> Bool {
+        guard let sources = survey.sources, let cause = survey.rebuildCause else {
+            invariantBroken("a rebuild was planned without a cause", #fileID, #line)
+        }
+        var reader: SnapshotReader?
+        if case .snapshot(let path, _) = base {
+            reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
+                try SnapshotReader(path, fileSystem: directory.fileSystem)
+            }
+        }
+        do throws(MaintenanceFailure) {
+            let oldStore = try surveyor.store.replace(in: directory, with: reader)
+            rebuild = RebuildReport(
+                cause: cause.description, base: base, completeness: completeness(sources), oldStore: oldStore)
+            return true
+        } catch {
+            guard let path = reader?.path else {
+                throw EngineError(.directoryNotUsable, "\(cause); cannot move the store aside: \(error.message)")
+            }
+            // Loading checks every block again.
+            surveyor.snapshotVerdicts[path] = !error.isPermanent
+            if error.isPermanent { return false }
+            // A quota does not show in the free space, and the size of the store is only an estimate.
+            let left = sources.history.filter { (try? directory.fileSystem.exists($0.path)) == true }
+            guard error.isOutOfSpace, !left.isEmpty,
+                sources.freeByteCount + sources.history.byteCount >= sources.rowByteCount
+            else {
+                let remedy =
+                    error.isOutOfSpace ? "; it needs about \((sources.rowByteCount / 4 * 5 >> 20) + 1) MiB" : ""
+                throw EngineError(
+                    .directoryNotUsable, "the store could not be rebuilt from \(path): \(error.message)\(remedy)")
+            }
+            notices.append(try directory.perform(.removeHistory(left)))
+            return false
+        }
+    }
+
+    private func completeness(_ sources: RebuildSources) -> RebuildReport.Completeness {
+        guard surveyor.identity.isStandaloneOrSoleVoter, let log = sources.log.recovered else {
+            return .completedByPeers
+        }
+        return log.mayHaveLostLastGroup || log.report.wasUnsafeNoSync ? .doubtfulEnd : .complete
+    }
+
+    /// Rebuilds the store of a directory that is not in use, whether the store is corrupt or not.
+    ///
+    /// - Parameter verifiedSnapshots: those that the caller has just found intact.
+    package static func rebuild(
+        _ path: String, logDirectory: String?, verifiedSnapshots: [FilePath] = []
+    ) throws(EngineError) -> (report: RebuildReport, notices: [String]) {
+        let directory = try DataDirectory.existing(path, logDirectory: logDirectory)
+        defer { directory.release() }
+        guard let identity = try directory.readIdentity() else {
+            throw EngineError(
+                .directoryNotUsable,
+                "\(path): the directory was restored and never started, so it has no log or snapshot to rebuild from; "
+                    + "run aviaryctl restore again")
+        }
+        var recovery = DirectoryRecovery(DirectorySurveyor(directory, of: identity))
+        recovery.surveyor.storeFault = EngineError(.damagedStore, "a rebuild was requested")
+        for snapshot in verifiedSnapshots { recovery.surveyor.snapshotVerdicts[snapshot] = true }
+        try recovery.run(for: .repair)
+        guard let report = recovery.rebuild else {
+            invariantBroken("a requested rebuild was not planned", #fileID, #line)
+        }
+        // The other markers stay, because this replica's own snapshot may hold the same wrong tree.
+        try EngineError.ofFiles("cannot remove the record of the digest mismatch") { () throws(FileError) in
+            try DirectoryMarker.disputed.forget(in: directory)
+        }
+        return (report, recovery.notices)
+    }
+}
+
+extension DataDirectory {
+    /// Takes a step other than a rebuild. Durable on return.
+    ///
+    /// - Returns: a description of what was done.
+    package func perform(_ step: RecoveryStep) throws(EngineError) -> String {
+        switch step {
+        case .restoreIdentity:
+            let damage = try repairIdentity().map { "\($0); " } ?? ""
+            return "\(damage)the identity file was restored from its copy"
+        case .restoreHeaders:
+            let count = try EngineError.ofLog { () throws(LogError) in
+                try DurableLog.restoreHeaders(fileSystem: fileSystem, directory: logPath)
+            }
+            return "\(count) segment headers were restored from their copies; no record was affected"
+        case .setAsideSegments(let files, let first):
+            return try setAside(files, in: logPath)
+                + "; all znodes and sessions are kept, but the log no longer has the history before slot \(first.rawValue)"
+        case .removeHistory(let files):
+            // Each removal is synced before the next, so that the log never has a gap.
+            try EngineError.ofFiles("cannot remove the history") { () throws(FileError) in
+                for file in files where try fileSystem.exists(file.path) {
+                    try fileSystem.remove(file.path)
+                    try fileSystem.syncDirectory(file.path.removingLastComponent())
+                }
+            }
+            return
+                "removed the \(files.count) oldest files of the history (\(files.byteCount >> 20) MiB), because the new store needed their space"
+        case .rebuildStore: invariantBroken("a rebuild needs its survey", #fileID, #line)
+        }
+    }
+
+    /// Moves files into a new folder, oldest first, so that the log never has a gap. Durable on return.
+    package func setAside(_ files: [FilePath], in place: FilePath) throws(EngineError) -> String {
+        var folder = place.appending("damaged")
+        var number = 1
+        try EngineError.ofFiles("cannot move the corrupt files aside") { () throws(FileError) in
+            while try fileSystem.exists(folder) {
+                number += 1
+                folder = place.appending("damaged-\(number)")
+            }
+            try fileSystem.createDirectory(folder)
+            for file in files where try fileSystem.exists(file) {
+                try fileSystem.rename(file, to: folder.appending(file.lastComponent?.string ?? "file"))
+                try fileSystem.syncDirectory(folder)
+                try fileSystem.syncDirectory(file.removingLastComponent())
+            }
+        }
+        return "\(files.count) corrupt or obsolete files were moved to \(folder)"
+    }
+}

@@ -1,0 +1,148 @@
+package import CoreTypes
+internal import DurableLog
+package import SystemPackage
+internal import ZnodeTree
+
+/// A change to a data directory that loses no acknowledged write. Each is idempotent.
+package enum RecoveryStep: Sendable, Equatable, CustomStringConvertible {
+    case restoreIdentity
+    /// Restores a corrupt copy of a segment header from the other copy, and unused space that was truncated.
+    case restoreHeaders
+    /// The slot is the first one that the log keeps.
+    case setAsideSegments([FilePath], Slot)
+    /// Makes room for a rebuild.
+    case removeHistory([HistoryFile])
+    case rebuildStore(RebuildBase)
+
+    package var description: String {
+        switch self {
+        case .restoreIdentity: "restore the identity file from its copy"
+        case .restoreHeaders:
+            "restore the corrupt or truncated segment headers from their copies; no record is affected"
+        case .setAsideSegments(let files, let first):
+            "move \(files.count) obsolete segments aside, with the history before slot \(first.rawValue)"
+        case .removeHistory(let files):
+            "remove the \(files.count) oldest files of the history (\(files.byteCount >> 20) MiB), because the new store needs their space"
+        case .rebuildStore(.peers): "replace the store with an empty one, which the other servers will fill"
+        case .rebuildStore: "rebuild the store from the snapshot and the log"
+        }
+    }
+}
+
+/// What a start does with a directory. It is a pure function of the survey (article *0025*).
+package struct RecoveryPlan: Sendable {
+    /// Who executes the plan.
+    package enum Purpose: Sendable {
+        /// Takes only the steps that cost nothing but history.
+        case start(commandVersionMax: UInt16)
+        /// Has the operator's consent to give up log that no snapshot covers yet. It leaves the markers to the next start.
+        case repair
+    }
+
+    /// What keeps the server from starting.
+    package enum Obstacle: Sendable { case version, marker, store, log }
+
+    /// In execution order. Empty if there is a refusal.
+    package private(set) var steps: [RecoveryStep] = []
+    package private(set) var refusal: (obstacle: Obstacle, error: EngineError)?
+
+    package init(
+        _ survey: DirectorySurvey, for purpose: Purpose = .start(commandVersionMax: ProposalHeader.stateMachineVersion)
+    ) {
+        if case .start(let versionMax) = purpose {
+            refusal = Self.refusal(ofStart: survey, commandVersionMax: versionMax)
+        }
+        if survey.identityCorruption != nil { steps.append(.restoreIdentity) }
+        if refusal == nil { planStoreAndLog(survey, purpose) }
+        if refusal != nil { steps = [] }
+    }
+
+    private static func refusal(ofStart survey: DirectorySurvey, commandVersionMax: UInt16) -> (Obstacle, EngineError)?
+    {
+        if let error = EngineError(
+            survey.path, commandVersion: survey.identity.commandVersion, above: commandVersionMax)
+        {
+            return (.version, error)
+        }
+        return survey.markers.lazy.compactMap { $0.refusal(in: survey.path) }.first.map { (.marker, $0) }
+    }
+
+    private mutating func planStoreAndLog(_ survey: DirectorySurvey, _ purpose: Purpose) {
+        guard let cause = survey.rebuildCause else {
+            if let fault = survey.store.fault { return refusal = (.store, fault) }
+            return planLog(survey.log, after: survey.store.checkpoint, survey, purpose)
+        }
+        guard let sources = survey.sources else { return refusal = (.store, cause) }
+        guard let base = sources.base else {
+            // An inaccessible or newer log says nothing about the data.
+            if survey.log.recovered == nil, let fault = survey.log.fault, fault.kind != .damaged {
+                return refusal = (.log, fault)
+            }
+            let text =
+                "\(cause); the store cannot be rebuilt from this directory: \(sources.obstacles.joined(separator: "; ")); "
+                + "restore a backup of the directory, or restore a snapshot with aviaryctl restore"
+            return refusal = (.store, EngineError(.damagedStore, text))
+        }
+        planLog(sources.log, after: base.slot, survey, purpose)
+        let removed = Self.history(toRemoveFrom: sources)
+        if !removed.isEmpty { steps.append(.removeHistory(removed)) }
+        steps.append(.rebuildStore(base))
+    }
+
+    private mutating func planLog(
+        _ log: LogFinding, after checkpoint: Slot, _ survey: DirectorySurvey, _ purpose: Purpose
+    ) {
+        if let fault = log.fault {
+            guard let faults = log.fileFaults,
+                Self.permits(purpose, faults, history: min(checkpoint, survey.newestSnapshot))
+            else {
+                return refusal = (.log, fault)
+            }
+            if faults.hasShortSegment { steps.append(.restoreHeaders) }
+            if !faults.front.isEmpty { steps.append(.setAsideSegments(faults.front, faults.firstSlotKept)) }
+        }
+        guard let reached = log.recovered?.reachedSlot else { return }
+        refusal = EngineError(survey.path, logEnd: reached, before: checkpoint).map { (.log, $0) }
+    }
+
+    /// - Parameter history: the last slot that both the store and a snapshot hold.
+    private static func permits(_ purpose: Purpose, _ faults: LogFinding.FileFaults, history: Slot) -> Bool {
+        if case .repair = purpose { return true }
+        return faults.lastSlot <= history
+    }
+
+    /// The oldest files whose space the new store and the replay need. None if all of them would not even hold the rows.
+    private static func history(toRemoveFrom sources: RebuildSources) -> [HistoryFile] {
+        guard sources.freeByteCount + sources.history.byteCount >= sources.rowByteCount else { return [] }
+        var lacking = sources.rowByteCount / 4 * 5 + sources.log.neededByteCount - sources.freeByteCount
+        return Array(
+            sources.history.prefix { file in
+                defer { lacking -= file.byteCount }
+                return lacking > 0
+            })
+    }
+}
+
+extension [HistoryFile] {
+    var byteCount: Int { reduce(0) { $0 + $1.byteCount } }
+}
+
+extension EngineError {
+    /// Nil if the log reaches the store's checkpoint.
+    package init?(_ path: FilePath, logEnd: Slot, before checkpoint: Slot) {
+        guard logEnd < checkpoint else { return nil }
+        self.init(
+            .damaged,
+            "\(path): the store is at slot \(checkpoint.rawValue), but the log ends at slot \(logEnd.rawValue): its newest "
+                + "segments are missing or corrupt; put them back")
+    }
+
+    /// Nil if this binary supports the command version.
+    package init?(_ path: FilePath, commandVersion version: UInt16, above versionMax: UInt16) {
+        guard version > versionMax else { return nil }
+        self.init(
+            .newerVersion,
+            "\(path): the directory holds commands of version \(version), but this binary supports them only up to version "
+                + "\(versionMax); use the newer version that wrote them")
+    }
+}

@@ -1,0 +1,44 @@
+package import CoreTypes
+package import PosixIO
+package import SystemPackage
+
+/// What opening a log would find, read without a change to any file. `DurableLog.open` can act on it without a second scan.
+package struct LogAnalysis {
+    let files: LogFiles
+    let recovery: LogRecovery
+    let nanoseconds: UInt64
+
+    package var recovered: RecoveredLog { recovery.log }
+    package var firstSlotNeeded: Slot { recovery.firstSlotNeeded }
+    /// Oldest first.
+    package var segments: [StoppedLog.Segment] { recovery.live.map(StoppedLog.Segment.init) }
+    /// The files that wait to become segments again.
+    package var spares: [FilePath] { files.spares }
+
+    /// Reads a log that must exist.
+    ///
+    /// - Parameter tolerance: `DurableLog.open` needs `strict`.
+    /// - Throws: the error of `DurableLog.open`.
+    package init(
+        fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
+        tolerance: SegmentTolerance = .strict
+    ) throws(LogError) {
+        let start = MonotonicClock.nanoseconds
+        files = try LogFiles(fileSystem, directory, isSyncing: false, tolerance: tolerance)
+        guard let owner = try files.owner(expected: nil) else { throw .missing(directory: directory) }
+        var recovery = LogRecovery(policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
+        try recovery.run(files)
+        guard recovery.log.report.groupCount > 0 else { throw .missing(directory: directory) }
+        self.recovery = recovery
+        nanoseconds = MonotonicClock.nanoseconds - start
+    }
+
+    /// The slots that a standalone log lacks. It has no gaps, so a gap means that data was removed.
+    package func missingSlots(in directory: FilePath) -> LogError? { recovery.missingSlots(in: directory) }
+}
+
+extension StoppedLog.Segment {
+    init(_ live: LiveSegment) {
+        self.init(path: live.path, byteCount: live.header.segmentByteCount, highestSlotBefore: live.highestSlotBefore)
+    }
+}

@@ -1,0 +1,68 @@
+import ArgumentParser
+import CoreTypes
+import DirectoryTools
+import ReplicaEngine
+import ToolOutput
+
+/// Finds the point in time before a subtree's latest deletion, for `restore-subtree --undo-delete`.
+struct DeletionSearch {
+    let source: ZnodeSource
+    let path: String
+    let json: Bool
+
+    /// The earlier deletions that are shown as alternatives.
+    private static let earlierCount = 4
+
+    /// Prints what it has found.
+    func run() throws -> PointInTime {
+        guard source.isDirectory else {
+            throw EngineError(
+                .directoryNotUsable, "\(source.path) has no history; --undo-delete needs a data directory or an archive"
+            )
+        }
+        let directory = try StoppedDirectory.history(
+            at: source.path, logDirectory: source.logDirectory, archive: source.archive, scratch: source.scratch.prefix)
+        let (deletions, unknownCount) = try SubtreeDeletion.latest(
+            1 + Self.earlierCount, in: directory, at: path, scratch: source.scratch.prefix)
+        if unknownCount > 0 {
+            printError(
+                "\(unknownCount) requests have no known result, and were not considered; aviaryctl log dump --path lists them"
+            )
+        }
+        guard let latest = deletions.first else {
+            throw ExitCode(66).printing(
+                "the history has no successful delete in \(shown(path.utf8)); check the path, or give an archive with --archive"
+            )
+        }
+        if json {
+            print(jsonObject([("deletion", .object(members(latest)))]))
+        } else {
+            print("undoing \(line(latest))")
+        }
+        for earlier in deletions.dropFirst() { printError("not undoing the earlier \(line(earlier))") }
+        return .zxid(latest.zxidBefore)
+    }
+
+    private func line(_ deletion: SubtreeDeletion) -> String {
+        let first = deletion.first
+        let path = shown(deletion.lastPath)
+        var text =
+            deletion.deleteCount == 1 ? "delete of \(path)" : "\(deletion.deleteCount) deletes, the last of \(path),"
+        text += " at \(TimeText.text(first.time)) by session \(hexadecimal(first.session.rawValue))"
+        if let address = first.addressText { text += " from \(address)" }
+        if !first.identities.isEmpty { text += " as \(shown(first.identities.joined(separator: ", ").utf8))" }
+        return text + " (--to-zxid \(hexadecimal(deletion.zxidBefore.rawValue)))"
+    }
+
+    private func members(_ deletion: SubtreeDeletion) -> [(name: String, value: JSONValue)] {
+        let first = deletion.first
+        return [
+            ("deletes", .number(UInt64(deletion.deleteCount))),
+            ("last_path", .text(String(decoding: deletion.lastPath, as: UTF8.self))),
+            ("time_ms", .signed(first.time.rawValue)), ("session", .text(hexadecimal(first.session.rawValue))),
+            ("address", first.addressText.map { JSONValue.text($0) } ?? JSONValue.none),
+            ("identities", .list(first.identities.map { JSONValue.text($0) })),
+            ("to_zxid", .number(deletion.zxidBefore.rawValue)),
+        ]
+    }
+}
