@@ -61,7 +61,7 @@ def lose_snapshots_and_their_log(data):
         file.unlink()
 
 
-#: The damage, and the exit codes of a start, inspect, verify and repair --dry-run: standalone, and in a cluster if they differ.
+#: The damage, and the exit codes of a start, inspect, verify and repair --dry-run. A second row is for a cluster.
 TABLE = {
     "intact": (lambda data: None, (STARTS, 0, 0, 0)),
     "outdated": (marker("outdated"), (DAMAGED, DAMAGED, 0, NEEDS_OPERATOR)),
@@ -212,3 +212,26 @@ def test_files_of_zookeeper_get_advice(tmp_path):
             assert "import-zookeeper" in aviaryctl(*command, status=(65, 73))
     (snapshot.parent / "log.7000000000").write_bytes(bytes(65_536))
     assert "move it away" in aviaryctl("import-zookeeper", folder, tmp_path / "imported", status=DAMAGED)
+
+
+def test_a_verified_store_outweighs_the_demand_for_a_rebuild(tmp_path):
+    with Aviary(tmp_path) as server:
+        write(server.start())
+        server.stop()
+        for snapshot in snapshots(server.data):
+            snapshot.unlink()
+        overwrite(segments(server.data)[1], 4096 * 70)
+        (server.data / "store" / "deaths").write_text("100\n")
+        assert "all znodes and sessions are kept" in aviaryctl("repair", server.data)
+        assert has_last_write(server.start())
+
+
+def test_repair_does_not_empty_the_store_of_the_last_voter(tmp_path):
+    with Cluster(tmp_path, 3, settings={"reconfigEnabled": "true", "standaloneEnabled": "false"}) as cluster:
+        last = cluster.start()[1]
+        aviaryctl("cluster", "remove", last.data, 2, 3, "--yes")
+        write(last)
+        for replica in cluster:
+            replica.stop()
+        both(lose_store, lose_snapshots_and_their_log)(last.data)
+        assert "--lossy" in aviaryctl("repair", last.data, status=NEEDS_OPERATOR)

@@ -12,8 +12,8 @@ struct RebuildCommand: ParsableCommand {
             A server does this automatically if it finds the store corrupt at startup. Use this command for \
             corruption that only a full read finds; see "aviaryctl verify". No acknowledged write is lost: the \
             snapshot and the log are verified first, and without a gap they hold everything that the store held. \
-            The old store is kept next to the new one. The oldest history yields its space to them. If both still do \
-            not fit, the old store stays.
+            The old store is kept next to the new one. If both do not fit, the old store stays. The oldest history \
+            yields its space only if the store is known to be corrupt.
 
             If a replayed write gets another result than the journal recorded, it is listed, and the exit status is 1.
 

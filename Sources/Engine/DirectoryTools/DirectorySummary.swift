@@ -125,6 +125,10 @@ package struct DirectorySummary: Sendable {
         let survey = surveyor.survey()
         let plan = RecoveryPlan(survey)
         steps = plan.steps
+        if let shortage = plan.shortage {
+            problems.append(shortage)
+            wouldStart = false
+        }
         notices += survey.markers.filter { $0.refusal(in: path) == nil }.map { $0.remedy(in: path) }
         if let error = plan.refusal?.error ?? (failure?.kind == .newerVersion ? failure : nil) {
             if error.isAccessFailure, plan.refusal?.obstacle != .marker { throw error }

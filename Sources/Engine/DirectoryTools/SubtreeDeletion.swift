@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import DurableLog
 package import ReplicaDirectory
 package import SystemPackage
 internal import ZooKeeperWire
@@ -12,25 +13,49 @@ package struct SubtreeDeletion: Sendable {
     package private(set) var lastTime: WallClockTime
     package private(set) var lastPath: [UInt8] = []
     package private(set) var deleteCount = 0
+    /// The writes of other sessions in the subtree between the first delete and the last.
+    package private(set) var overlappingWriteCount = 0
+    private let writeCountBefore: Int
     /// The zxid of the last delete.
     private var lastZxid: Zxid
 
-    package static let pauseMillisecondsMax: Int64 = 5_000
+    private static let pauseMillisecondsMax: Int64 = 5_000
+    /// A replica that catches up logs slots out of order, so this many commands wait to be sorted.
+    private static let waitingCountMax = 100_000
 
-    /// Returns the latest runs, newest first, and the number of requests without a known result.
+    /// Returns the latest runs, newest first, and the last slot that may hide a delete: it is corrupt, has no known result, or was
+    /// skipped by a snapshot installation.
     package static func latest(
         _ count: Int, in directory: StoppedDirectory, at path: String, scratch: FilePath
-    ) throws(EngineError) -> (deletions: [SubtreeDeletion], unknownCount: Int) {
+    ) throws(EngineError) -> (deletions: [SubtreeDeletion], doubtfulSlot: Slot) {
         var filter = CommandHistory.Filter()
         filter.path = Array(path.utf8)
         filter.kinds = [.create, .set, .delete]
         let history = try CommandHistory(directory, filter, withResults: true, scratch: scratch)
         var runs = Runs(keptCount: count)
+        var waiting: [LoggedCommand] = []
+        var doubtfulSlot = directory.recoveryWindow?.gaps.last?.end.slot ?? .none
+        var sortedThrough = Slot.none
+        func add(keeping count: Int) {
+            waiting.sort { $0.result?.zxid?.rawValue ?? 0 < $1.result?.zxid?.rawValue ?? 0 }
+            for command in waiting.dropLast(count) {
+                runs.add(command, filter)
+                sortedThrough = command.slot
+            }
+            waiting.removeFirst(waiting.count - count)
+        }
         try history.run { entry in
-            if case .command(let command) = entry { runs.add(command, filter) }
+            switch entry {
+            case .damaged(let record): doubtfulSlot = max(doubtfulSlot, record.slot)
+            case .command(let command) where command.result == nil || command.slot < sortedThrough:
+                if command.includes(.delete) { doubtfulSlot = max(doubtfulSlot, command.slot) }
+            case .command(let command): waiting.append(command)
+            }
+            if waiting.count == waitingCountMax { add(keeping: waitingCountMax / 2) }
             return true
         }
-        return (runs.latest(), history.unknownResultCount)
+        add(keeping: 0)
+        return (runs.latest(), doubtfulSlot)
     }
 
     private struct Runs {
@@ -40,6 +65,7 @@ package struct SubtreeDeletion: Sendable {
         /// The runs that a session can continue.
         var open: [SessionID: Zxid] = [:]
         var lastZxid = Zxid(rawValue: 0)
+        var writeCount = 0
         var pruneCount = 1_024
 
         mutating func add(_ command: LoggedCommand, _ filter: CommandHistory.Filter) {
@@ -47,14 +73,20 @@ package struct SubtreeDeletion: Sendable {
             guard command.result?.error == .ok, let zxid = command.result?.zxid, zxid > lastZxid else { return }
             lastZxid = zxid
             let deletes = command.operations.filter { $0.name == "delete" && filter.wants(path: $0) }
-            guard let last = deletes.last else { return open[command.session] = nil }
+            guard let last = deletes.last else {
+                writeCount += 1
+                return open[command.session] = nil
+            }
             let before = Zxid(rawValue: zxid.rawValue - 1)
-            var run = SubtreeDeletion(first: command, zxidBefore: before, lastTime: command.time, lastZxid: zxid)
+            var run = SubtreeDeletion(
+                first: command, zxidBefore: before, lastTime: command.time, writeCountBefore: writeCount, lastZxid: zxid
+            )
             if let former = open[command.session].flatMap({ all[$0] }), !former.isOver(at: command.time) {
                 run = former
             }
             run.lastTime = command.time
             run.lastZxid = zxid
+            run.overlappingWriteCount = writeCount - run.writeCountBefore
             run.lastPath = last.path
             run.deleteCount += deletes.count
             all[run.zxidBefore] = run

@@ -11,10 +11,7 @@ struct LegacyConversion {
         options.isReadOnly = true
         options.pagesCheckedByteCountMax = 0
         do throws(StoreError) { try copy(ZnodeStore.open(directory.path, options: options), progress) } catch {
-            guard error.provesCorruption, directory.exists(directory.current.path) else { throw error }
-            let advice =
-                "unless a release before 0.5 ran here last, remove this file, which overrides \(directory.current.path)"
-            throw StoreError(error.kind, error.path, "\(error.what) (\(advice))")
+            throw directory.withLegacyAdvice(error)
         }
     }
 

@@ -28,6 +28,19 @@ package struct StoreDirectory: Sendable {
 
     func exists(_ path: FilePath) -> Bool { (try? fileSystem.exists(path)) ?? true }
 
+    /// Adds the remedy for a corrupt legacy file that hides tables.
+    package func withLegacyAdvice(_ error: StoreError) -> StoreError {
+        guard error.provesCorruption, exists(current.path), LegacyFile.isCurrent(in: self) else { return error }
+        let advice = "unless a release before 0.5 ran here last, remove this file, which overrides \(current.path)"
+        return StoreError(error.kind, error.path, "\(error.what) (\(advice))")
+    }
+
+    /// The space of a store that an interrupted process was building. The next one frees it.
+    package var preparedByteCount: Int {
+        let files = ((try? fileSystem.list(prepared.path)) ?? []).map { prepared.path.appending($0) }
+        return files.reduce(0) { $0 + Int(clamping: (try? fileSystem.open($1, []).byteCount()) ?? 0) }
+    }
+
     /// Removes what an interrupted process of any release has left.
     func removeLeftovers() throws(StoreError) {
         let ofLegacy = [".new", ".new-lock", ".compact", ".compact-lock", "-lock"].map { FilePath(legacy.string + $0) }

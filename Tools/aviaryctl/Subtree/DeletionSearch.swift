@@ -22,12 +22,14 @@ struct DeletionSearch {
         }
         let directory = try StoppedDirectory.history(
             at: source.path, logDirectory: source.logDirectory, archive: source.archive, scratch: source.scratch.prefix)
-        let (deletions, unknownCount) = try SubtreeDeletion.latest(
+        let (deletions, doubtfulSlot) = try SubtreeDeletion.latest(
             1 + Self.earlierCount, in: directory, at: path, scratch: source.scratch.prefix)
-        if unknownCount > 0 {
-            printError(
-                "\(unknownCount) requests have no known result, and were not considered; aviaryctl log dump --path lists them"
-            )
+        guard doubtfulSlot == .none || doubtfulSlot < deletions.first?.first.slot ?? .none else {
+            for deletion in deletions { printError("found \(line(deletion))") }
+            throw EngineError(
+                .directoryNotUsable,
+                "slot \(doubtfulSlot.rawValue) may hide a later delete, because it is corrupt, missing or without a known result; "
+                    + "use another server's directory, or choose a point in time with --to-zxid")
         }
         guard let latest = deletions.first else {
             throw ExitCode(66).printing(
@@ -38,6 +40,11 @@ struct DeletionSearch {
             print(jsonObject([("deletion", .object(members(latest)))]))
         } else {
             print("undoing \(line(latest))")
+        }
+        if latest.overlappingWriteCount > 0 {
+            printError(
+                "\(latest.overlappingWriteCount) writes of other sessions ran during these deletes, and are not restored; aviaryctl log dump --path lists them"
+            )
         }
         for earlier in deletions.dropFirst() { printError("not undoing the earlier \(line(earlier))") }
         return .zxid(latest.zxidBefore)
@@ -62,6 +69,7 @@ struct DeletionSearch {
             ("time_ms", .signed(first.time.rawValue)), ("session", .text(hexadecimal(first.session.rawValue))),
             ("address", first.addressText.map { JSONValue.text($0) } ?? JSONValue.none),
             ("identities", .list(first.identities.map { JSONValue.text($0) })),
+            ("overlapping_writes", .number(UInt64(deletion.overlappingWriteCount))),
             ("to_zxid", .number(deletion.zxidBefore.rawValue)),
         ]
     }

@@ -74,7 +74,9 @@ extension Ban {
         Ban(
             "isolation", ["@", "preconcurrency"], "wait until the library supports Sendable, or wrap it in Network",
             in: outsideNetwork),
-        Ban("access", ["public"], "use package: public is for the facade and the client library", in: outsideFacade),
+        Ban(
+            "access", ["public"], "use package: public is for the facade and the client library", in: outsideFacade,
+            when: { source, index in source.token(index - 1).text != "_exported" }),
         Ban("access", ["open", "class"], "make the class final"),
         Ban("sleep", ["sleep", "("], "wait for the event itself; a test that sleeps is a bug", in: tests),
         Ban("sleep", ["usleep", "("], "wait for the event itself; a test that sleeps is a bug", in: tests),

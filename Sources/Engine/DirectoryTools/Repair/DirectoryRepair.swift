@@ -150,6 +150,7 @@ package struct DirectoryRepair {
         }
         guard plan.obstacles.isEmpty else { return }
         for step in recovery.steps { plan.add(step) }
+        if let shortage = recovery.shortage { plan.notices.append(shortage) }
         guard let (obstacle, error) = recovery.refusal, obstacle == .store else { return }
         if error.kind == .damagedStore {
             try planLoss(directory, "\(error)", survey.store, &plan)

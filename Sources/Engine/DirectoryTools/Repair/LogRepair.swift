@@ -1,9 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 internal import DurableLog
-internal import PosixIO
 internal import ReplicaDirectory
-internal import SystemPackage
 
 /// Plans the repair of corrupt records in a transaction log. The `RecoveryPlan` covers the faults of whole files.
 struct LogRepair {
@@ -98,10 +96,15 @@ struct LogRepair {
 
     /// Gives up the history of corrupt records whose writes the intact store holds.
     private func planHistory(of log: StoppedLog, _ plan: inout DirectoryRepair.Plan) throws(LogError) {
-        guard !isStoreDamaged else { return }
+        // A snapshot of a tree that the peers dispute must not become the base of a rebuild.
+        guard !isStoreDamaged, !survey.markers.contains(where: DirectoryMarker.ofStore.contains) else { return }
         let whole = try DurableLog.inspect(
             fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath, policy: .cluster,
             firstSlotNeeded: .none)
+        // In a member's log, a later copy replaces a torn or corrupt record.
+        if !directory.state.isSoleVoter, !whole.mayMissRecords, whole.accepted.allSatisfy({ $0.state == .whole }) {
+            return
+        }
         let damaged = Set(whole.report.damages.filter { !$0.isRepairableInPlace }.map(\.path))
         // A start reads the log only from the segment that holds the first slot after the checkpoint.
         let needed = log.segments.lastIndex { $0.highestSlotBefore <= checkpoint } ?? 0

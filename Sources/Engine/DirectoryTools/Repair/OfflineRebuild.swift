@@ -42,7 +42,8 @@ package struct OfflineRebuild {
             guard error.kind == .diskFull, try undo(in: directory.directory.storePath) else {
                 return .failure(error)
             }
-            throw EngineError(.diskFull, "the rebuild was undone, because a second store does not fit: \(error)")
+            let text = "the rebuild was undone, because a second store does not fit: \(error)"
+            throw EngineError(.diskFull, ([text] + rebuilt.notices).joined(separator: "; "))
         }
         defer { withExtendedLifetime(directory) {} }
         do throws(StoreError) {

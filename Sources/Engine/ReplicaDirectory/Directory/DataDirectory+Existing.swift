@@ -1,9 +1,5 @@
-internal import Consensus
-internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
-internal import SnapshotFile
-internal import Synchronization
 package import SystemPackage
 internal import ZnodeStore
 

@@ -1,8 +1,4 @@
-internal import Consensus
 package import CoreTypes
-internal import PosixIO
-internal import SnapshotFile
-internal import SystemPackage
 internal import ZnodeStore
 package import ZnodeTree
 

@@ -76,8 +76,8 @@ package struct DirectoryCheck: Sendable {
     }
 
     private func survey(with findings: [Finding]) -> DirectorySurvey? {
-        guard let identity = try? directory.readIdentity() else { return nil }
-        var surveyor = DirectorySurveyor(directory, of: identity)
+        guard case .founded(let identity)? = try? directory.readState(findsLastVoter: true) else { return nil }
+        var surveyor = DirectorySurveyor(directory, of: identity, store: ClosedDiskStore(isVerified: true))
         for finding in findings {
             if finding.part == "store", !finding.isWhole {
                 surveyor.storeFault = EngineError(.damagedStore, "the store is corrupt")

@@ -77,13 +77,13 @@ package struct DirectoryRecovery {
             if error.isPermanent { return false }
             // A quota does not show in the free space, and the size of the store is only an estimate.
             let left = sources.history.filter { (try? directory.fileSystem.exists($0.path)) == true }
-            guard error.isOutOfSpace, !left.isEmpty,
-                sources.freeByteCount + sources.history.byteCount >= sources.rowByteCount
-            else {
-                let remedy =
-                    error.isOutOfSpace ? "; it needs about \((sources.rowByteCount / 4 * 5 >> 20) + 1) MiB" : ""
-                throw EngineError(
-                    .directoryNotUsable, "the store could not be rebuilt from \(path): \(error.message)\(remedy)")
+            guard error.isOutOfSpace, !left.isEmpty, sources.mayFit else {
+                var parts = ["the store could not be rebuilt from \(path): \(error.message)"]
+                if error.isOutOfSpace { parts.append("it needs about \((sources.neededByteCount >> 20) + 1) MiB") }
+                if error.isOutOfSpace, surveyor.isRebuildOptional {
+                    parts.append("aviaryctl repair removes history to make room, if it finds the store corrupt")
+                }
+                throw EngineError(.directoryNotUsable, (parts + notices).joined(separator: "; "))
             }
             notices.append(try directory.perform(.removeHistory(left)))
             return false
@@ -99,13 +99,15 @@ package struct DirectoryRecovery {
 
     /// Rebuilds the store of a directory that is not in use, whether the store is corrupt or not.
     ///
-    /// - Parameter verifiedSnapshots: those that the caller has just found intact.
+    /// - Parameter verifiedSnapshots: those that are intact, if the caller has just verified the directory and found that it needs a rebuild.
     package static func rebuild(
-        _ path: String, logDirectory: String?, verifiedSnapshots: [FilePath] = []
+        _ path: String, logDirectory: String?, verifiedSnapshots: [FilePath]? = nil
     ) throws(EngineError) -> (report: RebuildReport, notices: [String]) {
         let directory = try DataDirectory.existing(path, logDirectory: logDirectory)
         defer { directory.release() }
-        guard let identity = try directory.readIdentity() else {
+        guard try directory.readIdentity() != nil,
+            case .founded(let identity)? = try directory.readState(findsLastVoter: true)
+        else {
             throw EngineError(
                 .directoryNotUsable,
                 "\(path): the directory was restored and never started, so it has no log or snapshot to rebuild from; "
@@ -113,7 +115,8 @@ package struct DirectoryRecovery {
         }
         var recovery = DirectoryRecovery(DirectorySurveyor(directory, of: identity))
         recovery.surveyor.storeFault = EngineError(.damagedStore, "a rebuild was requested")
-        for snapshot in verifiedSnapshots { recovery.surveyor.snapshotVerdicts[snapshot] = true }
+        for snapshot in verifiedSnapshots ?? [] { recovery.surveyor.snapshotVerdicts[snapshot] = true }
+        recovery.surveyor.isRebuildOptional = verifiedSnapshots == nil
         try recovery.run(for: .repair)
         guard let report = recovery.rebuild else {
             invariantBroken("a requested rebuild was not planned", #fileID, #line)

@@ -1,6 +1,5 @@
 internal import CoreTypes
 internal import DurableLog
-internal import PosixIO
 internal import SnapshotFile
 package import SystemPackage
 
@@ -45,6 +44,8 @@ package struct DirectorySurveyor {
     let store: any ClosedStore
     /// A fault that a deeper look has found in the store, or the reason for a requested rebuild.
     package var storeFault: EngineError?
+    /// Whether `storeFault` is only a request, for which no history is given up.
+    var isRebuildOptional = false
     /// Whether each snapshot is intact, as far as that is known already.
     package var snapshotVerdicts: [FilePath: Bool] = [:]
 
@@ -61,6 +62,7 @@ package struct DirectorySurveyor {
     func surveyForStart() -> (survey: DirectorySurvey, analysis: LogAnalysis?) {
         var survey = DirectorySurvey(
             path: directory.path, identity: identity, store: store.survey(in: directory, of: identity.cluster))
+        let keepsHistory = isRebuildOptional && survey.store.fault == nil
         if survey.store.fault == nil { survey.store.fault = storeFault }
         survey.isRebuildable = store.isRebuildable
         survey.identityCorruption = directory.identityCorruption()
@@ -71,6 +73,7 @@ package struct DirectorySurveyor {
         if survey.rebuildCause != nil, store.isRebuildable {
             survey.sources = findSources(
                 usesPeers: !identity.isStandaloneOrSoleVoter, checkpoint: survey.store.checkpoint)
+            if keepsHistory { survey.sources?.history = [] }
         }
         return (survey, analysis)
     }

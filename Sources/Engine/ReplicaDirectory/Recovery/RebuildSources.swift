@@ -3,6 +3,7 @@ internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
 package import SystemPackage
+internal import ZnodeStore
 
 /// The state from which a store is rebuilt.
 package enum RebuildBase: Sendable, Equatable {
@@ -39,6 +40,11 @@ package struct RebuildSources: Sendable {
     var freeByteCount = Int.max
     /// The files on the store's volume that `base` makes obsolete, in the order in which they can be removed.
     var history: [HistoryFile] = []
+
+    /// Whether the rows can fit at all.
+    var mayFit: Bool { rowByteCount - history.byteCount <= freeByteCount }
+    /// The space for the new store, and for the replay.
+    var neededByteCount: Int { rowByteCount / 4 * 5 + log.neededByteCount }
 }
 
 /// Finds the `RebuildSources` of a directory. Changes nothing.
@@ -141,9 +147,12 @@ struct RebuildSearch {
             HistoryFile(
                 path: path, slot: slot, byteCount: Int(clamping: (try? fileSystem.open(path, []).byteCount()) ?? 0))
         }
-        sources.freeByteCount = free(directory.storePath)
-        // Volumes with the same free space are one, or share a pool.
-        func sharesVolume(_ path: FilePath) -> Bool { abs(free(path) - free(directory.storePath)) < 16 * 1_048_576 }
+        sources.freeByteCount = free(directory.storePath) + StoreDirectory(directory.storePath).preparedByteCount
+        // Volumes with the same size and free space are one, or share a pool.
+        func sharesVolume(_ path: FilePath) -> Bool {
+            fileSystem.volumeByteCount(path) == fileSystem.volumeByteCount(directory.storePath)
+                && abs(free(path) - free(directory.storePath)) < 16 * 1_048_576
+        }
         var files: [HistoryFile] = []
         if sharesVolume(directory.logPath) {
             files += sources.log.spares.map { file($0, .none) } + sources.log.obsoleteSegments

@@ -45,6 +45,8 @@ package struct RecoveryPlan: Sendable {
     /// In execution order. Empty if there is a refusal.
     package private(set) var steps: [RecoveryStep] = []
     package private(set) var refusal: (obstacle: Obstacle, error: EngineError)?
+    /// Set if the rebuild will fail for lack of space, unless the file system compresses.
+    package private(set) var shortage: String?
 
     package init(
         _ survey: DirectorySurvey, for purpose: Purpose = .start(commandVersionMax: ProposalHeader.stateMachineVersion)
@@ -87,6 +89,9 @@ package struct RecoveryPlan: Sendable {
         let removed = Self.history(toRemoveFrom: sources)
         if !removed.isEmpty { steps.append(.removeHistory(removed)) }
         steps.append(.rebuildStore(base))
+        guard !sources.mayFit else { return }
+        shortage =
+            "the new store needs about \((sources.neededByteCount >> 20) + 1) MiB, but only \(sources.freeByteCount >> 20) MiB are free; free space on the volume or enlarge it"
     }
 
     private mutating func planLog(
@@ -113,8 +118,8 @@ package struct RecoveryPlan: Sendable {
 
     /// The oldest files whose space the new store and the replay need. None if all of them would not even hold the rows.
     private static func history(toRemoveFrom sources: RebuildSources) -> [HistoryFile] {
-        guard sources.freeByteCount + sources.history.byteCount >= sources.rowByteCount else { return [] }
-        var lacking = sources.rowByteCount / 4 * 5 + sources.log.neededByteCount - sources.freeByteCount
+        guard sources.mayFit else { return [] }
+        var lacking = sources.neededByteCount - sources.freeByteCount
         return Array(
             sources.history.prefix { file in
                 defer { lacking -= file.byteCount }

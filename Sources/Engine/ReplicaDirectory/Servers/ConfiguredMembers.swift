@@ -1,6 +1,5 @@
 internal import Consensus
 package import CoreTypes
-internal import ZooKeeperWire
 
 /// The members listed in one replica's configuration. The cluster's actual membership may differ.
 package struct ConfiguredMembers: Hashable, Sendable {

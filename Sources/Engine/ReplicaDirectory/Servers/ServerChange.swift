@@ -1,4 +1,3 @@
-internal import CoreTypes
 internal import ZnodeTree
 package import ZooKeeperWire
 

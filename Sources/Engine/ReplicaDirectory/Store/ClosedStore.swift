@@ -1,5 +1,4 @@
 package import CoreTypes
-internal import PosixIO
 package import SnapshotFile
 package import SystemPackage
 internal import ZnodeStore
@@ -44,8 +43,13 @@ extension ClosedStore {
 package struct ClosedDiskStore: ClosedStore {
     /// The size up to which a survey checks all pages.
     private let checkedByteCountMax: Int
+    /// Whether the caller verifies the whole store, which outweighs what the previous run has recorded about it.
+    private let isVerified: Bool
 
-    package init(checkedByteCountMax: Int = 0) { self.checkedByteCountMax = checkedByteCountMax }
+    package init(checkedByteCountMax: Int = 0, isVerified: Bool = false) {
+        self.checkedByteCountMax = checkedByteCountMax
+        self.isVerified = isVerified
+    }
 
     package func survey(in directory: DataDirectory, of cluster: ClusterID) -> StoreFinding {
         let path = directory.storePath
@@ -66,9 +70,11 @@ package struct ClosedDiskStore: ClosedStore {
                 _ = try ZnodeStore.open(path, options: options)
             }
         } catch {
-            finding.fault = EngineError(store: error)
+            finding.fault = EngineError(store: StoreDirectory(path).withLegacyAdvice(error))
         }
-        if crashes.isRebuildRequired, finding.fault?.isAccessFailure != true, finding.fault?.kind != .newerVersion {
+        if crashes.isRebuildRequired, !isVerified, finding.fault?.isAccessFailure != true,
+            finding.fault?.kind != .newerVersion
+        {
             finding.fault = EngineError(
                 .damagedStore, "\(path): the previous run found corruption or failed with an I/O error")
         }

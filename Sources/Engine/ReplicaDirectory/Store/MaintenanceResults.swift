@@ -1,8 +1,5 @@
 package import CoreTypes
 internal import DurableLog
-internal import PeerWire
-internal import PosixIO
-internal import Synchronization
 internal import ZnodeTree
 
 /// A snapshot that is durable and was read back.

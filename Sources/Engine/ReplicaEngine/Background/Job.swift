@@ -1,6 +1,4 @@
 internal import CoreTypes
-internal import PosixIO
-internal import Synchronization
 
 /// A kind of background work. Operators see these names.
 package enum Job: String, CaseIterable, Sendable {

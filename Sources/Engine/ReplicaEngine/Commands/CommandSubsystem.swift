@@ -1,5 +1,3 @@
-internal import CoreTypes
-
 /// Appends commands to the transaction log, in the version that the cluster has activated.
 struct CommandSubsystem {
     let versions: CommandVersions

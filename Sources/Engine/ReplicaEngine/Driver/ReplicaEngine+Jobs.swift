@@ -1,4 +1,3 @@
-internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 package import ZnodeTree

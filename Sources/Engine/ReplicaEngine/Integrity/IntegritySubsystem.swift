@@ -1,5 +1,3 @@
-internal import CoreTypes
-
 /// Detects diverged trees, old disk images and duplicate servers.
 struct IntegritySubsystem {
     let suspects: SuspectSessions

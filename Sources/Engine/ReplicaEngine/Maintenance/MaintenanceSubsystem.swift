@@ -1,4 +1,3 @@
-internal import CoreTypes
 internal import ZnodeTree
 
 /// Keeps the store and the history in order: checkpoints, merges, snapshots, scrubs and snapshot transfers.

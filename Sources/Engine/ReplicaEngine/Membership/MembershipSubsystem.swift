@@ -1,4 +1,3 @@
-internal import CoreTypes
 internal import ZnodeTree
 
 /// Decides which servers belong to the cluster, which may stop, and which should lead.

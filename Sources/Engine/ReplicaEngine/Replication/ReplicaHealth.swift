@@ -1,5 +1,3 @@
-internal import Consensus
-internal import CoreTypes
 internal import PeerWire
 
 /// A replica's health, as far as another replica knows.

@@ -1,5 +1,3 @@
-internal import CoreTypes
-
 /// Admits writes, and moves them and the replicas' progress between this replica and its peers.
 struct ReplicationSubsystem {
     let reports: ProgressReports

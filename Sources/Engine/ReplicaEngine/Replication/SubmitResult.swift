@@ -1,9 +1,5 @@
-internal import Consensus
-internal import CoreTypes
 internal import DurableLog
-internal import PosixIO
 internal import ZnodeTree
-internal import ZooKeeperWire
 
 /// Whether the engine accepted a command.
 package enum SubmitResult: Equatable, Sendable {

@@ -1,5 +1,3 @@
-internal import CoreTypes
-
 /// Opens and expires sessions, and delivers results, events and barriers to them.
 struct SessionSubsystem {
     let acls: ACLChecks

@@ -1,8 +1,4 @@
-internal import CoreTypes
 internal import DurableLog
-internal import PosixIO
-internal import SnapshotFile
-internal import Synchronization
 internal import ZnodeTree
 
 /// The schedule and rate of the scrub, which reads all files to detect corruption.

@@ -1,4 +1,3 @@
-internal import CoreTypes
 internal import ZnodeTree
 
 /// The state that all subsystems share. Each component keeps only the parts that it uses.

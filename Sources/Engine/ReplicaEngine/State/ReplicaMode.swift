@@ -1,7 +1,4 @@
-internal import Consensus
-internal import CoreTypes
 internal import DurableLog
-internal import SystemPackage
 internal import ZnodeTree
 
 /// A replica's mode, as ZooKeeper reports it.
