@@ -79,8 +79,8 @@ TABLE = {
         (STARTS, 0, DAMAGED, DAMAGED),
     ),
     "corrupt history": (lambda data: overwrite(segments(data)[1], 4096 * 70), (STARTS, 0, DAMAGED, DAMAGED)),
-    "truncated history": (truncate_history, (STARTS, 0, DAMAGED, DAMAGED)),
-    "missing history": (lambda data: segments(data)[1].unlink(), (STARTS, 0, DAMAGED, DAMAGED)),
+    "truncated history": (truncate_history, (STARTS, DAMAGED, DAMAGED, DAMAGED)),
+    "missing history": (lambda data: segments(data)[1].unlink(), (STARTS, DAMAGED, DAMAGED, DAMAGED)),
     "truncated history, no store": (
         both(truncate_history, lose_store),
         (STARTS, DAMAGED, DAMAGED, DAMAGED),

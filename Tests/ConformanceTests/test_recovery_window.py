@@ -279,7 +279,7 @@ def test_a_gap_is_reported_and_survives_a_restart(tmp_path, disk):
         page = urllib.request.urlopen(f"http://127.0.0.1:{told.member.settings['admin.serverPort']}/").read().decode()
         assert gap in page and metric(told.member, "recovery_window_start") in page
         assert gap in aviaryctl("inspect", told.data, "--running")
-        assert gap in aviaryctl("store", "ls", told.data, "/", "--to-zxid", told.states[10][0], status=65)
+        assert gap in aviaryctl("store", "ls", told.data, "/", "--to-zxid", told.states[10][0], status=73)
 
 
 @pytest.mark.parametrize("rounds", [1, pytest.param(8, marks=pytest.mark.campaign)])
