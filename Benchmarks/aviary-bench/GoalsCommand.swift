@@ -26,7 +26,7 @@ struct GoalsCommand: AsyncParsableCommand {
 
             Example:
               aviary-bench goals server cluster --seconds 2 --report report
-            """)
+            """, shouldDisplay: false)
 
     enum Part: String, CaseIterable, ExpressibleByArgument {
         case server, cluster, snapshot, size

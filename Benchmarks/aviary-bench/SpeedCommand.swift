@@ -22,7 +22,7 @@ struct SpeedCommand: ParsableCommand {
 
             Example:
               aviary-bench speed --zookeeper-class-path 'zookeeper-3.9/lib/*'
-            """)
+            """, shouldDisplay: false)
 
     enum Part: String, CaseIterable, ExpressibleByArgument {
         case operations, ycsb, latency

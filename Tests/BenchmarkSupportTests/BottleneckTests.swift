@@ -43,6 +43,8 @@ import Testing
         #expect(limit(.init(writes: true, nanoseconds: 300, diskSync: 4)) == .serverCPU)
         #expect(limit(.init(writes: true, nanoseconds: 300, diskSync: 4, isRateLimited: true)) == .rateLimit)
         #expect(limit(.init(writes: true, nanoseconds: 300, serverCores: 0.1)) == .disk)
+        #expect(limit(.init(writes: false, nanoseconds: 300, serverCores: 0.22)) == .links)
+        #expect(limit(.init(writes: false, nanoseconds: 300, serverCores: 0.22, otherCores: 1.5)) == .otherLoad)
         #expect(limit(.init(writes: false, nanoseconds: 30, serverCores: 1, diskSync: 140)) == .serverCPU)
     }
 }

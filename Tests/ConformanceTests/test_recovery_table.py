@@ -36,7 +36,10 @@ def marker(name):
 
 
 def corrupt_store(data):
-    overwrite(max(data.glob("store/**/*.mdb"), key=os.path.getsize), 4096 * 20)
+    file = max(data.glob("store/**/*.mdb"), key=os.path.getsize)
+    # The file of a release up to 0.4 also has free pages.
+    for offset in range(4096 * 20, file.stat().st_size - 4096, 4096 * 100):
+        overwrite(file, offset)
 
 
 def lose_store(data):
@@ -135,8 +138,6 @@ def test_the_plan_predicts_the_start(prepared, name):
         one.kill()
         shutil.rmtree(one.data)
         shutil.copytree(one.folder / "copy", one.data)
-    if ("history" in name or name == "no base") and len(segments(server.data)) < 5:
-        pytest.skip("this release keeps no history")
     damage(server.data)
     summary = aviaryctl_json("inspect", server.data, status=inspect)
     aviaryctl("verify", server.data, status=verify)

@@ -104,10 +104,11 @@ struct ReloadCommand: AsyncParsableCommand {
     }
 }
 
-/// Manages the leadership of a cluster.
+/// An earlier form of `cluster leader --to`.
 struct LeaderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "leader", abstract: "Transfer the leadership of a cluster.", subcommands: [Move.self])
+        commandName: "leader", abstract: "Transfer the leadership of a cluster.", shouldDisplay: false,
+        subcommands: [Move.self])
 
     struct Move: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

@@ -12,11 +12,21 @@ import ToolOutput
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Take, verify, print, compare and restore snapshots. A snapshot is one file with the whole tree.",
+        abstract: "Take, print and compare snapshots. A snapshot is one file with the whole tree.",
         subcommands: [
-            CreateSnapshot.self, VerifySnapshot.self, DumpSnapshot.self, DiffSnapshots.self, RestoreCommand.self,
+            CreateSnapshot.self, VerifySnapshot.self, DumpSnapshot.self, DiffSnapshots.self, RestoreSnapshot.self,
         ],
         defaultSubcommand: CreateSnapshot.self)
+}
+
+/// An earlier form of `restore`.
+struct RestoreSnapshot: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore", abstract: RestoreCommand.configuration.abstract, shouldDisplay: false)
+
+    @OptionGroup var restore: RestoreCommand
+
+    func run() throws { try restore.run() }
 }
 
 /// Takes a snapshot, by sending a request to a running server or by reading a stopped server's directory.

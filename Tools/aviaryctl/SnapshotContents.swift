@@ -21,7 +21,7 @@ struct ScratchOptions: ParsableArguments {
 
 struct VerifySnapshot: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Read a whole snapshot and verify its checksums.")
+        commandName: "verify", abstract: "Read a whole snapshot and verify its checksums.", shouldDisplay: false)
 
     @Argument(help: "The snapshot file, or - for standard input, which is first saved in TMPDIR.")
     var file: String

@@ -62,6 +62,8 @@ upgrade() {
         ;;
     esac
     tests+=("$conformance/test_recovery_table.py::test_the_plan_predicts_the_start")
+    # Earlier releases keep no history.
+    [ "$base" = 0.5 ] || tests+=(-k "not (predicts and (history or base))")
     blackbox "upgrade from $1" .build/release --former "$former/aviaryd" "${tests[@]}"
 }
 

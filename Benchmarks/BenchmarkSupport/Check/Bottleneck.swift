@@ -4,12 +4,14 @@ package struct Bottleneck {
         case disk, links, generator
         case serverCPU = "server-cpu"
         case rateLimit = "rate-limit"
+        case otherLoad = "other-load"
 
         var text: String {
             switch self {
             case .disk, .links, .generator: "the \(rawValue)"
             case .serverCPU: "the server's CPU"
             case .rateLimit: "a rate limit"
+            case .otherLoad: "other load on this machine"
             }
         }
     }
@@ -27,6 +29,8 @@ package struct Bottleneck {
         var diskSync: Double?
         /// Whether the servers report that a rate limit delayed any client.
         var isRateLimited = false
+        /// The CPU time of processes other than the tool and its servers.
+        var otherCores = 0.0
     }
 
     /// A write waits for the group before it and then for its own, on the leader and on a follower. Up to this multiple
@@ -79,7 +83,15 @@ package struct Bottleneck {
                     + " limit on network or disk bandwidth can look the same.")
         }
         let use = "Server processes used \(Format.decimal(cores, 2)) cores"
-        if load.writes, cores < 0.3 { return Bottleneck(.disk, "\(times). \(use), so they mostly waited.") }
+        if load.otherCores > max(cores, 0.5) {
+            return Bottleneck(
+                .otherLoad,
+                "\(use), and other processes \(Format.decimal(load.otherCores, 2)). Repeat the check on an idle machine."
+            )
+        }
+        if cores < 0.3, load.writes || load.generatorShare < 0.3 {
+            return Bottleneck(load.writes ? .disk : .links, "\(times). \(use), so they mostly waited.")
+        }
         return Bottleneck(
             cores >= load.generatorShare ? .serverCPU : .generator,
             "\(use), and the generator \(Format.decimal(load.generatorShare, 2)) on the same machine.")
@@ -94,6 +106,7 @@ extension Bottleneck.Saturation {
         generatorShare = Double(round.result.threadNanosecondsMax) / Double(max(1, round.result.elapsedNanoseconds))
         serverCores = round.server.map { _ in round.value(.serverCPU) }
         diskSync = WriteLatency.diskSync { round.counters[$0] }
+        otherCores = round.otherCores
         isRateLimited = round.counters["zk_rate_limit_delays"] ?? 0 > 0
     }
 }

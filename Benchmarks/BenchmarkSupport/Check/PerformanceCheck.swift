@@ -10,6 +10,11 @@ package struct PerformanceCheck {
     }
 
     private static let percents = [10, 25, 50, 75, 100]
+    private static let terms = [
+        "a ping reaches only the client's server; a sync request is ZooKeeper's sync call, which also crosses the links "
+            + "between the servers; a disk sync is the server's own fsync of its transaction log",
+        "a tree with hot keys is so small that it fits in every cache",
+    ]
     private static let lockClientCounts = [1, 4, 16]
 
     private let comparison: ServerComparison
@@ -18,6 +23,8 @@ package struct PerformanceCheck {
     private let single: WriteLatency
     private let stepCount: Int
     private var stepNumber = 0
+    /// Nil if the servers kept up with the writes.
+    private var highestWriteRate: Double?
     private var conclusions: [String] = []
     package private(set) var findings = Findings()
     /// The bottleneck of each series, or nil if the servers kept up with it.
@@ -53,14 +60,28 @@ package struct PerformanceCheck {
                 "16 connections have up to 8 requests in flight each, and a list has 100 children",
                 "the clients of a lock release it at once; its latency is the time to acquire it",
             ]
-        if saturates {
-            findings.notes.append("a saturated step sends a request only after a reply, so its latency omits queueing")
-        }
+        findings.notes += Set(probes.compactMap(\.status.version)).sorted().map { "server version: \($0)" } + Self.terms
         let latency = "Write latency is limited by \(latencyLimit.resource.text). \(latencyLimit.evidence)"
         let keptUp = bottlenecks.contains { $0.found == nil }
         let advice = keptUp ? ["To find the highest rates, add --saturate, which slows down other clients."] : []
-        let headline = "Limit on write \(throughputLimit == nil ? "latency" : "throughput"): \(limit.resource.text)"
-        findings.conclusions = [headline, latency] + conclusions + advice
+        let queueing =
+            "A saturated step sends each request only after a reply. Its latency omits the queueing that the other steps include, so it can be lower than theirs."
+        findings.conclusions = [headline, verdict, latency] + conclusions + (saturates ? [queueing] : []) + advice
+    }
+
+    private var headline: String {
+        let single = "A single write takes \(Format.time(single.total))"
+        guard let rate = highestWriteRate else { return "\(single), limited by \(limit.resource.text)" }
+        return "\(single), and writes reach \(Format.rate(rate)), limited by \(limit.resource.text)"
+    }
+
+    /// Locks and elections take a few writes in a row.
+    private var verdict: String {
+        switch single.total {
+        case ..<10e6: "That is good: below 10 ms per write, locks and leader elections are quick."
+        case ..<100e6: "That is usable, but above 10 ms per write, contended locks are slow."
+        default: "That is poor: above 100 ms per write, clients are likely to time out under load."
+        }
     }
 
     private static func probe(_ server: MeasuredServer, _ options: ServerComparison.Options) throws -> [WriteLatency
@@ -111,6 +132,7 @@ package struct PerformanceCheck {
         bottlenecks.append((series.name, found))
         let title = series.name.prefix(1).uppercased() + series.name.dropFirst()
         if let saturated, let found {
+            if series.workload.writes { highestWriteRate = saturated.result.rate }
             findings.checkNoise([saturated.otherCores])
             conclusions.append(
                 "\(title) reach \(Format.rate(saturated.result.rate)), limited by \(found.resource.text). \(found.evidence)"

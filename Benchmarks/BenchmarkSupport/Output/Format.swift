@@ -31,13 +31,14 @@ package enum Format {
         }
     }
 
-    /// Formats a rate: 1234 becomes `1234/s`, and 12,345 becomes `12.3 k/s`.
+    /// Formats a rate in one unit, so that a column is easy to compare: 1234 becomes `1,234/s`, and 12,345 becomes `12,300/s`.
     package static func rate(_ perSecond: Double) -> String {
-        switch perSecond {
-        case ..<10_000: "\(decimal(perSecond, 0))/s"
-        case ..<1e6: "\(decimal(perSecond / 1e3, perSecond < 1e5 ? 1 : 0)) k/s"
-        default: "\(decimal(perSecond / 1e6, 2)) M/s"
-        }
+        guard (1_000..<1e15).contains(perSecond) else { return "\(decimal(perSecond, 0))/s" }
+        var step = 1.0
+        while perSecond >= 10_000, perSecond / step >= 1_000 { step *= 10 }
+        var digits = Array(String(Int((perSecond / step).rounded() * step)))
+        for place in stride(from: digits.count - 3, to: 0, by: -3) { digits.insert(",", at: place) }
+        return String(digits) + "/s"
     }
 
     package static func bytes(_ count: Double) -> String {

@@ -85,7 +85,7 @@ struct Page {
         nav a { margin-left: 1rem }
         dl { display: grid; grid-template-columns: repeat(auto-fill, minmax(10rem, 1fr)); gap: .75rem; margin: 1rem 0 }
         dl div { border: 1px solid var(--line); border-radius: .5rem; padding: .5rem .75rem }
-        dt { font-size: .8rem; opacity: .7 } dd { margin: 0; font-size: 1.15rem; font-variant-numeric: tabular-nums }
+        dt { font-size: .8rem; opacity: .7 } dd { margin: 0; font-size: 1.15rem; overflow-wrap: anywhere; font-variant-numeric: tabular-nums }
         table { border-collapse: collapse; width: 100% }
         th, td { text-align: left; padding: .35rem .75rem .35rem 0; border-bottom: 1px solid var(--line) }
         td { overflow-wrap: anywhere; font-variant-numeric: tabular-nums }
