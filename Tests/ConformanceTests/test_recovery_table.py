@@ -142,6 +142,8 @@ def test_the_plan_predicts_the_start(prepared, name):
     summary = aviaryctl_json("inspect", server.data, status=inspect)
     aviaryctl("verify", server.data, status=verify)
     aviaryctl("repair", server.data, "--dry-run", status=repair)
+    if name == "no base" and others:
+        assert "from the other servers" in aviaryctl("inspect", server.data).splitlines()[-1]
     assert summary["would_start"] == (start == STARTS)
     if start != STARTS:
         assert summary["problems"][0] in server.refuse(status=start)
@@ -167,16 +169,18 @@ def has_last_write(server):
         return wire.get("/last").body[0] == b"kept"
 
 
-def test_history_yields_its_space_to_a_rebuild(tmp_path):
+@pytest.mark.parametrize("snapshot_count", [1, 3])
+def test_history_yields_its_space_to_a_rebuild(tmp_path, snapshot_count):
     with SmallDisk(tmp_path / "disk", 300 << 20) as disk, Aviary(tmp_path) as server:
         server.data = disk.folder / "data"
         server.start(wrapper=disk.wrapper)
         generator, view = random.Random(1), disk.view / "data"
         with Wire(server.port, seconds=60) as wire:
             wire.connect()
-            for number in range(103):
-                assert wire.create(f"/{number}", generator.randbytes(200_000)).error == 0
-                if number >= 100:
+            for number in range(200 + snapshot_count):
+                write = wire.create if number < 50 else wire.set
+                assert write(f"/{number % 50}", generator.randbytes(200_000)).error == 0
+                if number >= 200:
                     aviaryctl("snapshot", server.data, wrapper=disk.wrapper)
             assert wire.create("/last", b"kept").error == 0
         server.stop()
@@ -211,6 +215,8 @@ def test_files_of_zookeeper_get_advice(tmp_path):
     for source in (snapshot, folder, snapshot.parent):
         for command in (["store", "top", source], ["inspect", source], ["restore", source, tmp_path / "new"]):
             assert "import-zookeeper" in aviaryctl(*command, status=(65, 73))
+    server.data = snapshot.parent
+    assert "import-zookeeper" in server.refuse(status=73)
     (snapshot.parent / "log.7000000000").write_bytes(bytes(65_536))
     assert "move it away" in aviaryctl("import-zookeeper", folder, tmp_path / "imported", status=DAMAGED)
 
@@ -236,3 +242,13 @@ def test_repair_does_not_empty_the_store_of_the_last_voter(tmp_path):
             replica.stop()
         both(lose_store, lose_snapshots_and_their_log)(last.data)
         assert "--lossy" in aviaryctl("repair", last.data, status=NEEDS_OPERATOR)
+
+
+def test_rebuild_keeps_an_intact_store_that_the_log_cannot_replace(tmp_path):
+    with Cluster(tmp_path, 3) as cluster:
+        member = cluster.start()[1]
+        write(member)
+        member.stop()
+        lose_snapshots_and_their_log(member.data)
+        assert "the store is intact" in aviaryctl("rebuild", member.data, status=DAMAGED)
+        assert "kept" in aviaryctl("store", "get", member.data, "/last")

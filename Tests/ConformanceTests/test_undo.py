@@ -181,6 +181,10 @@ def test_undoing_a_delete_finds_the_latest_successful_run(server):
         client.delete("/config/a")
         other.create("/unrelated")
         client.delete("/config", recursive=True)
+        for _ in range(6):
+            with other.Lock("/locks"):
+                pass
+        assert "the last of /config, at " in restore(server, server.data, "/", "--undo-delete", "--dry-run")
         said = restore(server, server.data, "/config", "--undo-delete", "--dry-run")
         assert "undoing 4 deletes, the last of /config, at " in said and "from 127.0.0.1 as digest:alice" in said
         assert "not undoing the earlier delete of /config/a" in said and "+ /config/a" in said

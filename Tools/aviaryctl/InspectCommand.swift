@@ -102,7 +102,10 @@ struct InspectCommand: ParsableCommand {
     }
 
     private func verdict(_ summary: DirectorySummary) -> String {
-        guard summary.wouldStart else { return "the server would not start" }
+        guard summary.wouldStart else {
+            return "the server would not start; aviaryctl repair --dry-run shows what can be done"
+        }
+        if summary.needsPeers { return "the server would start, but must get some of its data from the other servers" }
         let data = summary.problems.isEmpty ? " with all its data" : " despite the problems"
         return "the server would start\(data); run aviaryctl verify to check every byte"
     }

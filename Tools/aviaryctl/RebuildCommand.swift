@@ -17,8 +17,8 @@ struct RebuildCommand: ParsableCommand {
 
             If a replayed write gets another result than the journal recorded, it is listed, and the exit status is 1.
 
-            In a cluster, if the snapshot and the log are not sufficient, the store is left empty. The next start \
-            fills it from the other replicas.
+            In a cluster, if the snapshot and the log are not sufficient, the next start gets the rest from the other \
+            replicas. An intact store is then not replaced, unless they dispute it.
 
             Example:
               aviaryctl rebuild /var/lib/aviary

@@ -57,6 +57,8 @@ package struct DirectorySummary: Sendable {
     package var notices: [String] = []
     /// Whether a start with a matching configuration would succeed.
     package var wouldStart = true
+    /// Whether that start would get some of its data from the other servers.
+    package var needsPeers = false
     /// What that start would change first.
     package var steps: [RecoveryStep] = []
 
@@ -90,6 +92,7 @@ package struct DirectorySummary: Sendable {
             membership = tree.memberships.last
             serverIDs = state.serverIDs(with: &tree.tree)
             if tree.tree.appliedSlot < tree.lastSlot {
+                needsPeers = true
                 notices.append(
                     """
                     the log has no intact record for slot \(tree.tree.appliedSlot.next.rawValue): the next \
@@ -124,7 +127,7 @@ package struct DirectorySummary: Sendable {
         if failure?.kind == .damagedStore { surveyor.storeFault = failure }
         let survey = surveyor.survey()
         let plan = RecoveryPlan(survey)
-        steps = plan.steps
+        if wouldStart { steps = plan.steps }
         if let shortage = plan.shortage {
             problems.append(shortage)
             wouldStart = false
@@ -135,6 +138,7 @@ package struct DirectorySummary: Sendable {
             problems.append("\(error)")
             wouldStart = false
         } else if let error = survey.rebuildCause ?? failure {
+            needsPeers = survey.identity.initialMembers != nil && survey.sources?.isComplete != true
             // Other voters can supply what this server lacks.
             if state.isSoleVoter { problems.append("\(error)") } else { notices.append("\(error)") }
         }

@@ -15,6 +15,8 @@ package struct LoggedCommand: Sendable {
         package var version: Int32?
         /// Whether it also deletes the descendants.
         package var isRecursive = false
+        /// Nil unless it is a valid create.
+        var mode: CreateMode?
     }
 
     package var slot: Slot
@@ -108,7 +110,11 @@ package struct LoggedCommand: Sendable {
             Operation(name: name, path: path, byteCount: bytes, version: version == -1 ? nil : version)
         }
         switch operation.effect {
-        case .create: return make("create", bytes: try CreateRequest(from: &reader, hasTTL: false).data?.byteCount ?? 0)
+        case .create:
+            let request = try CreateRequest(from: &reader, hasTTL: false)
+            var create = make("create", bytes: request.data?.byteCount ?? 0)
+            create.mode = CreateMode(rawValue: request.flags)
+            return create
         case .setData:
             let request = try SetDataRequest(from: &reader)
             return make("set", request.version, bytes: request.data?.byteCount ?? 0)

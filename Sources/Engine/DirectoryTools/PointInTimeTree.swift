@@ -148,6 +148,10 @@ package struct PointInTimeTree {
             try scratch.empty()
             return try open(scratch)
         }
+        guard moment != .end else {
+            let cause = "\(directory.name): there is no intact store or snapshot, and the log lacks its beginning"
+            throw EngineError(.directoryNotUsable, ([cause] + reasons + ["restore a backup"]).joined(separator: "; "))
+        }
         throw tooEarly("no snapshot is old enough for the requested point in time", reasons: reasons)
     }
 

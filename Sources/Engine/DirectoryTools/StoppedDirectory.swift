@@ -159,6 +159,13 @@ package final class StoppedDirectory {
                 ?? EngineError(
                     .directoryNotUsable, "\(place): not a data directory or an archive")
         }
+        guard !found.contains(where: { $0 == place.appending(entry: .log) || $0 == place.appending(entry: .snapshots) })
+        else {
+            throw EngineError(
+                .directoryNotUsable,
+                "\(place): the data directory has lost both identity files; put one back, or restore the newest file in "
+                    + "\(place.appending(entry: .snapshots)) with aviaryctl restore")
+        }
         guard found.count == 1 else {
             let names = found.map(\.string).joined(separator: ", ")
             throw EngineError(

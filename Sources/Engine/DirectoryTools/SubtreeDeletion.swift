@@ -35,6 +35,7 @@ package struct SubtreeDeletion: Sendable {
         var runs = Runs(keptCount: count)
         var waiting: [LoggedCommand] = []
         var doubtfulSlot = directory.recoveryWindow?.gaps.last?.end.slot ?? .none
+        var ephemerals = EphemeralTraffic()
         var sortedThrough = Slot.none
         func add(keeping count: Int) {
             waiting.sort { $0.result?.zxid?.rawValue ?? 0 < $1.result?.zxid?.rawValue ?? 0 }
@@ -45,6 +46,7 @@ package struct SubtreeDeletion: Sendable {
             waiting.removeFirst(waiting.count - count)
         }
         try history.run { entry in
+            if case .command(let command) = entry, ephemerals.includes(command) { return true }
             switch entry {
             case .damaged(let record): doubtfulSlot = max(doubtfulSlot, record.slot)
             case .command(let command) where command.result == nil || command.slot < sortedThrough:

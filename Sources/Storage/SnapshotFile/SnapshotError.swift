@@ -59,7 +59,7 @@ extension SnapshotError.Kind {
         switch self {
         case .notASnapshot: "not an Aviary snapshot; check the path"
         case .ofZooKeeper:
-            "this is a file of ZooKeeper; convert it with aviaryctl import-zookeeper, and use the new data directory"
+            "this is a file of ZooKeeper; convert the dataDir that holds it with aviaryctl import-zookeeper, and use the new data directory"
         case .newerVersion(let version):
             """
             format version \(version) is newer than this binary supports (\(SnapshotFormat.version)); upgrade \

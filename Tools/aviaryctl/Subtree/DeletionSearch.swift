@@ -1,6 +1,7 @@
 import ArgumentParser
 import CoreTypes
 import DirectoryTools
+import Glibc
 import ReplicaEngine
 import ToolOutput
 
@@ -9,27 +10,31 @@ struct DeletionSearch {
     let source: ZnodeSource
     let path: String
     let json: Bool
+    var isRunning = false
 
     /// The earlier deletions that are shown as alternatives.
     private static let earlierCount = 4
+    private static let retryCount = 4
 
     /// Prints what it has found.
-    func run() throws -> PointInTime {
+    mutating func run() throws -> PointInTime {
         guard source.isDirectory else {
             throw EngineError(
                 .directoryNotUsable, "\(source.path) has no history; --undo-delete needs a data directory or an archive"
             )
         }
-        let directory = try StoppedDirectory.history(
-            at: source.path, logDirectory: source.logDirectory, archive: source.archive, scratch: source.scratch.prefix)
-        let (deletions, doubtfulSlot) = try SubtreeDeletion.latest(
-            1 + Self.earlierCount, in: directory, at: path, scratch: source.scratch.prefix)
-        guard doubtfulSlot == .none || doubtfulSlot < deletions.first?.first.slot ?? .none else {
+        var (deletions, doubtfulSlot) = try search()
+        // A running server records the results of its latest writes within a moment.
+        for _ in 0..<Self.retryCount where doubtfulSlot != nil && isRunning {
+            usleep(500_000)
+            (deletions, doubtfulSlot) = try search()
+        }
+        if let doubtfulSlot {
             for deletion in deletions { printError("found \(line(deletion))") }
             throw EngineError(
                 .directoryNotUsable,
                 "slot \(doubtfulSlot.rawValue) may hide a later delete, because it is corrupt, missing or without a known result; "
-                    + "use another server's directory, or choose a point in time with --to-zxid")
+                    + "repeat the command, use another server's directory, or choose a point in time with --to-zxid")
         }
         guard let latest = deletions.first else {
             throw ExitCode(66).printing(
@@ -48,6 +53,16 @@ struct DeletionSearch {
         }
         for earlier in deletions.dropFirst() { printError("not undoing the earlier \(line(earlier))") }
         return .zxid(latest.zxidBefore)
+    }
+
+    /// - Returns: also a slot that may hide a later deletion.
+    private mutating func search() throws(EngineError) -> ([SubtreeDeletion], Slot?) {
+        let directory = try StoppedDirectory.history(
+            at: source.path, logDirectory: source.logDirectory, archive: source.archive, scratch: source.scratch.prefix)
+        isRunning = directory.isRunning
+        let (deletions, slot) = try SubtreeDeletion.latest(
+            1 + Self.earlierCount, in: directory, at: path, scratch: source.scratch.prefix)
+        return (deletions, slot == .none || slot < deletions.first?.first.slot ?? .none ? nil : slot)
     }
 
     private func line(_ deletion: SubtreeDeletion) -> String {

@@ -66,6 +66,10 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
                 throw ValidationError("\(shown(path.utf8)): give a path outside /zookeeper")
             }
         }
+        guard !undoDelete || into != nil || !server.servers.contains("/") else {
+            throw ValidationError(
+                "the source has no chroot: give the subtree's full path, and its path inside the chroot as --into")
+        }
         guard !undoDelete || source.moment.point == .end else {
             throw ValidationError("--undo-delete finds the point in time itself; omit --to-zxid and --to-time")
         }
@@ -74,7 +78,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     func run() async throws {
         do {
             var znodes = source.znodes
-            if undoDelete { znodes.moment = try DeletionSearch(source: znodes, path: path, json: json).run() }
+            var search = DeletionSearch(source: znodes, path: path, json: json)
+            if undoDelete { znodes.moment = try search.run() }
             let saved = try SavedSubtree(znodes, at: path, into: into ?? path)
             try await server.run(requestByteCountMax: Limits.frameByteCountCeiling) { client in
                 let plan = try await plan(saved, client)
@@ -94,7 +99,11 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
         let parent = "/" + (into ?? path).split(separator: "/").dropLast().joined(separator: "/")
         try await server.timed {
             try await client.sync()
-            guard try await client.exists(parent) != nil else { throw StoreCommand.missing(parent) }
+            guard try await client.exists(parent) != nil else {
+                throw ExitCode(66).printing(
+                    "\(shown(parent.utf8)): the znode does not exist; restore that subtree instead, or choose another place with --into"
+                )
+            }
         }
         var (comparison, totals) = (SubtreeComparison(client, server), Totals())
         var (lines, progress) = (LineBuffer(), ProgressReporter())

@@ -70,7 +70,9 @@ struct LogRepair {
                 plan.obstacles.append("\(logPath) is the log of another directory; specify the correct one")
                 return nil
             }
-            guard found.reachedSlot >= checkpoint else { throw .missing(directory: logPath) }
+            guard found.reachedSlot >= checkpoint else {
+                throw .missingSlots(directory: logPath, first: found.reachedSlot.next, last: checkpoint)
+            }
             if found.report.damages.contains(where: \.isRepairableInPlace) { plan.add(.restoreHeaders) }
             if let cut = found.report.cut, cut.mayHaveBeenAcknowledged {
                 let slots = cut.slots.map { ", slots \($0.lowerBound) to \($0.upperBound)" } ?? ""
@@ -80,18 +82,23 @@ struct LogRepair {
             return nil
         } catch {
             if EngineError(log: error).isAccessFailure { throw EngineError(log: error) }
-            // This server is the only voter, but other members may have the missing records.
-            if survey.identity.initialMembers != nil, directory.directory.newestMembership()?.members.count != 1,
-                (try? directory.openLog(firstSlotNeeded: checkpoint.next)) != nil
-            {
-                plan.notices.append(
-                    "the next start asks the other servers for the missing log records; keep all their directories")
-                return nil
-            }
-            guard !isStoreDamaged, let restart = try LogRestart(directory) else { return "\(error)" }
-            plan.steps.append(.restartLog(restart.lastSlot.next))
+            return try planWithoutLog("\(error)", &plan)
+        }
+    }
+
+    /// Plans for a sole voter whose log a start refuses.
+    private func planWithoutLog(_ reason: String, _ plan: inout DirectoryRepair.Plan) throws(EngineError) -> String? {
+        // This server is the only voter, but other members may have the missing records.
+        if survey.identity.initialMembers != nil, directory.directory.newestMembership()?.members.count != 1,
+            (try? directory.openLog(firstSlotNeeded: checkpoint.next)) != nil
+        {
+            plan.notices.append(
+                "the next start asks the other servers for the missing log records; keep all their directories")
             return nil
         }
+        guard !isStoreDamaged, let restart = try LogRestart(directory) else { return reason }
+        plan.steps.append(.restartLog(restart.lastSlot.next))
+        return nil
     }
 
     /// Gives up the history of corrupt records whose writes the intact store holds.

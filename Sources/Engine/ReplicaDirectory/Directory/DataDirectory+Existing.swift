@@ -1,5 +1,5 @@
 internal import DurableLog
-internal import PosixIO
+package import PosixIO
 package import SystemPackage
 internal import ZnodeStore
 
@@ -18,8 +18,10 @@ extension DataDirectory {
     }
 
     /// The error for a path that is ZooKeeper's `dataDir`, or the folder `version-2` in it.
-    package static func zooKeeperRefusal(of path: FilePath) -> EngineError? {
-        let names = [path, path.appending("version-2")].flatMap { (try? RealFileSystem().list($0)) ?? [] }
+    package static func zooKeeperRefusal(of path: FilePath, _ fileSystem: any FileSystem = RealFileSystem())
+        -> EngineError?
+    {
+        let names = [path, path.appending("version-2")].flatMap { (try? fileSystem.list($0)) ?? [] }
         guard names.contains(where: FirstStart.isZooKeeperFile) else { return nil }
         return EngineError(
             .directoryNotUsable,

@@ -41,6 +41,7 @@ struct FirstStart {
         try refuseStore()
         try refuseSnapshots()
         for place in places { try refuseZooKeeperData(in: place) }
+        if let refusal = DataDirectory.zooKeeperRefusal(of: path, fileSystem) { throw refusal }
     }
 
     private func isDataDirectory(_ directory: FilePath) throws(EngineError) -> Bool {

@@ -184,7 +184,9 @@ package struct DirectoryCheck: Sendable {
         return try store.verify(pace)
     }
 
-    private func store() throws(EngineError) -> (Bool, String) {
+    private func store() throws(EngineError) -> (Bool, String) { try Self.store(in: directory) }
+
+    static func store(in directory: DataDirectory) throws(EngineError) -> (isWhole: Bool, text: String) {
         guard StoreDirectory(directory.storePath).hasStore else {
             return (false, "\(directory.storePath): the store is missing; run aviaryctl rebuild")
         }

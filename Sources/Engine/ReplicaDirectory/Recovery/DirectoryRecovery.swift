@@ -27,15 +27,15 @@ package struct DirectoryRecovery {
     @discardableResult
     package mutating func run(for purpose: RecoveryPlan.Purpose) throws(EngineError) -> LogAnalysis? {
         while true {
-            let (survey, analysis) = surveyor.surveyForStart()
-            let plan = RecoveryPlan(survey, for: purpose)
+            let (survey, plan, analysis) = makePlan(for: purpose)
             if case .start = purpose, survey.rebuildCause != nil, ![.version, .marker].contains(plan.refusal?.obstacle)
             {
                 surveyor.store.rebuildBegins(in: directory)
             }
             if case (let obstacle, var error)? = plan.refusal {
                 if case .start = purpose, obstacle != .marker, [.damaged, .damagedStore].contains(error.kind) {
-                    error.description += "; first run aviaryctl verify on the data directory"
+                    error.description +=
+                        "; first run aviaryctl verify and aviaryctl repair --dry-run on the data directory"
                 }
                 throw error
             }
@@ -47,9 +47,16 @@ package struct DirectoryRecovery {
                 }
                 isComplete = try rebuildStore(from: base, survey)
             }
-            if isComplete { return plan.steps.isEmpty ? analysis : nil }
+            if isComplete { return analysis }
             surveyor.storeFault = survey.rebuildCause
         }
+    }
+
+    /// Steps outdate the analysis, and its open files would keep the space of removed segments.
+    private func makePlan(for purpose: RecoveryPlan.Purpose) -> (DirectorySurvey, RecoveryPlan, LogAnalysis?) {
+        let (survey, analysis) = surveyor.surveyForStart()
+        let plan = RecoveryPlan(survey, for: purpose)
+        return (survey, plan, plan.steps.isEmpty ? analysis : nil)
     }
 
     /// - Returns: false after a failure that another plan can avoid.
@@ -97,6 +104,21 @@ package struct DirectoryRecovery {
         return log.mayHaveLostLastGroup || log.report.wasUnsafeNoSync ? .doubtfulEnd : .complete
     }
 
+    /// A member can rebuild from an incomplete log, but its peers may be lost. So an intact store that they do not dispute stays.
+    private func refuseToDiscardIntactStore() throws(EngineError) {
+        guard !surveyor.identity.isStandaloneOrSoleVoter,
+            !DirectoryMarker.ofStore.contains(where: { $0.isRecorded(in: directory) })
+        else { return }
+        let store = ClosedDiskStore(isVerified: true).survey(in: directory, of: surveyor.identity.cluster)
+        guard store.fault == nil else { return }
+        let sources = surveyor.findSources(usesPeers: false, checkpoint: store.checkpoint)
+        guard sources.base == nil, try DirectoryCheck.store(in: directory).isWhole else { return }
+        throw EngineError(
+            .damaged,
+            "\(directory.path): the store is intact, and has writes that a rebuild would lack: \(sources.obstacles.joined(separator: "; ")); "
+                + "run aviaryctl repair, which keeps them")
+    }
+
     /// Rebuilds the store of a directory that is not in use, whether the store is corrupt or not.
     ///
     /// - Parameter verifiedSnapshots: those that are intact, if the caller has just verified the directory and found that it needs a rebuild.
@@ -117,6 +139,7 @@ package struct DirectoryRecovery {
         recovery.surveyor.storeFault = EngineError(.damagedStore, "a rebuild was requested")
         for snapshot in verifiedSnapshots ?? [] { recovery.surveyor.snapshotVerdicts[snapshot] = true }
         recovery.surveyor.isRebuildOptional = verifiedSnapshots == nil
+        if verifiedSnapshots == nil { try recovery.refuseToDiscardIntactStore() }
         try recovery.run(for: .repair)
         guard let report = recovery.rebuild else {
             invariantBroken("a requested rebuild was not planned", #fileID, #line)

@@ -40,6 +40,8 @@ package struct RebuildSources: Sendable {
     var freeByteCount = Int.max
     /// The files on the store's volume that `base` makes obsolete, in the order in which they can be removed.
     var history: [HistoryFile] = []
+    /// Whether the base and the log have every write, so that no peer is needed.
+    package var isComplete = false
 
     /// Whether the rows can fit at all.
     var mayFit: Bool { rowByteCount - history.byteCount <= freeByteCount }
@@ -113,16 +115,19 @@ struct RebuildSearch {
 
     private func checkLog(after slot: Slot, _ sources: inout RebuildSources) -> Bool {
         sources.log = LogFinding.read(directory, of: identity, after: slot).finding
-        guard let obstacle = obstacle(in: sources.log, after: slot) else { return true }
+        guard let obstacle = obstacle(in: sources.log, after: slot) else {
+            sources.isComplete = true
+            return true
+        }
+        // With other voters, gaps in the log after the snapshot are acceptable, because peers can supply those values.
+        // The log itself is still required, because only it holds this replica's promises.
+        if usesPeers, slot > .none, let log = sources.log.recovered, log.reachedSlot >= highest { return true }
         if !sources.obstacles.contains(obstacle) { sources.obstacles.append(obstacle) }
         return false
     }
 
     private func obstacle(in finding: LogFinding, after slot: Slot) -> String? {
         guard let log = finding.recovered else { return finding.fault?.description }
-        // With other voters, gaps in the log after the snapshot are acceptable, because peers can supply those values.
-        // The log itself is still required, because only it holds this replica's promises.
-        if usesPeers, slot > .none, log.reachedSlot >= highest { return nil }
         guard log.baseSlot <= slot else {
             return "the log starts after slot \(log.baseSlot.rawValue), which came from a snapshot"
         }
