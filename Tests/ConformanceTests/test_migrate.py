@@ -162,9 +162,12 @@ def test_a_zookeeper_that_is_slow_to_stop_does_not_count_as_restarted(tmp_path):
     command = "ssh zk1 aviaryctl migrate localhost --reach env --timeout 10 --stop-zookeeper true"
     with serving_site(tmp_path, old="zk1") as site:
         assert "has not ended" in site.run(command, [69])
+        site.witness.verify()
+        # A starting ZooKeeper can leave a connection unanswered, and the witness has no other server to try.
+        site.witness.close()
         site.run("ssh zk1 systemctl stop zookeeper")
         assert "restored:" in site.run(command.replace("--timeout 10", "--timeout 60"), [1])
-        site.witness.verify()
+        assert systems(site.old) == {"zookeeper"}
 
 
 @pytest.mark.campaign
@@ -220,6 +223,11 @@ def test_a_fault_at_any_step_leaves_one_system(tmp_path, step, fault):
         try:
             interrupt(site, command, step, fault)
             output = site.run(command, [0, 1])
+            if "stop it if it serves nothing" in output:
+                assert systems(site.old) == {"zookeeper"} and "aviary" not in systems(site.new, 2182), output
+                for machine in site.new:
+                    site.run(f"ssh {machine.name} systemctl stop aviary")
+                output = site.run(command)
             if "moved:" not in output:
                 assert "restored:" in output and systems(site.old) == {"zookeeper"}, output
                 assert not list(tmp_path.glob(f"*/lib/{FENCE}"))
