@@ -101,7 +101,8 @@ def write(server):
             for number in range(40):
                 path, data = f"/{number}", generator.randbytes(200_000)
                 assert (wire.set if round else wire.create)(path, data).error == 0
-            if round > 0:
+            # Release 0.1 takes no snapshot on request.
+            if round > 0 and (server.data / "control").exists():
                 aviaryctl("snapshot", server.data)
         assert wire.create("/last", b"kept").error == 0
 

@@ -62,8 +62,11 @@ upgrade() {
         ;;
     esac
     tests+=("$conformance/test_recovery_table.py::test_the_plan_predicts_the_start")
-    # Earlier releases keep no history.
-    [ "$base" = 0.5 ] || tests+=(-k "not (predicts and (history or base))")
+    # Releases before 0.5 keep no history, and 0.1 takes no snapshot on request.
+    case $base in
+    0.1) tests+=(-k "not (predicts and (history or base or snapshot))") ;;
+    0.2 | 0.3 | 0.4) tests+=(-k "not (predicts and (history or base))") ;;
+    esac
     blackbox "upgrade from $1" .build/release --former "$former/aviaryd" "${tests[@]}"
 }
 

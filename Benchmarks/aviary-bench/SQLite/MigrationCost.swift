@@ -25,24 +25,37 @@ struct MigrationCost {
         let count = try await store.read { try await AviaryAccounts.accounts.count(in: $0) }
         ProgressReporter.step("migrating \(count) records")
         let byteCount = ProcessUsage.own.anonymousBytes
-        let (batches, progress) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let start = monotonicNanoseconds()
         let writer = Task {
-            // The new version can write only once the migration has begun.
-            await batches.first { true }
-            return try await update()
+            try await awaitCommit()
+            return (start: monotonicNanoseconds(), writes: try await update())
         }
         defer { writer.cancel() }
-        try await Self.accounts.migrate(in: store) { _, _ in progress.yield() }
+        try await Self.accounts.migrate(in: store)
         let rate = perSecond(count, since: start)
         writer.cancel()
-        let writes = try await writer.value
+        let (writeStart, writes) = try await writer.value
         findings.add("migration", "Aviary", "rate", .perSecond, [rate])
         findings.add("migration", "Aviary", "heap before", .bytes, [Double(byteCount)])
         findings.add("migration", "Aviary", "peak heap", .bytes, [Double(writes.peakByteCount)])
-        findings.add("updates meanwhile", "Aviary", "rate", .perSecond, [perSecond(writes.increments, since: start)])
+        findings.add(
+            "updates meanwhile", "Aviary", "rate", .perSecond, [perSecond(writes.increments, since: writeStart)])
         findings.add("updates meanwhile", "Aviary", "longest", .nanoseconds, [Double(writes.longestNanoseconds)])
         try await check(count: count, increments: writes.increments, &findings)
+    }
+
+    /// The new version can write only after the migration has checked all records. Cancellation means that it has ended.
+    private func awaitCommit() async throws {
+        while !Task.isCancelled {
+            do {
+                return try await store.write { transaction in
+                    guard let account = try await Self.accounts.find(0, in: transaction) else { return }
+                    try await Self.accounts.put(account, in: transaction)
+                }
+            } catch let error as AviaryError where error.code == .notReady {
+                try? await Task.sleep(for: .milliseconds(10))
+            } catch is CancellationError {}
+        }
     }
 
     /// Increments balances until its task is cancelled.
