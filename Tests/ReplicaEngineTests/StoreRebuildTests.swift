@@ -93,7 +93,7 @@ struct StoreRebuildTests {
         let refusal = #expect(throws: EngineError.self) {
             try DirectoryRecovery.rebuild(directory, logDirectory: foreign)
         }
-        #expect(refusal?.description.contains("another directory") == true)
+        #expect(refusal?.description.contains("the log of another data directory") == true)
         try check(directory, notice: nil)
     }
 
