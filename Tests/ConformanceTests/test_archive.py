@@ -185,7 +185,7 @@ def test_the_history_before_a_snapshot_from_a_peer_can_be_restored(tmp_path, arc
         assert cluster[3].figure("snapshots_installed") > 0 and cluster[3].stop() == 0
     assert znodes(archive, "--to-zxid", before)["/before"]["version"] == 0
     assert aviaryctl_lines("log", "grep", "/before", archive)[0]["zxid"] == before
-    assert "received as a snapshot" in aviaryctl("store", "ls", archive, "--to-zxid", skipped - 1, status=DAMAGED)
+    assert "received as a snapshot" in aviaryctl("store", "ls", archive, "--to-zxid", skipped - 1, status=UNUSABLE)
     assert "/later" in znodes(archive)
     aviaryctl("verify", archive)
 

@@ -102,10 +102,11 @@ def test_a_standalone_server_returns_after_a_failure_and_is_fenced_after_the_mov
         site.run("ssh zk1 cp /etc/aviary/zoo.cfg /etc/aviary/other.cfg")
         assert "reads /etc/aviary/zoo.cfg" in site.run(command + " --aviary-config /etc/aviary/other.cfg", [1])
         with changed(machine.etc / "aviary/command", "exec setpriv", "exec sleep 600 #"):
+            # The service's shell may read the command at any time until it is stopped.
             site.start("aviary", [machine])
-        assert "running already" in site.run(command + " --rehearse", [1])
-        assert "ActiveState=active" in site.run("ssh zk1 systemctl show aviary")
-        site.run("ssh zk1 systemctl stop aviary")
+            assert "running already" in site.run(command + " --rehearse", [1])
+            assert "ActiveState=active" in site.run("ssh zk1 systemctl show aviary")
+            site.run("ssh zk1 systemctl stop aviary")
         assert "restored:" in site.run(command + " --start-aviary false", [1])
         assert "incomplete restore" in site.run("ssh zk1 sh /etc/aviary/command", [73])
         site.run(command)
