@@ -45,7 +45,9 @@ struct AviaryBench: AsyncParsableCommand {
             CommandGroup(name: "Embedded store", subcommands: [EmbeddedCommand.self, CollectionsCommand.self]),
             CommandGroup(
                 name: "Preset",
-                subcommands: [ResultsCommand.self, SpeedCommand.self, GoalsCommand.self, CrowdCommand.self]),
+                subcommands: [
+                    CurvesCommand.self, ResultsCommand.self, SpeedCommand.self, GoalsCommand.self, CrowdCommand.self,
+                ]),
             CommandGroup(
                 name: "Baseline and cost",
                 subcommands: [

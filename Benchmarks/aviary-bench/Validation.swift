@@ -12,13 +12,15 @@ func check<Value: Comparable>(_ value: Value, in range: ClosedRange<Value>, _ op
     }
 }
 
-/// Parses the value of `--rows`. Nil selects all rows.
-func parseRows<Row: CaseIterable & Hashable & RawRepresentable<String>>(_ rows: String?) throws -> [Row] {
+/// Parses a list of names, such as the value of `--rows`. Nil selects all.
+func parseRows<Row: CaseIterable & Hashable & RawRepresentable<String>>(_ rows: String?, option: String = "--rows")
+    throws -> [Row]
+{
     guard let words = rows?.split(separator: ",", omittingEmptySubsequences: false) else { return Array(Row.allCases) }
     let chosen = words.compactMap { Row(rawValue: String($0)) }
     guard Set(chosen).count == words.count else {
         let names = Row.allCases.map(\.rawValue).joined(separator: ", ")
-        throw ValidationError("--rows must list some of \(names), without duplicates")
+        throw ValidationError("\(option) must list some of \(names), without duplicates")
     }
     return chosen
 }

@@ -31,7 +31,7 @@ struct MultiFramesTests {
     func randomValues() throws {
         let (keys, value) = (try KeySpace(keyCount: 2000), [UInt8](repeating: 0, count: 64))
         let plain = MultiFrames(.create, of: keys, value: value).frame([1, 2], xid: 7)
-        let random = MultiFrames(.create, of: keys, value: value, isIncompressible: true).frame([1, 2], xid: 7)
+        let random = MultiFrames(.create, of: keys, value: value, content: .random).frame([1, 2], xid: 7)
         let offsets = plain.indices.filter { plain[$0] != random[$0] }
         let starts = [1, 2].compactMap { plain.firstRange(of: Array(keys.path($0).utf8)).map { $0.upperBound + 4 } }
         #expect(offsets.count > 120 && offsets.allSatisfy { offset in starts.contains { (0..<64) ~= offset - $0 } })

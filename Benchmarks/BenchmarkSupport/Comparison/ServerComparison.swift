@@ -18,6 +18,9 @@ package final class ServerComparison {
         package var keyCount = 16
         /// Whether `keyCount` may be reduced for large values, because the user did not choose it.
         package var isKeyCountDefault = false
+        /// The limit on the values of a tree whose size the user did not choose.
+        var defaultTreeByteCountMax = 256 << 20
+        var content = ValueContent.constant
         package var depth = 3
         package var valueByteCount = 100
         package var threadCount = 1
@@ -145,6 +148,26 @@ package final class ServerComparison {
         return outcome
     }
 
+    /// Runs the rounds of one workload on servers that are already warm, after half a round that is not measured.
+    ///
+    /// Unlike `run`, it never saturates a server before a light load, which would then pay for the backlog.
+    func runWarm(_ workload: Workload, roundNanoseconds: UInt64) throws -> [[RoundResult]] {
+        stallCounts = servers.map { _ in 0 }
+        var rounds: [[RoundResult]] = servers.map { _ in [] }
+        for server in servers {
+            _ = try again(server) {
+                try measureAtOnce(server, workload, nanoseconds: roundNanoseconds / 2, seed: options.seed &- 1)
+            }
+        }
+        for (round, index) in turns(of: servers.count, roundCount: options.roundCount) {
+            var repeatCount = 0
+            rounds[index].append(
+                try undisturbed(
+                    servers[index], workload, round: round, nanoseconds: roundNanoseconds, repeatCount: &repeatCount))
+        }
+        return rounds
+    }
+
     static func backgroundWork(of server: MeasuredServer, increase: (_ counter: String) -> Double) -> String {
         let counts = ["zk_checkpoint_count", "zk_snap_count", "zk_store_merge_steps"].map { Int(increase($0)) }
         let texts = zip(counts, ["checkpoint", "snapshot", "merge step"]).map { "\($0) \($1)\($0 == 1 ? "" : "s")" }
@@ -190,12 +213,14 @@ package final class ServerComparison {
 
     /// Runs one round. Repeats it, up to `repeatCountMax` times, if other load used too much CPU time.
     func undisturbed(
-        _ server: MeasuredServer, _ workload: Workload, round: Int, repeatCount: inout Int
+        _ server: MeasuredServer, _ workload: Workload, round: Int, nanoseconds: UInt64? = nil, repeatCount: inout Int
     ) throws -> RoundResult {
         let countMax = repeatCount + options.repeatCountMax
         while true {
             let figures = try again(server) {
-                try measure(server, workload, seed: options.seed &+ UInt64(round))
+                try measure(
+                    server, workload, nanoseconds: nanoseconds ?? options.roundNanoseconds,
+                    seed: options.seed &+ UInt64(round))
             }
             let others = figures.otherCores
             let isDisturbed = others > options.othersMax
@@ -236,7 +261,9 @@ package final class ServerComparison {
         return (seconds, steadiness.isSteady)
     }
 
-    private func measure(_ server: MeasuredServer, _ workload: Workload, seed: UInt64) throws -> RoundResult {
+    private func measure(_ server: MeasuredServer, _ workload: Workload, nanoseconds: UInt64, seed: UInt64) throws
+        -> RoundResult
+    {
         if let lastLoaded, lastLoaded !== server, !lastLoaded.waitUntilIdle() {
             ProgressReporter.step("\(lastLoaded.name) was still busy when the round of \(server.name) began")
         }
@@ -244,7 +271,7 @@ package final class ServerComparison {
         sync()
         if !server.waitUntilIdle() { ProgressReporter.step("\(server.name) was still busy when its round began") }
         let factor = options.lengthened.flatMap { $0.workload == workload ? $0.factor : nil } ?? 1
-        return try measureAtOnce(server, workload, nanoseconds: options.roundNanoseconds * factor, seed: seed)
+        return try measureAtOnce(server, workload, nanoseconds: nanoseconds * factor, seed: seed)
     }
 
     /// Measures without waiting for earlier work to end.
@@ -267,6 +294,7 @@ package final class ServerComparison {
         var plan = try workload.plan(addresses: place, keySpace: tree.keys)
         plan.mix = workload.file.map { ($0, tree) }
         plan.valueByteCount = tree.valueByteCounts.lowerBound
+        plan.content = tree.content
         plan.readsLocally = server.recipe.isTunedEtcd
         plan.threadCount = options.threadCount
         plan.durationNanoseconds = options.roundNanoseconds

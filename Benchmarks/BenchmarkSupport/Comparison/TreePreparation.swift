@@ -15,7 +15,8 @@ package enum TreePreparation {
         } else if !tree.fitsTemplates {
             try createVaried(tree, on: server)
         } else if server.recipe.isManagedZnodeServer {
-            try BulkChange.create(tree.keys, valueByteCount: tree.valueByteCounts.lowerBound, on: server)
+            try BulkChange.create(
+                tree.keys, valueByteCount: tree.valueByteCounts.lowerBound, content: tree.content, on: server)
         } else {
             try fill(tree.keys, on: server, valueByteCount: tree.valueByteCounts.lowerBound)
         }

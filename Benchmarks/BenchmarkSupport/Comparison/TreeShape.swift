@@ -2,11 +2,10 @@
 struct TreeShape: Sendable, Equatable {
     /// A tree of up to this many znodes stays in every cache, so its results are labeled as hot keys.
     static let hotKeyCountMax = 10_000
-    /// The limit on the values of a tree whose size the user did not choose.
-    private static let defaultByteCountMax = 256 << 20
 
     var keys: KeySpace
     var valueByteCounts: ClosedRange<Int>
+    var content = ValueContent.constant
 
     /// Trees of different shapes have different roots, because a get checks the size of its value.
     ///
@@ -22,7 +21,8 @@ struct TreeShape: Sendable, Equatable {
         let sizes = file?.valueByteCounts ?? size...size
         let childCount = file?.childCount ?? KeySpace.directoryKeyCount
         let capacity = childCount * KeySpace.directoryCountMax
-        let fitting = min(capacity, max(16, 2 * Self.defaultByteCountMax / max(1, sizes.lowerBound + sizes.upperBound)))
+        let fitting = min(
+            capacity, max(16, 2 * options.defaultTreeByteCountMax / max(1, sizes.lowerBound + sizes.upperBound)))
         let count =
             file?.znodeCount ?? recipe.keyCount ?? min(options.keyCount, options.isKeyCountDefault ? fitting : .max)
         guard count <= capacity else {
@@ -41,6 +41,7 @@ struct TreeShape: Sendable, Equatable {
         keys.parent = recipe.root
         keys.childCount = childCount
         valueByteCounts = sizes
+        content = options.content
     }
 
     /// Whether request templates can create the tree.

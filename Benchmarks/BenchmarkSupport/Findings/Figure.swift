@@ -4,6 +4,8 @@ package struct Figure: Codable, Sendable {
         case perSecond, nanoseconds, bytes, count, share
         /// A percentile as a number of nines: 2 is p99.
         case nines
+        /// A comparison of two servers, in which above 1 is better.
+        case ratio
 
         package func text(_ value: Double) -> String {
             switch self {
@@ -12,6 +14,7 @@ package struct Figure: Codable, Sendable {
             case .bytes: Format.bytes(value)
             case .count: Format.decimal(value, value == value.rounded() ? 0 : value < 0.1 ? 4 : 2)
             case .share: "\(Format.decimal(value * 100, 2)) %"
+            case .ratio: "\(Format.decimal(value, value < 10 ? 2 : 0))×"
             case .nines:
                 value < 1
                     ? "p0"

@@ -26,7 +26,7 @@ package struct HistoryComparison: Encodable {
             let percent = was.median == 0 ? nil : (now.median / was.median - 1) * 100
             let isApart =
                 (now.lowest > was.highest || now.highest < was.lowest) && abs(percent ?? .infinity) > tolerancePercent
-            let isBetter = (now.median > was.median) == (figure.unit == .perSecond)
+            let isBetter = (now.median > was.median) == [.perSecond, .ratio].contains(figure.unit)
             changes.append(
                 Change(
                     title: run.title, before: oldFigure, after: figure, percent: percent,

@@ -7,11 +7,11 @@ enum BulkChange {
     /// - Returns: the creates per second in each tenth of the keys, omitting tenths without a key.
     @discardableResult
     static func create(
-        _ keys: KeySpace, valueByteCount: Int, isIncompressible: Bool = false, on server: MeasuredServer
+        _ keys: KeySpace, valueByteCount: Int, content: ValueContent = .constant, on server: MeasuredServer
     ) throws -> [Double] {
         try TreePreparation.makeDirectories(keys, count: 0, on: server)
         let multis = MultiFrames(
-            .create, of: keys, value: LoadPlan.value(byteCount: valueByteCount), isIncompressible: isIncompressible)
+            .create, of: keys, value: LoadPlan.value(byteCount: valueByteCount), content: content)
         let batchCount = min(1000, max(1, WriteBatch.byteCountMax / multis.partByteCount))
         let client = try SimpleClient(server.addresses[0], replyMilliseconds: 300_000)
         var progress = ProgressReporter()

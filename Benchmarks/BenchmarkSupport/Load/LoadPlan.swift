@@ -25,8 +25,8 @@ package struct LoadPlan: Sendable {
     /// A workload file, which replaces `choice`.
     var mix: Mix?
     package var valueByteCount = 100
-    /// If true, each set or create writes new random bytes, and a get checks only the length of its value.
-    var isIncompressible = false
+    /// Unless it is constant, a get checks only the length of its value.
+    var content = ValueContent.constant
     package var connectionCount = 1
     /// Requests that each connection keeps in flight.
     package var outstandingCount = 1

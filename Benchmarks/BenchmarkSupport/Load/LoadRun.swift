@@ -2,9 +2,12 @@ internal import CBenchmark
 
 /// A running load generator, with its open sessions and worker threads.
 ///
-/// Sessions are opened sequentially before the first request, and closed afterwards with an acknowledged
+/// Sessions are opened before the first request, and closed afterwards with an acknowledged
 /// `closeSession`. Neither step is measured, and no session is left to expire during a later round.
 package final class LoadRun {
+    /// The number of overlapping handshakes, which fit in Java's default listen backlog of 50.
+    private static let handshakeCountMax = 48
+
     private let plan: LoadPlan
     /// Each thread creates its own traffic, so that memory that it allocates shares no cache line with another's.
     private var jobs: [(firstNumber: Int, traffic: () -> any Traffic)] = []
@@ -37,8 +40,9 @@ package final class LoadRun {
                 let traffic = try EtcdTraffic(plan, numbers)
                 jobs.append((first, { traffic }))
             } else {
-                for number in numbers {
-                    sessions.append(try .session(at: plan.addresses[number % plan.addresses.count]))
+                while sessions.count < numbers.upperBound {
+                    let next = (sessions.count..<numbers.upperBound).prefix(Self.handshakeCountMax)
+                    sessions += try Socket.sessions(at: next.map { plan.addresses[$0 % plan.addresses.count] })
                 }
                 let own = sessions[numbers].map(\.transport)
                 jobs.append((first, { TemplateTraffic(plan, transports: own, firstNumber: first, versions: versions) }))
@@ -85,10 +89,16 @@ package final class LoadRun {
     }
 
     private func closeSessions() throws {
-        while let socket = sessions.popLast() {
-            socket.setBlocking()
-            socket.setTimeout(milliseconds: Int(plan.stallSeconds) * 1_000)
-            do { try socket.closeSession() } catch { throw BenchmarkError("closing a session", error) }
+        defer { sessions = [] }
+        do {
+            for socket in sessions {
+                socket.setBlocking()
+                socket.setTimeout(milliseconds: Int(plan.stallSeconds) * 1_000)
+                try socket.sendAll(SessionFrames.close(xid: .max))
+            }
+            for socket in sessions { _ = try socket.receiveFrame() }
+        } catch {
+            throw BenchmarkError("closing a session", error)
         }
     }
 }

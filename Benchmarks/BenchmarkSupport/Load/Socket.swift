@@ -32,21 +32,38 @@ final class Socket {
     static func session(at address: ServerAddress, replyMilliseconds: Int? = nil, sessionMilliseconds: Int32 = 40_000)
         throws -> Socket
     {
-        let socket: Socket
-        do {
-            socket = try Socket(connectingTo: address, timeoutMilliseconds: replyMilliseconds)
-            try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: sessionMilliseconds))
-            _ = try SessionGrant(socket.receiveFrame())
-        } catch {
-            throw BenchmarkError("cannot open a session at \(address)", error, remedy: BenchmarkError.sessionRemedy)
-        }
-        for login in address.logins {
-            try socket.sendAll(Request.login(login).frame)
-            guard try socket.receiveReply(to: SessionFrames.authXid).code == 0 else {
-                throw BenchmarkError("\(address) refused the login; check the user and password in the --login file")
+        try sessions(at: [address], replyMilliseconds: replyMilliseconds, sessionMilliseconds: sessionMilliseconds)[0]
+    }
+
+    /// Opens one session for each address. Their handshakes overlap, so that they share a commit on a slow disk.
+    static func sessions(
+        at addresses: [ServerAddress], replyMilliseconds: Int? = nil, sessionMilliseconds: Int32 = 40_000
+    )
+        throws -> [Socket]
+    {
+        func opening<Value>(_ address: ServerAddress, _ step: () throws -> Value) throws -> Value {
+            do { return try step() } catch {
+                throw BenchmarkError("cannot open a session at \(address)", error, remedy: BenchmarkError.sessionRemedy)
             }
         }
-        return socket
+        let sockets = try addresses.map { address in
+            try opening(address) {
+                let socket = try Socket(connectingTo: address, timeoutMilliseconds: replyMilliseconds)
+                try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: sessionMilliseconds))
+                return socket
+            }
+        }
+        for (socket, address) in zip(sockets, addresses) {
+            _ = try opening(address) { try SessionGrant(socket.receiveFrame()) }
+            for login in address.logins {
+                try socket.sendAll(Request.login(login).frame)
+                guard try socket.receiveReply(to: SessionFrames.authXid).code == 0 else {
+                    throw BenchmarkError(
+                        "\(address) refused the login; check the user and password in the --login file")
+                }
+            }
+        }
+        return sockets
     }
 
     deinit { transport.close() }

@@ -111,7 +111,7 @@ extension TemplateTraffic {
             noteVersion(inStat: body, key: Int(request.key))
         case .get:
             if Int(ReplyLayout.int32(body, 0)) != value.count { return "has a value of the wrong length" }
-            if plan.isIncompressible { break }
+            if plan.content != .constant { break }
             if isSample { result.sampledCount += 1 }
             guard value.count >= 8 else { break }
             let digits = UInt64(littleEndian: (body + 4).loadUnaligned(as: UInt64.self))

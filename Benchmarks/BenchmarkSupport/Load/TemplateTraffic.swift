@@ -136,7 +136,7 @@ final class TemplateTraffic: Traffic {
             sentAt: 0, key: key, directory: directory, template: template)
         let start = plan.syncsBeforeReads && isRead(template) ? composeSync(before: xid, at: target) : 0
         templates[template].write(xid: Int32(bitPattern: xid), directory: directory, key: key, to: target + start)
-        if plan.isIncompressible { templates[template].randomizeValue(at: target + start, using: &generator) }
+        if plan.content != .constant { templates[template].fill(plan.content, at: target + start, using: &generator) }
         if templates[template].partByteCount > 0 { aimFurtherParts(of: templates[template], at: target, &generator) }
         return start + templates[template].byteCount
     }

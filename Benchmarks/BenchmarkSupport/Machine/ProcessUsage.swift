@@ -2,7 +2,7 @@ import Glibc
 
 /// The cumulative resource use of a process, as the kernel reports it. Use `since` to compare two samples.
 package struct ProcessUsage: Sendable {
-    /// The CPU time of all threads, including exited ones. The kernel's resolution is 10 ms.
+    /// The CPU time of all threads, including exited ones. For a single thread, the resolution is 10 ms.
     package var processorNanoseconds: UInt64 = 0
     package var residentBytes: UInt64 = 0
     package var anonymousBytes: UInt64 = 0
@@ -50,12 +50,21 @@ package struct ProcessUsage: Sendable {
 
     /// Sums the usage of several processes, skipping any that have exited.
     package init(processes: [Int32]) {
-        for usage in processes.compactMap({ ProcessUsage(folder: "/proc/\($0)") }) {
+        for process in processes {
+            guard var usage = ProcessUsage(folder: "/proc/\(process)") else { continue }
+            usage.processorNanoseconds = Self.processorClock(of: process) ?? usage.processorNanoseconds
             self = adding(earlier: usage)
             residentBytes += usage.residentBytes
             anonymousBytes += usage.anonymousBytes
             fileBytes += usage.fileBytes
         }
+    }
+
+    /// The CPU time of a process in nanoseconds. A light load uses too little for the ticks in /proc.
+    private static func processorClock(of process: Int32) -> UInt64? {
+        var (clock, time) = (clockid_t(), timespec())
+        guard clock_getcpuclockid(process, &clock) == 0, clock_gettime(clock, &time) == 0 else { return nil }
+        return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
     }
 
     /// Returns the usage since an earlier sample. Memory values come from the later sample.

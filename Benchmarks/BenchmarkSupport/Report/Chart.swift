@@ -4,6 +4,15 @@ package struct Chart: Codable, Sendable {
         var title: String
         var unit: Figure.Unit
         var isLogarithmic: Bool
+        /// The names of the positions 0, 1 and so on, which are evenly spaced.
+        var categories: [String]?
+
+        init(_ title: String, categories: [String]) {
+            self.init(title, .count)
+            self.categories = categories
+        }
+
+        func text(_ value: Double) -> String { categories?.dropFirst(max(0, Int(value))).first ?? unit.text(value) }
 
         init(_ title: String, _ unit: Figure.Unit, isLogarithmic: Bool = false) {
             self.title = title

@@ -63,12 +63,13 @@ struct ChartDrawing {
         ]
         for tick in horizontal.ticks {
             parts.append("<path class='grid' d='M\(x(tick)) \(top)V\(bottom)'/>")
-            parts.append("<text x='\(x(tick))' y='268' text-anchor='middle'>\(horizontal.label(tick))</text>")
+            parts.append("<text x='\(x(tick))' y='268' text-anchor='middle'>\(horizontal.label(tick).escaped)</text>")
         }
         for tick in vertical.ticks {
             parts.append("<path class='grid' d='M\(left) \(y(tick))H\(right)'/>")
             parts.append("<text x='\(left - 8)' y='\(y(tick))' dy='4' text-anchor='end'>\(vertical.label(tick))</text>")
         }
+        if chart.y.unit == .ratio { parts.append("<path stroke='currentColor' d='M\(left) \(y(1))H\(right)'/>") }
         return parts
     }
 
@@ -76,7 +77,7 @@ struct ChartDrawing {
         let points = zip(line.x, line.y).sorted { $0.0 < $1.0 }
         let path = points.map { "\(x($0)),\(y($1))" }.joined(separator: " ")
         let dots = (points.count > 16 ? [] : points).map {
-            "<circle cx='\(x($0))' cy='\(y($1))' r='3'><title>\(chart.x.unit.text($0)): \(chart.y.unit.text($1))</title></circle>"
+            "<circle cx='\(x($0))' cy='\(y($1))' r='3'><title>\(chart.x.text($0).escaped): \(chart.y.unit.text($1))</title></circle>"
         }
         return "<g \(stroke(ofServer: line.name))><polyline points='\(path)'/>\(dots.joined())</g>"
     }

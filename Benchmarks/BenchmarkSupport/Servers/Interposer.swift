@@ -26,15 +26,18 @@ struct Interposer {
 
     /// Delays and counts synced writes: `fsync`, `fdatasync`, and `pwrite` to a file opened with `O_DSYNC`.
     static func slowDisk(microseconds: Int, directory: String) throws -> Interposer {
-        try Interposer(
+        let interposer = try Interposer(
             directory,
             """
+            static volatile unsigned long *microseconds;
+            __attribute__((constructor)) static void map_delay(void) { microseconds = map("AVIARY_BENCH_DELAY"); }
             static void delay(void) {
                 count();
+                if (!microseconds || !*microseconds) return;
                 // A sleep is otherwise 50 microseconds longer than it was asked to be.
                 int slack = prctl(PR_GET_TIMERSLACK);
                 prctl(PR_SET_TIMERSLACK, 1L);
-                usleep(\(microseconds));
+                usleep(*microseconds);
                 prctl(PR_SET_TIMERSLACK, (long)slack);
             }
             int fsync(int file) { delay(); return syscall(SYS_fsync, file); }
@@ -45,7 +48,20 @@ struct Interposer {
             }
             ssize_t pwrite64(int, const void *, size_t, off_t) __attribute__((alias("pwrite")));
             """)
+        try interposer.setDelay(microseconds: microseconds)
+        return interposer
     }
+
+    /// Changes the delay of `slowDisk`, also in running processes, which have mapped the file.
+    func setDelay(microseconds: Int) throws {
+        let file = open(delayPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw BenchmarkError.system("create", delayPath) }
+        defer { close(file) }
+        var value = microseconds
+        guard write(file, &value, 8) == 8 else { throw BenchmarkError.system("write", delayPath) }
+    }
+
+    private var delayPath: String { "\(directory)/delay" }
 
     private static let counter = """
         #include <errno.h>
@@ -57,13 +73,15 @@ struct Interposer {
         #include <unistd.h>
         static unsigned long early, *counter = &early;
         static void count(void) { __atomic_fetch_add(counter, 1, __ATOMIC_RELAXED); }
-        __attribute__((constructor)) static void begin(void) {
-            int file = open(getenv("AVIARY_BENCH_COUNTER"), O_RDWR | O_CREAT, 0600);
+        static unsigned long *map(const char *variable) {
+            int file = open(getenv(variable), O_RDWR | O_CREAT, 0600);
             if (file < 0 || ftruncate(file, sizeof early) != 0) abort();
-            counter = mmap(NULL, sizeof early, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
-            if (counter == MAP_FAILED) abort();
+            void *word = mmap(NULL, sizeof early, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+            if (word == MAP_FAILED) abort();
             close(file);
+            return word;
         }
+        __attribute__((constructor)) static void begin(void) { counter = map("AVIARY_BENCH_COUNTER"); }
 
         """
 
@@ -84,6 +102,7 @@ struct Interposer {
         var changed = recipe
         changed.wrapper += [
             "env", "LD_PRELOAD=\(directory)/library.so", "AVIARY_BENCH_COUNTER=\(directory)/\(recipe.name).count",
+            "AVIARY_BENCH_DELAY=\(delayPath)",
         ]
         return changed
     }

@@ -11,6 +11,8 @@ package final class MeasuredServer {
     private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
     private var links: [DelayedLink] = []
+    private var slowDisk: Interposer?
+    private var delays: AddedDelays
     /// The volume of each replica, if the recipe has a model.
     private(set) var volumes: [MountedVolume] = []
     let directory: String
@@ -21,6 +23,7 @@ package final class MeasuredServer {
     package init(_ recipe: ServerRecipe, directory: String) throws {
         self.recipe = recipe
         self.directory = directory
+        delays = recipe.delays
         if case .running(let addresses) = recipe.program {
             self.addresses = try addresses.map { try $0.located() }
         } else {
@@ -32,7 +35,9 @@ package final class MeasuredServer {
             addresses = clientPorts.prefix(recipe.replicaCount).map { ServerAddress(port: $0) }
             let linkPorts = try openLinks(peerPorts)
             let delay = recipe.delays.syncMicroseconds
-            let slowDisk = try delay > 0 ? Interposer.slowDisk(microseconds: delay, directory: directory) : nil
+            if delay > 0 || recipe.hasAdjustableSyncs {
+                slowDisk = try Interposer.slowDisk(microseconds: delay, directory: directory)
+            }
             let wrapper = (slowDisk?.loaded(into: recipe) ?? recipe).wrapper
             for replica in 1...recipe.replicaCount {
                 let own = "\(directory)/\(replica)"
@@ -78,11 +83,18 @@ package final class MeasuredServer {
     /// - Parameter ports: two ports for each replica, followed by one for each relay.
     private func openLinks(_ ports: [UInt16]) throws -> [UInt16] {
         let (count, delay) = (recipe.replicaCount, recipe.delays.linkMicroseconds)
-        guard delay > 0 else { return (0..<count).map { ports[2 * $0] } }
+        guard delay > 0 || recipe.hasAdjustableLinks else { return (0..<count).map { ports[2 * $0] } }
         links = try (0..<count).map {
             try DelayedLink(port: ports[2 * count + $0], to: ports[2 * $0], roundTripMicroseconds: delay)
         }
         return links.map(\.port)
+    }
+
+    /// Changes the delays of the running server. Its recipe must have made them adjustable.
+    func setDelays(_ delays: AddedDelays) throws {
+        self.delays = delays
+        try slowDisk?.setDelay(microseconds: delays.syncMicroseconds)
+        for link in links { link.setRoundTrip(microseconds: delays.linkMicroseconds) }
     }
 
     /// The version of a peer, the TLS parameters, any added delays, and the volume model.
@@ -156,7 +168,7 @@ package final class MeasuredServer {
 
     /// Throws if a load's result is invalid, because a replica exited or the added delays had no effect.
     func check(_ result: LoadResult) throws {
-        try recipe.delays.check(result.writes)
+        try delays.check(result.writes)
         // A replica without clients could crash unnoticed, which would give the others more of the machine.
         try checkRunning(during: "the load")
     }

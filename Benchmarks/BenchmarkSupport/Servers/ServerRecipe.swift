@@ -38,6 +38,9 @@ package struct ServerRecipe: Sendable {
     /// ZooKeeper's maximum heap size, or nil to keep the default.
     var heapMebibytes: Int?
     package var delays = AddedDelays()
+    /// Whether `MeasuredServer.setDelays` can delay the syncs, or the links, although `delays` does not.
+    var hasAdjustableSyncs = false
+    var hasAdjustableLinks = false
     /// The volume that each replica gets for its data directory, or nil to use the local disk.
     package var volume: VolumeModel?
 

@@ -15,7 +15,7 @@ extension LoadedTree {
 
     fileprivate func rejoin() throws {
         // Equal values would shrink the snapshot to a few percent of the store.
-        try fill(isIncompressible: true)
+        try fill(content: .random)
         // Without a snapshot, the peers would still have their whole log, unlike those of a long-running cluster.
         for index in server.addresses.indices {
             ProgressReporter.step("taking a snapshot on server \(index + 1) of \(server.name)")

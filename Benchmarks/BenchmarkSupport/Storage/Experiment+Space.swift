@@ -10,7 +10,7 @@ extension Experiment {
         -> Findings
     {
         try LoadedTree.measure(recipe, znodeCount: znodeCount, of: self) { tree in
-            try tree.fill(isIncompressible: true)
+            try tree.fill(content: .random)
             try tree.churn(workload)
             try tree.shrink(quietNanoseconds: UInt64(quietSeconds * 1e9))
         }

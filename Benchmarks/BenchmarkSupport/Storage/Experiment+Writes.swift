@@ -24,7 +24,7 @@ extension Experiment {
             let count = min((load.rate ?? .max / 60) * 60, 250_000)
             let found = try LoadedTree.measure(recipe.setting("snapCount", to: count), znodeCount: znodeCount, of: self)
             {
-                try $0.fill(isIncompressible: true)
+                try $0.fill(content: .random)
                 try $0.overwrite(load, setsPerCheckpoint: count)
             }
             findings.add(found)
@@ -80,7 +80,7 @@ extension LoadedTree {
         var progress = ProgressReporter()
         while totals.sets < Double(max(setCount, 1)) {
             var plan = try plan(workload, on: keys, round: Int(monotonicNanoseconds() >> 20))
-            plan.isIncompressible = true
+            plan.content = .random
             totals.sets += Double(try server.run(plan).completedCount)
             progress.note(
                 "\(workload) on \(subject())", UInt64(min(Int(totals.sets), setCount)), of: UInt64(setCount), "sets")

@@ -34,10 +34,10 @@ final class LoadedTree {
 
     /// Creates all znodes, and returns the creates per second in each tenth of the large tree.
     @discardableResult
-    func fill(isIncompressible: Bool = false) throws -> [Double] {
+    func fill(content: ValueContent = .constant) throws -> [Double] {
         try BulkChange.create(hotKeys, valueByteCount: options.valueByteCount, on: server)
         let rates = try BulkChange.create(
-            keys, valueByteCount: options.valueByteCount, isIncompressible: isIncompressible, on: server)
+            keys, valueByteCount: options.valueByteCount, content: content, on: server)
         ProgressReporter.step("created \(subject()); waiting for \(server.name) to become idle")
         _ = server.waitUntilIdle(seconds: 60)
         return rates

@@ -15,7 +15,7 @@ final class VolumeTrial {
         keys = try KeySpace(keyCount: setup.znodeCount)
         valueByteCount = setup.valueByteCount
         findings.notes = server.notes
-        try BulkChange.create(keys, valueByteCount: valueByteCount, isIncompressible: true, on: server)
+        try BulkChange.create(keys, valueByteCount: valueByteCount, content: .random, on: server)
         _ = server.waitUntilIdle(seconds: 60)
     }
 
@@ -40,7 +40,7 @@ final class VolumeTrial {
         seed += 1
         var plan = try row.workload.plan(addresses: server.addresses, keySpace: keys)
         plan.valueByteCount = valueByteCount
-        plan.isIncompressible = true
+        plan.content = .random
         plan.durationNanoseconds = nanoseconds
         plan.seed = seed
         plan.stallSeconds = 120

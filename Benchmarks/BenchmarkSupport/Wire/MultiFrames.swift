@@ -5,18 +5,18 @@ final class MultiFrames {
     private let operation: Operation
     private let keys: KeySpace
     private let template: RequestTemplate
-    private let isIncompressible: Bool
+    private let content: ValueContent
     private var random = SplitMix64(seed: 1)
 
     /// The size of the operation on one key.
     var partByteCount: Int { ReplyLayout.multiHeaderByteCount + template.byteCount - RequestTemplate.headerByteCount }
 
-    /// - Parameter isIncompressible: gives each key a random value of the size of `value`.
-    init(_ operation: Operation, of keys: KeySpace, value: [UInt8], isIncompressible: Bool = false) {
+    /// - Parameter content: what replaces `value` for each key.
+    init(_ operation: Operation, of keys: KeySpace, value: [UInt8], content: ValueContent = .constant) {
         self.operation = operation
         self.keys = keys
         template = RequestTemplate(operation, keySpace: keys, value: value)
-        self.isIncompressible = isIncompressible
+        self.content = content
     }
 
     deinit { template.deallocate() }
@@ -34,7 +34,7 @@ final class MultiFrames {
                 frame.appendBody(.create, path: ArraySlice(keys.directoryPath(directory).utf8), value: [])
             }
             template.aim(directory: UInt32(directory), key: UInt32(key), at: template.start)
-            if isIncompressible { template.randomizeValue(at: template.start, using: &random) }
+            template.fill(content, at: template.start, using: &random)
             frame.append(raw: header.body)
             frame.append(raw: UnsafeRawBufferPointer(rebasing: request[RequestTemplate.headerByteCount...]))
         }

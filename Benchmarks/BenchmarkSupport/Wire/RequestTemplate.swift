@@ -70,13 +70,11 @@ struct RequestTemplate {
         aim(directory: directory, key: key, at: target)
     }
 
-    /// Fills the value of the request at `target` with random bytes, unless it is shorter than eight bytes.
-    func randomizeValue(at target: UnsafeMutableRawPointer, using generator: inout SplitMix64) {
+    /// Replaces the value of the request at `target`, unless it is shorter than eight bytes.
+    func fill(_ content: ValueContent, at target: UnsafeMutableRawPointer, using generator: inout SplitMix64) {
         guard valueOffset >= 0 else { return }
-        for offset in stride(from: 0, to: valueByteCount, by: 8) {
-            let start = valueOffset + min(offset, valueByteCount - 8)
-            target.storeBytes(of: generator.next(), toByteOffset: start, as: UInt64.self)
-        }
+        content.fill(
+            UnsafeMutableRawBufferPointer(start: target + valueOffset, count: valueByteCount), using: &generator)
     }
 
     /// Patches the digits of a key into a request that was already copied to `target`.
