@@ -51,6 +51,8 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t cr
     for (; count >= 3 * LANE; at += 3 * LANE, count -= 3 * LANE) {
         uint64_t second = 0, third = 0, word;
         for (int offset = 0; offset < LANE; offset += 8) {
+            // The lanes defeat the hardware prefetcher, which halves the speed on uncached data. A prefetch never faults.
+            __builtin_prefetch((const void *)((uintptr_t)at + 6 * LANE + 3 * offset));
             memcpy(&word, at + offset, 8);
             state = __builtin_ia32_crc32di(state, word);
             memcpy(&word, at + LANE + offset, 8);
