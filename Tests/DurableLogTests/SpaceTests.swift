@@ -284,6 +284,44 @@ struct SpaceTests {
         }
     }
 
+    @Test(
+        "a backlog on a slow disk skips the rest of a segment, and survives a crash", arguments: [1, 700] as [UInt64])
+    func skippedRest(syncMilliseconds: UInt64) throws {
+        var fixture = try LogFixture()
+        fixture.options.segmentByteCount = 1 << 20
+        fixture.options.groupByteCountMax = 65_536
+        fixture.options.steppedSyncMilliseconds = syncMilliseconds
+        let (log, _) = try fixture.open()
+        func write(_ slots: ClosedRange<UInt64>) throws {
+            for slot in slots { try log.accept(slot, count: 20_000) }
+            log.flush()
+            while log.stepPreparer() {}
+        }
+        try write(1...45)
+        let before = log.status.groupCount
+        try write(46...65)
+        // The new segment's first group, and one for the whole backlog.
+        #expect((log.status.groupCount - before == 2) == (syncMilliseconds == 700))
+        #expect(log.waitingByteCount == 0 && log.status.segmentCount == 2)
+        let (again, _) = try LogFixture(fixture.fileSystem.image.crashed { _ in .lost }).open()
+        for slot in 1...65 as ClosedRange<UInt64> {
+            #expect(try again.bytes(slot)?.bytes == payload(slot, count: 20_000))
+        }
+    }
+
+    @Test("a long backlog on a slow disk fills its segments")
+    func longBacklog() throws {
+        var fixture = try LogFixture()
+        fixture.options.segmentByteCount = 1 << 20
+        fixture.options.groupByteCountMax = 32_768
+        fixture.options.steppedSyncMilliseconds = 700
+        let (log, _) = try fixture.open()
+        for slot in 1...400 as ClosedRange<UInt64> { try log.accept(slot, count: 10_000) }
+        log.submit()
+        while log.stepWriter() { while log.stepPreparer() {} }
+        #expect(log.waitingByteCount == 0 && log.status.segmentCount <= 5)
+    }
+
     @Test("small segments grow only for large groups, and closing prepares small ones again", arguments: [100, 30_000])
     func smallSegments(byteCount: Int) throws {
         var fixture = try LogFixture()

@@ -271,7 +271,9 @@ package final class DurableLog: @unchecked Sendable {
         if !isLong, shared.hasReserve.load(ordering: .relaxed) { return true }
         // An oversized record leaves the prepared segments before it unused, and segments may double meanwhile.
         if isLong, hasSmallSegments { return isFree(4 * backlogByteCount, andSegmentCount: 4) }
-        let lacking = backlogByteCount - shared.locked { shared.freeByteCount(usesReserve: true) }
+        // On a slow disk, the writer may skip the space that exists.
+        let lacking =
+            backlogByteCount - shared.locked { shared.isSlowWithRoom ? 0 : shared.freeByteCount(usesReserve: true) }
         return lacking <= 0 || isFree(lacking, andSegmentCount: 1)
     }
 

@@ -193,13 +193,26 @@ extension LogShared {
         return group
     }
 
+    private var mergedByteCountMax: Int { controller.groupSizeFactor * options.groupByteCountMax }
+
+    /// Takes the next prepared segment early, if the active one has room for less than half of a slow disk's backlog, and a
+    /// prepared one for all of it. Filling the rest of each segment would cost another sync.
+    func takePreparedForBacklog() -> PreparedSegment? {
+        guard isSlowWithRoom, !pending.isEmpty, inFlight?.segmentByteCountMin == 0, longSegmentByteCount == 0 else {
+            return nil
+        }
+        let backlog = min(pendingByteCount, mergedByteCountMax)
+        guard activeByteCountLeft < backlog / 2,
+            catalog.prepared.contains(where: { $0.header.segmentByteCount >= 2 * backlog })
+        else { return nil }
+        return takeNextPrepared()
+    }
+
     /// Moves the following groups into the one in flight, if the disk is so slow that another sync would cost more than a longer
     /// one. The result fits into the active segment.
     func extend(_ group: GroupBuffer) {
         guard controller.groupSizeFactor > 1, shortage == nil, group.segmentByteCountMin == 0 else { return }
-        let limit = min(
-            controller.groupSizeFactor * options.groupByteCountMax,
-            Int(activeByteCountLeft) - segmentSize.reservedByteCount)
+        let limit = min(mergedByteCountMax, Int(activeByteCountLeft) - segmentSize.reservedByteCount)
         var count = 0
         var byteCount = group.byteCount
         for next in pending {

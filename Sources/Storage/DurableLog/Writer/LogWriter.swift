@@ -136,8 +136,13 @@ final class LogWriter: @unchecked Sendable {
         return .stalled
     }
 
-    /// Switches to the next segment if the group does not fit in the active one. Returns false if none is available.
+    /// Switches to the next segment if the group, or most of a slow disk's backlog, does not fit in the active one.
+    /// Returns false if none is available.
     private func makeRoom(for group: GroupBuffer, mayTakeReserve: Bool) throws(FileError) -> Bool {
+        while beginning == nil, let next = shared.locked({ shared.takePreparedForBacklog() }) {
+            beginning = next
+            try begin(next)
+        }
         if beginning == nil {
             let reserved = mayTakeReserve ? 0 : shared.locked { shared.reservedByteCount }
             if UInt64(group.byteCount + reserved) <= position.byteCountLeft { return true }
