@@ -18,7 +18,7 @@ private struct StoreModel {
     private(set) var burstByteCountMax = 0
     private var queue = CombinationQueue()
     private var nextNumber = 1_000
-    private let tuning = StoreTuning()
+    var tuning = StoreTuning()
 
     init(byteCount: Int, partitionCount: Int) {
         let tables = (1...partitionCount).map { Self.table($0, byteCount: byteCount / partitionCount) }
@@ -98,6 +98,25 @@ struct MergePlanTests {
         #expect(model.factor <= 3 + tierCount, "\(model.factor) with \(tierCount) tiers")
         #expect(model.runCountMax <= 54)
         #expect(model.runByteCountMax <= space * 5 / 4 + byteCount)
+    }
+
+    @Test(
+        "a server's small store trades bounded space for fewer merges", arguments: [10, 140, 100_000],
+        [1, 30, 80, 200, 400])
+    func smallStore(rate: Int, mebibytes: Int) {
+        let (size, byteCount) = (mebibytes << 20, checkpointByteCount(rate: rate))
+        let models = [0, 256 << 20].map { space in
+            var model = StoreModel(byteCount: size, partitionCount: min(max(mebibytes / 8, 1), 24))
+            model.tuning.smallStoreRunByteCount = space
+            for _ in 0..<min((2 << 30) / byteCount, 1_000) {
+                model.checkpoint(byteCount: byteCount, isOverloaded: false)
+            }
+            return model
+        }
+        // Under a light load, the combinations of small runs dominate.
+        #expect(models[1].factor <= models[0].factor * (mebibytes == 80 && rate > 10 ? 0.85 : 1.1))
+        #expect(models[1].runByteCountMax <= max(min(3 * size, 256 << 20), size * 3 / 4) * 5 / 4 + byteCount)
+        #expect(models[1].runCountMax <= 54)
     }
 
     @Test("spreads its steps evenly over the checkpoints", arguments: [1, 4, 6, 24], [false, true])

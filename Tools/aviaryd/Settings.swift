@@ -58,6 +58,7 @@ struct Settings {
             engine.storeByteCountMax = gigabytes << 30
         }
         if let megabytes = file?.snapshotMegabytes { engine.logByteCountPerSnapshot = megabytes * 1_048_576 }
+        engine.smallStoreRunByteCount = min(engine.logByteCountPerSnapshot, EngineOptions().logByteCountPerSnapshot)
         if let count = file?.commandsPerCheckpointMax { engine.commandsPerCheckpointMax = count }
         engine.log.groupWaitMicroseconds = file?.groupWaitMicroseconds.map(UInt64.init)
         engine.log.archive = (place.archiveDir ?? file?.archiveDirectory).map { FilePath($0) }

@@ -27,13 +27,16 @@ package final class DiskStore: EngineStore {
     ///
     /// - Parameters:
     ///   - byteCountMax: the limit on the store's size.
+    ///   - smallStoreRunByteCount: see `StoreTuning`.
     ///   - checkedByteCountMax: the size up to which all pages are checked on opening. A larger store is checked
     ///     only after repeated crashes of the process.
     package init(
-        _ directory: DataDirectory, byteCountMax: Int, checkedByteCountMax: Int = Limits.auditedAtOpenByteCountMax
+        _ directory: DataDirectory, byteCountMax: Int, smallStoreRunByteCount: Int = 0,
+        checkedByteCountMax: Int = Limits.auditedAtOpenByteCountMax
     ) throws(EngineError) {
         var options = ZnodeStoreOptions()
         options.byteCountMax = byteCountMax
+        options.tuning.smallStoreRunByteCount = smallStoreRunByteCount
         options.pagesCheckedByteCountMax = checkedByteCountMax
         options.keepsLegacyFile = true
         fileSystem = directory.fileSystem

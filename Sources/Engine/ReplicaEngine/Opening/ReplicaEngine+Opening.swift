@@ -34,7 +34,9 @@ extension ReplicaEngine {
         try open(
             FilePath(directory), options: options,
             openStore: { directory throws(EngineError) in
-                try DiskStore(directory, byteCountMax: options.storeByteCountMax)
+                try DiskStore(
+                    directory, byteCountMax: options.storeByteCountMax,
+                    smallStoreRunByteCount: options.smallStoreRunByteCount)
             },
             closedStore: ClosedDiskStore(), wake: onProgress)
     }

@@ -18,6 +18,8 @@ package struct EngineOptions: Sendable {
     package var views = ViewLimits()
     /// The limit on the store's size after a compaction.
     package var storeByteCountMax = 1 << 40
+    /// The space that a small store may use for runs, in exchange for fewer merges (article *Merging*).
+    package var smallStoreRunByteCount = 0
     /// The delta's size at which a checkpoint starts.
     package var deltaByteCountCheckpoint = Limits.deltaByteCountCheckpoint
     /// The combined size of the deltas at which writers wait for a checkpoint.

@@ -28,7 +28,9 @@ struct MergePlan {
         let pending = partitions.indices.filter { partitions[$0].pendingByteCount > 0 }
             .sorted { partitions[$0].mergedThrough < partitions[$1].mergedThrough }
         backlog.runCount = manifest.runs.count
-        guard let densest = pending.max(by: { partitions[$0].yield < partitions[$1].yield }) else { return }
+        let price = tuning.mergePrice(baseByteCount: manifest.baseByteCount)
+        func yield(_ index: Int) -> Double { partitions[index].yield(at: price) }
+        guard let densest = pending.max(by: { yield($0) < yield($1) }) else { return }
         let passCost = Double(partitions.reduce(0) { $0 + $1.cost })
         let ages = Self.ages(of: manifest, tuning)
         var owed = -Double.infinity
@@ -42,14 +44,14 @@ struct MergePlan {
         }
         let overdueByteCount = min(Int(max(owed - passCost * Self.tolerance, 0)), backlog.byteCount)
         let runByteCount = manifest.runs.reduce(0) { $0 + $1.geometry.byteCount }
-        let isPassPaid =
-            runByteCount >= pending.reduce(0) { $0 + partitions[$1].table.geometry.byteCount + Self.stepByteCount }
+        let passByteCount = pending.reduce(0) { $0 + partitions[$1].table.geometry.byteCount + Self.stepByteCount }
+        let isPassPaid = Double(runByteCount) >= price * Double(passByteCount)
         let isCombining = !queue.combinations.isEmpty
         backlog.overdueByteCount = overdueByteCount + queue.overdueByteCount
         backlog.isOwed = owed > 0 || backlog.overdueByteCount > 0
-        backlog.isPaid = isCombining || isPassPaid || partitions[densest].yield >= 1
+        backlog.isPaid = isCombining || isPassPaid || yield(densest) >= 1
         oldest = pending[0]
-        let prefersDensest = owed <= 0 && !isPassPaid && partitions[densest].yield >= 1
+        let prefersDensest = owed <= 0 && !isPassPaid && yield(densest) >= 1
         next =
             isCombining && overdueByteCount == 0 ? .combine : .merge(partition: prefersDensest ? densest : pending[0])
     }
@@ -79,8 +81,9 @@ extension Manifest.Partition {
     var cost: Int { max(table.rowByteCount, pendingByteCount) + MergePlan.stepByteCount }
 
     /// What clients have paid for each byte that its merge rewrites. Deletions count more, because they slow down lists.
-    fileprivate var yield: Double {
-        Double(pendingByteCount + 8 * removedByteCount) / Double(table.rowByteCount + MergePlan.stepByteCount)
+    fileprivate func yield(at price: Double) -> Double {
+        (Double(pendingByteCount) / price + Double(8 * removedByteCount))
+            / Double(table.rowByteCount + MergePlan.stepByteCount)
     }
 }
 
