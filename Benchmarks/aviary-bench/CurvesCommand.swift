@@ -8,7 +8,7 @@ struct CurvesCommand: ParsableCommand {
         abstract: "Sweep rate, clients, sizes and delays one at a time, and find the worst point.",
         discussion: """
             The typical workload has three servers, 100,000 znodes with JSON values of 100 bytes, and 16 clients \
-            with one request in flight each. Each dimension varies one property of it:
+            with one request in flight each. Each dimension varies one property of it, and points with a rate allow more in flight:
               write-rate             10 sets per second to saturation
               writers, readers       1 to 1,000 clients
               set-size, get-size     values of 10 bytes to 1 MB
@@ -23,7 +23,7 @@ struct CurvesCommand: ParsableCommand {
             Each point has ratios of throughput, p99, CPU time and bytes written per request. Above 1, the first \
             server is better. A round lasts at least 50 requests of an open loop, and 12 times the added delay.
 
-            All dimensions take about 40 minutes, and ZooKeeper needs 12 GiB of memory. After an interruption, \
+            All dimensions take about 30 minutes, and ZooKeeper needs 12 GiB of memory. After an interruption, \
             the same command resumes from the finished points, which it keeps in --directory.
 
             Examples:
@@ -75,7 +75,7 @@ struct CurvesCommand: ParsableCommand {
         options.repeatCountMax = 0
         var sweep = try CurveSweep(
             Experiment(recipes, options, directory: common.prepareDirectory()), curves: curves(),
-            labels: point.isEmpty ? nil : point, progressPath: "\(common.directory)/curves-progress.jsonl")
+            labels: point.isEmpty ? nil : point, progressDirectory: common.directory)
         try common.show("curves", sweep.measure())
         sweep.finish()
     }

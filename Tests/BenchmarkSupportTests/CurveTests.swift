@@ -50,7 +50,9 @@ struct CurveTests {
         #expect(findings.rounds("Writing clients: 1", "advantage", "rate") == [3])
         #expect(findings.rounds("Writing clients: 1", "advantage", "written each") == [2])
         #expect(findings.charts.map(\.title) == ["Writing clients", "Reading clients"])
-        #expect(findings.conclusions?[0] == "Worst point: Writing clients: 4, bytes written: 0.25× (a 400 B, b 100 B).")
-        #expect(findings.conclusions?[1].contains("Reading clients: 1, throughput: 0.50×") == true)
+        #expect(
+            findings.conclusions?[0]
+                == "Worst ratio for bytes written: 0.25× at “Writing clients: 4” (a 400 B, b 100 B).")
+        #expect(findings.conclusions?[1].contains("throughput: 0.50× at “Reading clients: 1”") == true)
     }
 }

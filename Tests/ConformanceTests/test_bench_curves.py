@@ -21,7 +21,7 @@ def test_the_delays_of_a_point_reach_running_servers(tmp_path):
     for dimension in ("Added sync time", "Round trip between servers"):
         assert latencies[f"{dimension}: 100 ms", "other"] >= 100e6 > latencies[f"{dimension}: 0 ms", "other"]
     page = (tmp_path / "report/index.html").read_text()
-    assert page.index("Worst point: ") < page.index("<figure>") and page.count("<figure>") == 2
+    assert page.index("Worst ratio for ") < page.index("<figure>") and page.count("<figure>") == 2
 
 
 @pytest.mark.parametrize(("options", "resumes"), [("", True), (" --aviaryd-argument --allow-root", False)])
@@ -36,7 +36,7 @@ def test_an_interrupted_sweep_resumes_with_the_same_options(tmp_path, options, r
     assert process.returncode == 0, progress
     assert ("point 1/6" not in progress) == resumes == ("resuming after" in progress)
     assert "Size of a get: 10 B" in output and "Size of a get: 1 MB" in output
-    assert not list(tmp_path.glob(".aviary-bench/*"))
+    assert len(list(tmp_path.glob(".aviary-bench/*"))) == (0 if resumes else 1)
 
 
 @pytest.mark.parametrize(

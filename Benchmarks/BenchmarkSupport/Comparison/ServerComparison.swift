@@ -70,7 +70,8 @@ package final class ServerComparison {
     private static let stallSeconds: UInt64 = 5
     private static let stallCountMax = 20
 
-    private var stallCounts: [Int] = []
+    /// For each server, the stalls during the last workload.
+    private(set) var stallCounts: [Int] = []
     package let options: Options
     package private(set) var servers: [MeasuredServer] = []
     package private(set) var floors = BaselineResults()
@@ -302,6 +303,7 @@ package final class ServerComparison {
         plan.seed = options.seed
         plan.syncsBeforeReads = server.recipe.syncsBeforeReads
         plan.stallSeconds = server.recipe.mayStall ? Self.stallSeconds : place[0].timeoutSeconds
+        plan.stallSeconds += UInt64(10 * server.delays.syncMicroseconds / 1_000_000)
         plan.pingsWhenStalled = server.recipe.isExternal
         return plan
     }

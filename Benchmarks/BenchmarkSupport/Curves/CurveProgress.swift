@@ -1,30 +1,39 @@
+import CoreTypes
 import Glibc
 
 /// The finished points of a sweep, in a file with the format of a history.
 ///
-/// A point counts only for a run with the same options and the same build of each aviaryd.
+/// The file's name is a hash of the points, the options and the builds of the programs, so different sweeps never mix.
 struct CurveProgress {
     private let path: String
-    private let conditions: String
     private var finished: [String: Findings] = [:]
 
-    init(path: String, of experiment: Experiment) throws {
-        self.path = path
-        conditions = "\(experiment.recipes) \(experiment.options) \(experiment.recipes.compactMap(Self.build))"
-        try RunRecord.prepare(path)
-        for run in try RunRecord.read(path) where run.label == conditions { finished[run.title] = run.findings }
+    init(in directory: String, of experiment: Experiment, points: [Curve.Point]) throws {
+        let builds = ([ScratchDirectory.ownProgram] + experiment.recipes.flatMap(Self.files)).map(Self.version)
+        let conditions = Array("\(experiment.recipes) \(experiment.options) \(builds) \(points.map(\.subject))".utf8)
+        path = "\(directory)/curves-\(String(hash64(conditions.span.bytes), radix: 16)).jsonl"
+        do {
+            try RunRecord.prepare(path)
+            for run in try RunRecord.read(path) { finished[run.title] = run.findings }
+        } catch {
+            throw BenchmarkError("cannot resume from \(path); delete it to measure all points again")
+        }
     }
 
-    private static func build(of recipe: ServerRecipe) -> String? {
+    private static func files(of recipe: ServerRecipe) -> [String] {
+        if case .aviaryd(let path, _) = recipe.program { return [path] }
+        return (recipe.classPath ?? ServerRecipe.jar).split(separator: ":").map(String.init)
+    }
+
+    private static func version(ofFile path: String) -> [Int] {
         var status = stat()
-        guard case .aviaryd(let path, _) = recipe.program, stat(path, &status) == 0 else { return nil }
-        return "\(status.st_size) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec)"
+        return stat(path, &status) == 0 ? [status.st_size, status.st_mtim.tv_sec, status.st_mtim.tv_nsec] : []
     }
 
     subscript(point: Curve.Point) -> Findings? { finished[point.subject] }
 
     mutating func record(_ findings: Findings, of point: Curve.Point) throws {
-        try RunRecord(title: point.subject, label: conditions, machine: [], findings: findings).append(to: path)
+        try RunRecord(title: point.subject, label: nil, machine: [], findings: findings).append(to: path)
         finished[point.subject] = findings
     }
 

@@ -20,7 +20,7 @@ struct CurveSummary {
 
         var sentence: String {
             let values = [own, other].map { $0.unit.text($0.spread.median) }
-            return "\(point.subject), \(result): \(Figure.Unit.ratio.text(median))"
+            return "Worst ratio for \(result): \(Figure.Unit.ratio.text(median)) at “\(point.subject)”"
                 + " (\(own.server) \(values[0]), \(other.server) \(values[1]))."
         }
     }
@@ -36,17 +36,16 @@ struct CurveSummary {
             findings.charts.append(chart(ratios.filter { $0.point.curve.rawValue == curve }))
         }
         findings.notes.append(
-            "“\(Self.ratioName)” is the median ratio of the rounds. Above 1, \(servers[0]) is better: it has more"
+            "“\(Self.ratioName)” is the ratio of the two servers. Above 1, \(servers[0]) is better: it has more"
                 + " throughput, or a lower p99, or less CPU time or fewer bytes written per request.")
-        guard let worst = worstFirst.first else { return }
-        let others = Self.results.compactMap { result in
-            worstFirst.first { $0.result == result.title && $0.result != worst.result }
+        let worstOfEach = worstFirst.map(\.result).distinct.compactMap { result in
+            worstFirst.first { $0.result == result }?.sentence
         }
-        let behindCount = worstFirst.filter { $0.median < 0.8 }.map(\.point.subject).distinct.count
+        let counts = Self.results.map { result in
+            "\(result.title) at \(ratios.count { $0.result == result.title && $0.median < 0.8 })"
+        }
         findings.conclusions =
-            ["Worst point: \(worst.sentence)"] + others.map { "Worst for its result: \($0.sentence)" } + [
-                "\(servers[0]) has a ratio below 0.8 at \(behindCount) of \(measured.count) points. Above 1 it is better."
-            ]
+            worstOfEach + ["Of \(measured.count) points, the ratio is below 0.8 for \(counts.joined(separator: ", "))."]
     }
 
     private mutating func add(_ point: Curve.Point, _ found: Findings, servers: [String]) {
@@ -54,12 +53,17 @@ struct CurveSummary {
         let results = Self.results.filter { point.workload.writes || $0.figure != "written each" }
         var kept = found
         kept.figures.removeAll { figure in figure.name != "p50" && !results.contains { $0.figure == figure.name } }
+        // Background work falls into only some rounds, so a median would omit it.
+        for (index, cost) in kept.figures.enumerated() where cost.name.hasSuffix(" each") {
+            let rates = found.rounds(point.subject, cost.server, "rate")
+            kept.figures[index].rounds = [zip(cost.rounds, rates).map(*).reduce(0, +) / max(rates.reduce(0, +), 1)]
+        }
         for result in results {
             let pair = servers.compactMap { name in kept.figures.first { $0.server == name && $0.name == result.figure }
             }
             guard pair.count == 2 else { continue }
             let (dividend, divisor) = result.figure == "rate" ? (pair[0], pair[1]) : (pair[1], pair[0])
-            let rounds = zip(dividend.rounds, divisor.rounds).filter { $1 > 0 }.map { $0 / $1 }
+            let rounds = zip(dividend.rounds, divisor.rounds).filter { $0 > 0 && $1 > 0 }.map { $0 / $1 }
             guard !rounds.isEmpty else { continue }
             ratios.append(Ratio(point: point, result: result.title, own: pair[0], other: pair[1], rounds: rounds))
             kept.add(point.subject, Self.ratioName, result.figure, .ratio, rounds)

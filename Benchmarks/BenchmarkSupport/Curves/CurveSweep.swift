@@ -8,11 +8,11 @@ package struct CurveSweep {
 
     /// - Parameters:
     ///   - labels: the labels of the points to measure, or nil for all.
-    ///   - progressPath: the file that keeps finished points until `finish` is called.
-    package init(_ experiment: Experiment, curves: [Curve], labels: [String]?, progressPath: String) throws {
+    ///   - progressDirectory: keeps the finished points until `finish` is called.
+    package init(_ experiment: Experiment, curves: [Curve], labels: [String]?, progressDirectory: String) throws {
         self.experiment = experiment
         points = try Self.points(of: curves, labels: labels)
-        progress = try CurveProgress(path: progressPath, of: experiment)
+        progress = try CurveProgress(in: progressDirectory, of: experiment, points: points)
     }
 
     /// Throws if a label belongs to none of the curves.
@@ -47,20 +47,29 @@ package struct CurveSweep {
 
     private mutating func measure(_ own: [Curve.Point], on deployment: Curve.Deployment) throws {
         let (deployed, warmUp) = (deploy(deployment), Workload(.half, 16, 8))
-        let comparison = try ServerComparison(deployed, workloads: [warmUp] + own.map(\.workload))
+        // The size of the whole tree affects a point, so it must not depend on the selection.
+        let all = Curve.allCases.flatMap(\.points).filter { $0.deployment == deployment }
+        let comparison = try ServerComparison(deployed, workloads: [warmUp] + all.map(\.workload))
         defer { comparison.stop() }
-        let notes = comparison.notes
-        for server in comparison.servers { _ = try comparison.warmUp(server, warmUp) }
+        var conditions = Findings()
+        conditions.notes = comparison.notes
+        for server in comparison.servers {
+            let isSteady = try comparison.warmUp(server, warmUp).isSteady
+            if !isSteady, server.recipe.needsLongWarmUp { conditions.warn(unsteady: server.name) }
+        }
         for point in own {
             let number = points.count { progress[$0] != nil } + 1
             ProgressReporter.step("point \(number)/\(points.count), \(point.subject)")
             for server in comparison.servers { try server.setDelays(point.delays) }
             let nanoseconds = max(deployed.options.roundNanoseconds, point.roundNanosecondsMin)
             let rounds = try comparison.runWarm(point.workload, roundNanoseconds: nanoseconds)
-            var findings = Findings()
+            var findings = conditions
             for (server, own) in zip(comparison.servers, rounds) { findings.add(point.subject, server.name, own) }
             findings.label(point.subject, tree: "\(point.workload), \(try comparison.label(point.workload))")
-            findings.notes = notes
+            for (server, count) in zip(comparison.servers, comparison.stallCounts) where count > 0 {
+                findings.notes.append(
+                    "\(point.subject): \(server.name) stopped replying in \(count) rounds, which were repeated")
+            }
             try progress.record(findings, of: point)
         }
     }

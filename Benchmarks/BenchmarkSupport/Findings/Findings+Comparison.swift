@@ -7,10 +7,14 @@ extension Findings {
         for (recipe, rounds) in zip(recipes, outcome.rounds) { add(subject, recipe.name, rounds) }
         label(subject, tree: outcome.tree)
         for (recipe, warmUp) in zip(recipes, outcome.warmUps) where recipe.needsLongWarmUp && !warmUp.isSteady {
-            warn("\(recipe.name) was not steady after a warm-up, so it may appear too slow; raise --warm-up-seconds")
+            warn(unsteady: recipe.name)
         }
         let doubts = outcome.backgroundWork + ComparisonReport(recipes).notes(outcome)
         if !doubts.isEmpty { notes.append("\(subject): \(doubts.joined(separator: "; "))") }
+    }
+
+    mutating func warn(unsteady server: String) {
+        warn("\(server) was not steady after a warm-up, so it may appear too slow; raise --warm-up-seconds")
     }
 
     /// Adds the results of one server. Costs are per write, or per read for a read-only workload. Unknown values are

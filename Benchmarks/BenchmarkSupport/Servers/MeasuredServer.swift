@@ -12,7 +12,7 @@ package final class MeasuredServer {
     private var children: [ChildProcess] = []
     private var links: [DelayedLink] = []
     private var slowDisk: Interposer?
-    private var delays: AddedDelays
+    private(set) var delays: AddedDelays
     /// The volume of each replica, if the recipe has a model.
     private(set) var volumes: [MountedVolume] = []
     let directory: String
