@@ -41,6 +41,15 @@ struct WriteBudgetTests {
         #expect(size(of: budget) == 4)
     }
 
+    @Test("is spent before the deltas are full, but only on a slow disk")
+    func fullDelta() {
+        var budget = WriteBudget(byteCountMin: 4 * megabyte, adapts: true)
+        for (sync, isFull, expected) in [(second, true, 0), (1_000, true, 4), (second, false, 4)] {
+            budget.review(appliedByteCount: 0, syncNanoseconds: UInt64(sync), isDeltaNearlyFull: isFull, at: 0)
+            #expect(size(of: budget) == expected)
+        }
+    }
+
     @Test("admits one heavy write per period if light writers have spent it, but none while nothing is applied")
     func starvation() {
         var budget = WriteBudget(byteCountMin: 4 * megabyte, adapts: true)

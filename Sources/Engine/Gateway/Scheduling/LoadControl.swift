@@ -159,7 +159,7 @@ package final class LoadControl {
         budget.note(queuedByteCount: engine.unappliedByteCount)
         budget.review(
             appliedByteCount: engine.appliedByteCount, syncNanoseconds: engine.smallSyncNanoseconds,
-            segmentByteCount: engine.leastSegmentByteCount, at: now)
+            segmentByteCount: engine.leastSegmentByteCount, isDeltaNearlyFull: engine.isDeltaNearlyFull, at: now)
         if isWriteDue { scheduler.schedulePoll() }
     }
 

@@ -15,6 +15,9 @@ struct WriteBudget {
     /// Light writers alone can spend the budget, so each period without a heavy write entitles one to exceed it.
     private var heavyWrite = (isSeen: false, isOwed: false)
 
+    /// On a slow disk, a checkpoint takes many syncs. Heavy writers then stop before the deltas are full, which would stop all writers.
+    private var awaitsCheckpoint = false
+
     private static let periodMin: Int64 = 500_000_000
     /// A commit takes up to two syncs, and the budget can grow only if the period is longer.
     private static let syncsPerPeriod: Int64 = 3
@@ -25,7 +28,7 @@ struct WriteBudget {
         byteCountMax = byteCountMin
     }
 
-    var isSpent: Bool { queuedByteCount >= byteCountMax && !heavyWrite.isOwed }
+    var isSpent: Bool { (queuedByteCount >= byteCountMax || awaitsCheckpoint) && !heavyWrite.isOwed }
 
     /// - Parameter earlierByteCount: the size of the writes that the connection has in flight.
     mutating func add(byteCount: Int, after earlierByteCount: Int = 0) {
@@ -39,11 +42,15 @@ struct WriteBudget {
     /// Called at each tick, and whenever the budget is spent.
     ///
     /// - Parameter segmentByteCount: that of the log. A sync carries at most one segment, and those of a new log are small.
-    mutating func review(appliedByteCount: Int, syncNanoseconds: UInt64, segmentByteCount: Int = .max, at now: Int64) {
+    mutating func review(
+        appliedByteCount: Int, syncNanoseconds: UInt64, segmentByteCount: Int = .max, isDeltaNearlyFull: Bool = false,
+        at now: Int64
+    ) {
         guard adapts else { return }
         let applied = appliedByteCount - period.appliedByteCount
         let elapsed = now - period.start
         let length = max(Self.periodMin, Self.syncsPerPeriod * Int64(syncNanoseconds))
+        awaitsCheckpoint = isDeltaNearlyFull && length > Self.periodMin
         // Each segment costs several syncs, so on a slow disk a larger budget would only build a queue at the next one.
         defer { if length > Self.periodMin { byteCountMax = min(byteCountMax, byteCountMin) } }
         guard elapsed >= length else { return byteCountMax = max(byteCountMax, applied) }

@@ -339,6 +339,9 @@ final class MaintenanceScheduler {
     /// Whether writers must wait for the running checkpoint, which bounds memory use.
     var mustWait: Bool { load.deltaByteCount >= writerByteCountMax }
 
+    /// Whether the large writes that a slow disk has in flight could make all writers wait.
+    var mustWaitSoon: Bool { load.deltaByteCount + options.deltaByteCountMax / 4 >= writerByteCountMax }
+
     /// Whether a follower should slow its leader down. The margin absorbs bursts.
     var isAheadOfCheckpoint: Bool { load.deltaByteCount - options.deltaByteCountMax / 16 >= writerByteCountMax }
 

@@ -195,15 +195,15 @@ extension LogShared {
 
     private var mergedByteCountMax: Int { controller.groupSizeFactor * options.groupByteCountMax }
 
-    /// Takes the next prepared segment early, if the active one has room for less than half of a slow disk's backlog, and a
-    /// prepared one for all of it. Filling the rest of each segment would cost another sync.
+    /// Takes the next prepared segment early, if a slow disk's backlog fits only there. Filling the rest of the active segment would
+    /// cost another sync. That rest must be small compared with the prepared segment, because it stays unused.
     func takePreparedForBacklog() -> PreparedSegment? {
         guard isSlowWithRoom, !pending.isEmpty, inFlight?.segmentByteCountMin == 0, longSegmentByteCount == 0 else {
             return nil
         }
-        let backlog = min(pendingByteCount, mergedByteCountMax)
-        guard activeByteCountLeft < backlog / 2,
-            catalog.prepared.contains(where: { $0.header.segmentByteCount >= 2 * backlog })
+        let (backlog, rest) = (min(pendingByteCount, mergedByteCountMax), Int(activeByteCountLeft))
+        guard backlog > rest - segmentSize.reservedByteCount,
+            catalog.prepared.contains(where: { $0.header.segmentByteCount >= max(2 * backlog, 4 * rest) })
         else { return nil }
         return takeNextPrepared()
     }

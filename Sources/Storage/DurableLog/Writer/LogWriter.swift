@@ -136,7 +136,7 @@ final class LogWriter: @unchecked Sendable {
         return .stalled
     }
 
-    /// Switches to the next segment if the group, or most of a slow disk's backlog, does not fit in the active one.
+    /// Switches to the next segment if the group, or a slow disk's backlog, does not fit in the active one.
     /// Returns false if none is available.
     private func makeRoom(for group: GroupBuffer, mayTakeReserve: Bool) throws(FileError) -> Bool {
         while beginning == nil, let next = shared.locked({ shared.takePreparedForBacklog() }) {
