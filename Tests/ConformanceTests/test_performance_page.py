@@ -34,7 +34,8 @@ def test_the_page_is_current_and_short(checkout: Path) -> None:
     generate(checkout)
     for name in OUTPUTS:
         assert (checkout / name).read_text() == (CHECKOUT / name).read_text(), "run Tools/results --recorded"
-    assert len((checkout / PAGE).read_text().split()) < 2200
+    prose = re.sub(r"^\|.*", "", (checkout / PAGE).read_text(), flags=re.MULTILINE)
+    assert len(prose.split()) < 1000
 
 
 def test_the_headline_repeats_the_page() -> None:
@@ -45,13 +46,32 @@ def test_the_headline_repeats_the_page() -> None:
     assert set(rows) <= set(re.sub(r"/s \(.*?\)", "/s", (CHECKOUT / PAGE).read_text()).splitlines())
 
 
-def test_all_parts_except_the_queries_come_from_one_commit() -> None:
+def test_the_page_states_the_commit_of_every_part() -> None:
     runs = json.loads((CHECKOUT / OUTPUTS[2]).read_text())
-    assert all(re.fullmatch(r"[0-9a-f]{8,}", run["label"]) for run in runs.values())
-    runs.pop("queries", None)
     parts = re.findall(r"^[a-z]\S*", (CHECKOUT / "Tools/performance/parts.txt").read_text(), re.MULTILINE)
-    assert [*runs, "queries"] == parts
-    assert len({run["label"] for run in runs.values()}) == 1
+    assert list(runs) == parts
+    for run in runs.values():
+        assert re.fullmatch(r"[0-9a-f]{8,}", run["label"]) and run["label"] in (CHECKOUT / PAGE).read_text()
+
+
+@pytest.mark.parametrize(
+    "part, case, name, factor, listed",
+    [
+        ("volume", "large-values", "rate", 1e-5, "cloud volume: 4 KiB, 128 in flight | ZooKeeper | throughput"),
+        ("curves", "Reading clients: 4", "p99", 1e5, "Reading clients: 4 | ZooKeeper | p99"),
+        ("coordination", "one server, recipes", "lock with 100 waiters", 1e-5, "recipes | ZooKeeper | lock with"),
+        ("volume-100-aviary", "set/16x8", "rate", 1e-5, "cloud volumes: set/16x8, 100 bytes | ZooKeeper | throughput"),
+    ],
+)
+def test_a_slower_case_of_any_part_is_listed(
+    checkout: Path, part: str, case: str, name: str, factor: float, listed: str
+) -> None:
+    runs = json.loads((checkout / OUTPUTS[2]).read_text())
+    runs[part]["medians"][f"{case} | aviaryd"][name] *= factor
+    (checkout / OUTPUTS[2]).write_text(json.dumps(runs))
+    generate(checkout)
+    rows = (checkout / PAGE).read_text().partition("| Times worse |\n")[2].splitlines()
+    assert listed in rows[1]
 
 
 def write_history(checkout: Path, omitted: str = "") -> None:
@@ -85,6 +105,7 @@ def test_a_history_replaces_the_page_without_goals_or_notes(checkout: Path) -> N
     assert re.search(r"One server, writes \| 3,000/s \S+ \S+ \| 1,500/s", page)
     for text in ("200 znodes", "5 rounds", "3.8.0", "142 µs"):
         assert text in page
+    assert "All results come from commit new, on 8 x X." in page
     assert "secret" not in page and page.count("Other load disturbed") == 1
     assert "2.0×" in (checkout / OUTPUTS[1]).read_text()
 
@@ -102,11 +123,13 @@ def test_the_queries_replace_only_their_tables(checkout: Path) -> None:
         for store, time in {"aviary": 8000, "sqlite": 2000, "lmdb": 500}.items()
     ]
     record = {"arguments": ["collections"], "label": "new queries", "findings": {"figures": figures, "notes": []}}
+    record["machine"] = ["8 x X, clock tsc"]
     (checkout / "history").write_text(json.dumps(record))
-    generate(checkout, "--queries", "history")
-    section = re.compile(r"## Embedded queries.*?\n## ", re.DOTALL)
+    generate(checkout, "--part", "queries", "history")
+    section = re.compile(r"## Embedded queries.*", re.DOTALL)
     page = (checkout / PAGE).read_text()
     assert section.sub("", page) == section.sub("", (CHECKOUT / PAGE).read_text())
+    assert "- `queries`: commit new, on 8 x X" in page
     assert "| Count of 1,000 | 8 µs | 2 µs | 0.5 µs | 0.25 |\n| Open | 8 µs |" in page
     assert "| 3,000 records or 6,000 values |" in page and "| 30,000 records or 60,000 values |" in page
 
@@ -127,7 +150,7 @@ def test_an_unusable_history_changes_nothing(checkout: Path, text: str) -> None:
         (["--history=mine"], 0, "mine"),
         (["--page", "elsewhere.md"], 0, None),
         ([], 64, None),
-        (["--part", "queries"], 0, "--queries"),
+        (["--part", "queries"], 0, "--part"),
         (["--part", "queries"], 1, None),
         (["--part", "queries", "--only", "count"], 0, None),
     ],

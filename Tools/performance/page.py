@@ -1,33 +1,26 @@
 """Writes the manual's performance page and its chart from the medians in results.json.
 
     page.py [HISTORY]
-    page.py --queries HISTORY
+    page.py --part NAME HISTORY
 
 HISTORY is the history of `Tools/results`. The parts of its last commit, which must be complete, replace results.json.
-The part "queries" is independent: a commit may lack it, and --queries replaces only that part.
-Times are in nanoseconds, and sizes in bytes.
+--part replaces only that part. The page states the commit of each part.
 """
 
-import itertools
 import json
-import re
-import statistics
 import string
 import sys
 import textwrap
 from collections.abc import Sequence
 from html import escape
 from pathlib import Path
-from typing import Any
 
-HERE = Path(__file__).resolve().parent
-RECORD = HERE / "results.json"
+from formatting import ABSENT, duration, mebibytes, number, table
+from records import HERE, RECORD, Run, last_commit, measured, median, parts, serialized, variant
+from slower import slower_cases
+
 PAGE = HERE.parents[1] / "docs" / "concepts" / "performance.md"
 CHART = PAGE.with_suffix(".svg")
-ABSENT = "n/a"
-QUERIES = "queries"
-
-Run = dict[str, Any]
 
 WORKLOADS = {
     "one server, get/16x8": "One server, reads",
@@ -69,99 +62,15 @@ EMBEDDED = {
     "load, 100 rows per transaction": "Bulk load",
 }
 VOLUME = {"set/16x8": "Writes", "mixed/16x8": "90% reads"}
-#: The server that a part's other servers are compared with.
-REFERENCES = {"reads": "local", "tls": "aviaryd"}
-#: Options whose values are paths on the measuring machine, or are recorded separately.
-LOCAL_OPTIONS = {"--history", "--label", "--etcd", "--zookeeper-class-path", "--page", "--report", "--directory"}
-
-
-def summary(name: str, record: Run) -> Run:
-    """Reduces one line of a history to its medians and the conditions that the page states."""
-    findings = record["findings"]
-    medians: dict[str, dict[str, float]] = {}
-    for figure in findings["figures"]:
-        if figure["rounds"]:
-            row = medians.setdefault(f"{figure['subject']} | {figure['server']}", {})
-            row[figure["name"]] = round(statistics.median(figure["rounds"]), 4)
-    for key, row in medians.items():
-        reference = medians.get(f"{key.rpartition(' | ')[0]} | {REFERENCES.get(name)}", {}).get("rate")
-        if reference:
-            row["share"] = round(row["rate"] / reference, 4)
-    words = [part for word in record["arguments"] for part in word.split("=", 1)]
-    options = dict(zip(words, words[1:], strict=False))
-    warnings = "\n".join(findings.get("warnings") or [])
-    notes = "\n".join(findings["notes"])
-    portable = [word for before, word in itertools.pairwise(["", *words]) if not LOCAL_OPTIONS & {before, word}]
-    run = {
-        "command": " ".join(portable),
-        "label": (record.get("label") or "").removesuffix(f" {name}"),
-        "noisy": "noisy machine" in warnings,
-        "unsteady": re.findall(r"^(\S+) was not steady", warnings, re.MULTILINE),
-    }
-    if name.startswith("volume"):
-        work = re.search(r"^set/16x8: aviaryd completed ([^;\n]+)", notes, re.MULTILINE)
-        run["work"] = work[1].replace(" during the rounds", "") if work else ""
-        run["tree"] = findings["trees"]["set/16x8"].partition(", ")[0]
-        run["seconds"] = options["--seconds"]
-    if name != "results":
-        return run | {"medians": medians}
-    sync = re.search(r"synced 4 KiB write.*?p50 (\S+ \w+)", notes)
-    return run | {
-        "machine": record["machine"][0].partition(", clock")[0],
-        "sync": sync[1] if sync else ABSENT,
-        "tree": findings["trees"]["one server, set/16x8"].partition(", ")[0],
-        "rounds": options.get("--rounds", "3"),
-        "seconds": options.get("--seconds", "2"),
-        "value_bytes": options.get("--value-bytes", "100"),
-        "versions": dict(re.findall(r"^(\S+): version (\S+)", notes, re.MULTILINE)),
-        "medians": medians,
-    }
-
-
-def serialized(runs: dict[str, Run]) -> str:
-    """JSON with one line for each case and server."""
-    return re.sub(r"\{[^{}]*\}", lambda row: json.dumps(json.loads(row[0])), json.dumps(runs, indent=2)) + "\n"
-
-
-def median(run: Run, case: str, server: str, name: str) -> float | None:
-    value: float | None = run["medians"].get(f"{case} | {server}", {}).get(name)
-    return value
-
-
-def measured(run: Run) -> list[str]:
-    """The server of each row. The first is the aviaryd under test."""
-    return [key.rpartition(" | ")[2] for key in run["medians"]]
-
-
-def variant(run: Run, program: str) -> str:
-    """The name under which the run measured a program, preferably the tuned one."""
-    names = [name for name in measured(run) if name.startswith(program)]
-    return f"{program}-tuned" if f"{program}-tuned" in names or not names else names[0]
-
-
-def number(value: float | None, unit: str, scale: float = 1) -> str:
-    """Two significant digits, or three from 100,000 up."""
-    if value is None:
-        return ABSENT
-    scaled = value / scale
-    rounded = float(f"{scaled:.{3 if scaled >= 100_000 else 2}g}")
-    return f"{rounded:,.0f}{unit}" if rounded >= 10 else f"{rounded:g}{unit}"
-
-
-def duration(nanoseconds: float | None) -> str:
-    if nanoseconds is not None and nanoseconds < 1e5:
-        return number(nanoseconds, " µs", 1e3)
-    is_long = nanoseconds is not None and nanoseconds >= 1e9
-    return number(nanoseconds, " s", 1e9) if is_long else number(nanoseconds, " ms", 1e6)
-
-
-def mebibytes(count: float | None) -> str:
-    return ABSENT if count is None else f"{count / 2**20:,.0f} MiB"
-
-
-def table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    rule = ["---"] + ["---:"] * (len(header) - 1)
-    return "\n".join(f"| {' | '.join(row)} |" for row in [header, rule, *rows])
+SUSTAINED = {
+    "set-2048": "1 KiB, 2,048 in flight",
+    "set-128": "1 KiB, 128 in flight",
+    "single": "1 KiB, single writer",
+    "large-values": "4 KiB, 128 in flight",
+    "small-values": "100 bytes, 128 in flight",
+}
+RESTARTS = {"crash": "After `kill -9`", "restart": "After a clean stop"}
+CURVE_RESULTS = {"rate": "Throughput", "p99": "p99", "CPU each": "CPU time", "written each": "Bytes written"}
 
 
 def ratios(run: Run, name: str) -> dict[str, float]:
@@ -201,10 +110,6 @@ def chart(run: Run) -> str:
     return "\n".join(parts) + "\n"
 
 
-def listed(titles: Sequence[str]) -> str:
-    return ", ".join(f"“{title}”" for title in titles) or "no workload"
-
-
 def cell(run: Run, case: str, server: str) -> str:
     rate = median(run, case, server, "rate")
     return ABSENT if rate is None else f"{number(rate, '/s')} ({duration(median(run, case, server, 'p99'))})"
@@ -221,14 +126,11 @@ def comparison(run: Run) -> dict[str, str]:
         return f"`{server}` {run['versions'].get(server, '(not measured)')}"
 
     return {
-        **{name: run[name] for name in ("machine", "tree", "rounds", "seconds", "value_bytes")},
+        **{name: run[name] for name in ("tree", "rounds", "seconds", "value_bytes")},
         "sync": run["sync"].replace("us", "µs"),
         "peers": f"{version(zookeeper)} and {version(etcd)}",
         "throughput": table(["Workload", "Aviary", "ZooKeeper"], rows(WORKLOADS, [aviary, zookeeper])),
         "ycsb": table(["Three servers", "Aviary", "ZooKeeper", "etcd"], rows(YCSB, [aviary, zookeeper, etcd])),
-        "similar_p99": listed([title for title, ratio in ratios(run, "p99").items() if ratio > 0.8]),
-        "written": number(median(run, "three servers, set/16x8", aviary, "written each"), " bytes"),
-        "written_zookeeper": number(median(run, "three servers, set/16x8", zookeeper, "written each"), " bytes"),
         "stale": number(median(run, "set, then get elsewhere", aviary, "old values"), "%", 0.01),
         "stale_zookeeper": number(median(run, "set, then get elsewhere", zookeeper, "old values"), "%", 0.01),
         "delayed": duration(median(run, "1 ms links and syncs, set/1x1", aviary, "p50")),
@@ -247,13 +149,6 @@ def coordination(run: Run, size: str) -> str:
     return table([size.capitalize(), "Aviary", "ZooKeeper"], rows)
 
 
-def slower_operations(run: Run) -> str:
-    """The rows of `coordination operations` that take at least a fifth longer than with ZooKeeper."""
-    own, other = (run["medians"][f"one server, operations | {name}"] for name in ("aviaryd", variant(run, "zookeeper")))
-    slower = [f"`{name}` ({time / other[name]:.1f} times)" for name, time in own.items() if time >= 1.2 * other[name]]
-    return f"{len(slower)} of {len(own)}" + (f": {', '.join(slower)}" if slower else "")
-
-
 def volumes(runs: dict[str, Run]) -> dict[str, str]:
     """The template's values that come from three servers on the volume model."""
     rows = []
@@ -270,10 +165,51 @@ def volumes(runs: dict[str, Run]) -> dict[str, str]:
     }
 
 
-def queries(run: Run | None) -> str:
+def sustained(run: Run) -> dict[str, str]:
+    """The template's values that come from `aviary-bench volume`."""
+
+    def rows(cases: dict[str, str], names: tuple[str, str]) -> list[list[str]]:
+        def pair(case: str, server: str) -> str:
+            first, second = (median(run, case, server, name) for name in names)
+            return f"{number(first, '/s') if names[0] == 'rate' else duration(first)} ({duration(second)})"
+
+        servers = ("aviaryd", variant(run, "zookeeper"))
+        return [[title, *(pair(case, server) for server in servers)] for case, title in cases.items()]
+
+    return {
+        "sustained": table(["Sets", "Aviary", "ZooKeeper"], rows(SUSTAINED, ("rate", "max"))),
+        "restarts": table(["Start", "Aviary", "ZooKeeper"], rows(RESTARTS, ("first read", "until 10,000 requests/s"))),
+    }
+
+
+def curves(run: Run) -> dict[str, str]:
+    """The template's values that come from `aviary-bench curves`."""
+    points = {key.rpartition(" | ")[0]: row for key, row in run["medians"].items() if key.endswith(" | advantage")}
+    rows = [
+        [point, *(number(row[name], "") if name in row else "" for name in CURVE_RESULTS)]
+        for point, row in points.items()
+    ]
+    ratio, point, name = min((ratio, point, name) for point, row in points.items() for name, ratio in row.items())
+    return {
+        "curves": table(["Point", *CURVE_RESULTS.values()], rows),
+        "worst_point": f"{number(ratio, '')}, for “{CURVE_RESULTS[name]}” at “{point}”",
+    }
+
+
+def origins(runs: dict[str, Run]) -> str:
+    """The commit and the machine of each part."""
+    found: dict[str, list[str]] = {}
+    for name, run in runs.items():
+        found.setdefault(f"commit {run['label']}, on {run['machine']}", []).append(name)
+    main = max(found, key=lambda origin: len(found[origin]))
+    apart = [f"- {', '.join(f'`{name}`' for name in found[origin])}: {origin}" for origin in found if origin != main]
+    if not apart:
+        return f"All results come from {main}."
+    return "\n".join([f"The results come from {main}, except for these parts:", "", *apart])
+
+
+def queries(run: Run) -> str:
     """The tables of `aviary-bench collections --queries-only`, one for each size."""
-    if run is None:
-        return "Run `Tools/results --part queries` to measure these tables."
     sizes: dict[int, list[list[str]]] = {}
     for case in dict.fromkeys(key.rpartition(" | ")[0] for key in run["medians"]):
         title, _, size = case.rpartition(", ")
@@ -345,10 +281,12 @@ def page(runs: dict[str, Run]) -> str:
     """Fills in the template, which has one line for each paragraph, and wraps the paragraphs."""
     template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
     values = comparison(runs["results"]) | others(runs) | volumes(runs)
-    values["slower_operations"] = slower_operations(runs["operations"])
+    values |= sustained(runs["volume"]) | curves(runs["curves"])
+    values["slower"] = slower_cases(runs, WORKLOADS | YCSB | SUSTAINED)
+    values["origins"] = origins(runs)
     values["coordination"] = coordination(runs["coordination"], "one server")
     values["cluster_coordination"] = coordination(runs["coordination"], "three servers")
-    values["queries"] = queries(runs.get(QUERIES))
+    values["queries"] = queries(runs["queries"])
     values["doubts"] = doubts(runs)
     lines = template.substitute(values).splitlines()
 
@@ -359,29 +297,10 @@ def page(runs: dict[str, Run]) -> str:
     return "".join(f"{line if line.startswith(('|', '<!--')) else wrapped(line)}\n" for line in lines)
 
 
-def parts() -> list[str]:
-    return re.findall(r"^[a-z]\S*", (HERE / "parts.txt").read_text(encoding="utf-8"), re.MULTILINE)
-
-
-def last_commit(history: Path, required: Sequence[str]) -> dict[str, Run]:
-    """Summarizes the required parts of the commit that was measured last, and its queries if it has them."""
-    records = [dict(json.loads(line)) for line in history.read_text(encoding="utf-8").splitlines() if line.strip()]
-    labels = [record.get("label") or "" for record in records]
-    commit, _, part = "".join(labels[-1:]).rpartition(" ")
-    if not commit or part not in parts():
-        raise ValueError("its last run is not a part of Tools/results")
-    labeled = dict(zip(labels, records, strict=True))
-    if missing := [name for name in required if f"{commit} {name}" not in labeled]:
-        raise ValueError(f"{commit} lacks the parts {', '.join(missing)}")
-    found = [name for name in [*required, QUERIES] if f"{commit} {name}" in labeled]
-    return {name: summary(name, labeled[f"{commit} {name}"]) for name in found}
-
-
 def main(arguments: list[str]) -> int:
-    required = [name for name in parts() if name != QUERIES]
-    if len(arguments) == 2 and arguments[0] == "--queries":
-        required = [QUERIES]
-        arguments = arguments[1:]
+    required = parts()
+    if len(arguments) == 3 and arguments[0] == "--part":
+        required, arguments = arguments[1:2], arguments[2:]
     if len(arguments) > 1:
         print("usage: Tools/results --recorded [HISTORY]", file=sys.stderr)
         return 64
@@ -392,7 +311,7 @@ def main(arguments: list[str]) -> int:
         except (OSError, ValueError, LookupError, TypeError) as error:
             print(f"cannot use {history}: {error}; run Tools/results to measure what is missing", file=sys.stderr)
             return 1
-    runs = {name: runs[name] for name in parts() if name in runs}
+    runs = {name: runs[name] for name in parts()}
     for path, text in {RECORD: serialized(runs), PAGE: page(runs), CHART: chart(runs["results"])}.items():
         path.write_text(text, encoding="utf-8")
     print(f"wrote {PAGE.relative_to(HERE.parents[1])}", file=sys.stderr)
