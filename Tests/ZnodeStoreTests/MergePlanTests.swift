@@ -104,7 +104,8 @@ struct MergePlanTests {
         "a server's small store trades bounded space for fewer merges", arguments: [10, 140, 100_000],
         [1, 30, 80, 200, 400])
     func smallStore(rate: Int, mebibytes: Int) {
-        let (size, byteCount) = (mebibytes << 20, checkpointByteCount(rate: rate))
+        let size = mebibytes << 20
+        let byteCount = checkpointByteCount(rate: rate)
         let models = [0, 256 << 20].map { space in
             var model = StoreModel(byteCount: size, partitionCount: min(max(mebibytes / 8, 1), 24))
             model.tuning.smallStoreRunByteCount = space

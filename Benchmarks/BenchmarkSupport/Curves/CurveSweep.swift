@@ -46,7 +46,8 @@ package struct CurveSweep {
     package func finish() { progress.remove() }
 
     private mutating func measure(_ own: [Curve.Point], on deployment: Curve.Deployment) throws {
-        let (deployed, warmUp) = (deploy(deployment), Workload(.half, 16, 8))
+        let deployed = deploy(deployment)
+        let warmUp = Workload(.half, 16, 8)
         // The size of the whole tree affects a point, so it must not depend on the selection.
         let all = Curve.allCases.flatMap(\.points).filter { $0.deployment == deployment }
         let comparison = try ServerComparison(deployed, workloads: [warmUp] + all.map(\.workload))

@@ -62,7 +62,8 @@ package struct ProcessUsage: Sendable {
 
     /// The CPU time of a process in nanoseconds. A light load uses too little for the ticks in /proc.
     private static func processorClock(of process: Int32) -> UInt64? {
-        var (clock, time) = (clockid_t(), timespec())
+        var clock = clockid_t()
+        var time = timespec()
         guard clock_getcpuclockid(process, &clock) == 0, clock_gettime(clock, &time) == 0 else { return nil }
         return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
     }

@@ -14,7 +14,8 @@ struct AxisScale {
             ticks = categories.indices.map(Double.init)
         } else if axis.unit == .ratio {
             // Always show both sides of parity.
-            let (first, last) = (min(-1, floor(log2(lowest))), max(1, ceil(log2(highest))))
+            let first = min(-1, floor(log2(lowest)))
+            let last = max(1, ceil(log2(highest)))
             ticks = stride(from: first, through: last, by: 1).map { pow(2, $0) }
         } else if axis.isLogarithmic {
             let first = floor(log10(lowest))

@@ -201,7 +201,8 @@ extension LogShared {
         guard isSlowWithRoom, !pending.isEmpty, inFlight?.segmentByteCountMin == 0, longSegmentByteCount == 0 else {
             return nil
         }
-        let (backlog, rest) = (min(pendingByteCount, mergedByteCountMax), Int(activeByteCountLeft))
+        let backlog = min(pendingByteCount, mergedByteCountMax)
+        let rest = Int(activeByteCountLeft)
         guard backlog > rest - segmentSize.reservedByteCount,
             catalog.prepared.contains(where: { $0.header.segmentByteCount >= max(2 * backlog, 4 * rest) })
         else { return nil }
