@@ -210,6 +210,25 @@ def test_replay_loads_the_pages_of_a_slot_together(server):
 
 
 @pytest.mark.disk
+def test_replay_loads_the_pages_of_small_slots_together(server):
+    fill(server.start())
+    restart_cold(server)
+    numbers = range(1, COLD_COUNT, 300)
+    with connect(server) as wire:
+        for number in numbers:
+            wire.multi(multi_set(path(number), b"new"))
+    server.kill()
+    trace = server.folder / "trace"
+    start_cold(server, ["strace", "-D", "-f", "-o", str(trace), "-e", "trace=fadvise64,mincore"])
+    with connect(server) as wire:
+        assert all(wire.get(path(number)).body[0] == b"new" for number in numbers)
+    assert server.figure("startup_slots_replayed") >= len(numbers)
+    # Each round finds its missing pages with mincore, and then requests them all.
+    rounds = trace.read_text().split("mincore(")
+    assert max(calls.count("fadvise64(") for calls in rounds) >= len(numbers) // 3
+
+
+@pytest.mark.disk
 def test_writes_to_a_store_that_seemed_warm_still_get_a_lookahead(server):
     fill(server.start())
     with connect(server) as wire:

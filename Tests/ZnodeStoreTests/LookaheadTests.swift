@@ -27,7 +27,8 @@ extension StoreDriver {
             CommandWriter.append(header, identities: RawSpan(), body: body.bytes, to: proposal)
         }
         var lookahead = Lookahead()
-        lookahead.load(proposal: proposal.bytes, &tree)
+        lookahead.add(proposal: proposal.bytes, &tree)
+        lookahead.load(&tree)
     }
 }
 

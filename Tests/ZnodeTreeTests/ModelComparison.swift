@@ -377,6 +377,7 @@ final class ModelComparison {
 extension ZnodeTree {
     mutating func lookAhead(_ proposal: RawSpan) {
         var lookahead = Lookahead()
-        lookahead.load(proposal: proposal, &self)
+        lookahead.add(proposal: proposal, &self)
+        lookahead.load(&self)
     }
 }

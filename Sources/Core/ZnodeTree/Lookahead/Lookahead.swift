@@ -72,11 +72,8 @@ package struct Lookahead {
         }
     }
 
-    /// Runs one round for a proposal, and waits while the disk reads its missing pages in parallel.
-    package mutating func load(proposal: RawSpan, _ tree: inout ZnodeTree) {
-        add(proposal: proposal, &tree)
-        finish(&tree)?.load(with: tree.reader)
-    }
+    /// Ends the round, and waits while the disk reads its missing pages in parallel.
+    package mutating func load(_ tree: inout ZnodeTree) { finish(&tree)?.load(with: tree.reader) }
 
     package mutating func add(path: RawSpan, _ need: LookupList.Need, _ tree: inout ZnodeTree) {
         guard path.byteCount <= Limits.pathByteCountMax, let parts = PathParts(path) else { return }

@@ -26,7 +26,7 @@ struct StartReplay {
         var byteCountMax =
             (source.isShared ? options.deltaByteCountMax / 2 * 3 : options.deltaByteCountMax) + options
             .deltaByteCountCheckpoint / 3
-        var lookahead = store.byteCount > Limits.auditedAtOpenByteCountMax ? Lookahead() : nil
+        var lookahead = store.byteCount > Limits.auditedAtOpenByteCountMax ? source.makeLookahead() : nil
         try replay.run { () throws(EngineError) in
             lookahead?.load(proposal: bytes.bytes, &tree)
             try replay.apply(to: &tree)
@@ -97,6 +97,8 @@ final class StartProposals: ProposalSource {
         let last = recovered.accepted.last?.slot ?? .none
         lastSlot = !isShared ? last : recovered.mayMissRecords ? .none : min(last, recovered.chosenThrough)
     }
+
+    func makeLookahead() -> ReplayLookahead { ReplayLookahead(log, lastSlot: lastSlot) }
 
     func read(_ slot: Slot, into proposal: ByteBuilder) throws(EngineError) -> Ballot? {
         entries = entries.drop { $0.slot < slot }
