@@ -50,6 +50,20 @@ struct MaintenanceSchedulerTests {
         #expect(!scheduler.mustWait && scheduler.isCheckpointDue(now: tick(2)))
     }
 
+    @Test(
+        "heavy writers wait only if they outpace a checkpoint, and before the others", arguments: [100_000, 24 << 20])
+    func heavyWriters(frozen: Int) {
+        let scheduler = MaintenanceScheduler()
+        scheduler.apply(delta: frozen)
+        scheduler.checkpointBegan(now: tick(1), isNew: true)
+        scheduler.apply(delta: frozen + 1_000_000)
+        #expect(!scheduler.mustWaitSoon)
+        scheduler.apply(delta: frozen + 4_000_000)
+        #expect(scheduler.mustWaitSoon && !scheduler.mustWait)
+        scheduler.finishCheckpoint()
+        #expect(!scheduler.mustWaitSoon)
+    }
+
     @Test("scattered writes to a huge store count with the page faults that their replay would cause")
     func pageFaults() {
         for (gibibytes, rowCount, isDue) in [(12, 20_000, true), (12, 20, false), (1, 20_000, false)] {

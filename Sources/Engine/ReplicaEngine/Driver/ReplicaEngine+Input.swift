@@ -205,9 +205,7 @@ extension ReplicaEngine {
     package var leastSegmentByteCount: Int { log.leastSegmentByteCount }
 
     /// Whether the deltas are close to the limit at which all writes wait for the running checkpoint.
-    package var isDeltaNearlyFull: Bool {
-        maintenance.scheduler.isCheckpointRunning && maintenance.scheduler.mustWaitSoon
-    }
+    package var isDeltaNearlyFull: Bool { maintenance.scheduler.mustWaitSoon }
 
     /// Closes the current batch, so that its results can be delivered before later commands are applied.
     package func endBatch() { replication.intake.closeCurrent() }

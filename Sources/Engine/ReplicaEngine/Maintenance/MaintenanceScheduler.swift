@@ -339,8 +339,10 @@ final class MaintenanceScheduler {
     /// Whether writers must wait for the running checkpoint, which bounds memory use.
     var mustWait: Bool { load.deltaByteCount >= writerByteCountMax }
 
-    /// Whether the large writes that a slow disk has in flight could make all writers wait.
-    var mustWaitSoon: Bool { load.deltaByteCount + options.deltaByteCountMax / 4 >= writerByteCountMax }
+    /// Whether the large writes that a slow disk has in flight could make all writers wait for the running checkpoint.
+    var mustWaitSoon: Bool {
+        checkpoint.isRunning && load.deltaByteCount >= throttle.heavyLimit(deltaByteCountMax: options.deltaByteCountMax)
+    }
 
     /// Whether a follower should slow its leader down. The margin absorbs bursts.
     var isAheadOfCheckpoint: Bool { load.deltaByteCount - options.deltaByteCountMax / 16 >= writerByteCountMax }

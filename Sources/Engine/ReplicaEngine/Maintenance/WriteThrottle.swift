@@ -21,6 +21,13 @@ struct WriteThrottle {
         return min(frozenByteCount + Int(Double(min(total - frozenByteCount, total / 2)) * share), total)
     }
 
+    /// The size at which heavy writers on a slow disk stop, so that their writes in flight leave capacity for the others. They may
+    /// always use a quarter of the released capacity, so a checkpoint under light load delays nobody.
+    func heavyLimit(deltaByteCountMax total: Int) -> Int {
+        let limit = limit(deltaByteCountMax: total)
+        return max(limit - total / 4, frozenByteCount + (limit - frozenByteCount) / 4)
+    }
+
     /// Gives a step that precedes the checkpoint its proportion of the remaining capacity.
     mutating func beginStep(byteCount: Int, overdueByteCount: Int) {
         begin(weight: Double(byteCount) / Double(byteCount + overdueByteCount + frozenByteCount))
