@@ -73,6 +73,7 @@ struct CurvesCommand: ParsableCommand {
         options.roundNanoseconds = UInt64(seconds * 1e9)
         options.warmUpSecondsMax = warmUpSeconds
         options.repeatCountMax = 0
+        Interruption.postpone()
         var sweep = try CurveSweep(
             Experiment(recipes, options, directory: common.prepareDirectory()), curves: curves(),
             labels: point.isEmpty ? nil : point, progressDirectory: common.directory)

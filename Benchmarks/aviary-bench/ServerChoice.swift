@@ -34,7 +34,8 @@ struct ServerChoice: ParsableArguments {
         }
         var recipes = try words.map { try recipe($0) }
         guard !recipes.isEmpty, Set(recipes.map(\.name)).count == recipes.count else {
-            throw BenchmarkError("--servers must list at least one server, without duplicates")
+            throw BenchmarkError(
+                "--servers must list at least one server, without duplicates; name a second aviaryd as NAME=PATH")
         }
         for index in recipes.indices {
             recipes[index].valueByteCount = valueByteCount

@@ -7,7 +7,8 @@ import Testing
         -> WriteLatency.Probe
     {
         WriteLatency.Probe(
-            status: ServerStatus("Zookeeper version: \(version)\nMode: \(role)\n"), ping: 1, syncRequest: 1 + sync,
+            status: ServerStatus("Zookeeper version: \(version)\nMode: \(role)\n"), release: nil, ping: 1,
+            syncRequest: 1 + sync,
             write: 1 + write, diskSync: diskSync)
     }
 

@@ -43,6 +43,7 @@ def test_an_added_delay_is_named_as_the_limit(tmp_path, delay, limit):
     assert document["limits"]["writeLatency"] == limit
     assert len(figures(document, "p99")) == 18
     assert f"limited by the {limit}" in (tmp_path / "report/index.html").read_text()
+    assert any(note.startswith("server version: Aviary 0.") for note in document["findings"]["notes"])
     assert not (tmp_path / ".aviary-bench").exists()
 
 

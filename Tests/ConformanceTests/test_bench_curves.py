@@ -31,10 +31,14 @@ def test_an_interrupted_sweep_resumes_with_the_same_options(tmp_path, options, r
         assert any("point 3/6" in text for text in process.stderr)
         process.send_signal(signal.SIGINT)
         process.communicate(timeout=60)
+    (finished,) = tmp_path.glob(".aviary-bench/*")
+    # A full disk has cut off the second point.
+    finished.write_bytes(finished.read_bytes()[:-100])
     with started(tmp_path, line + options) as process:
         output, progress = process.communicate(timeout=240)
     assert process.returncode == 0, progress
     assert ("point 1/6" not in progress) == resumes == ("resuming after" in progress)
+    assert ("not resuming from" in progress) != resumes
     assert "Size of a get: 10 B" in output and "Size of a get: 1 MB" in output
     assert len(list(tmp_path.glob(".aviary-bench/*"))) == (0 if resumes else 1)
 
@@ -45,3 +49,7 @@ def test_an_interrupted_sweep_resumes_with_the_same_options(tmp_path, options, r
 )
 def test_a_wrong_selection_names_the_choices(tmp_path, options, remedy):
     assert remedy in run_bench(tmp_path, f"curves {options}", status=64)
+
+
+def test_a_server_cannot_have_the_name_of_the_ratios(tmp_path):
+    assert "rename" in run_bench(tmp_path, f"curves --servers aviaryd,advantage={Aviary.executable}", status=1)

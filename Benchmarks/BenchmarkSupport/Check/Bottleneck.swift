@@ -50,13 +50,13 @@ package struct Bottleneck {
         let peers = single.links > 0 ? ", \(Format.time(single.links)) between the servers," : ""
         return Bottleneck(
             single.disk >= max(single.links, single.client) ? .disk : .links,
-            "A single write takes \(Format.time(single.total)) on average: about \(Format.time(single.disk)) for the"
+            "A single write takes \(Format.time(single.total)): about \(Format.time(single.disk)) for the"
                 + " disk\(peers) and \(Format.time(single.client)) between this client and its server.")
     }
 
     static func ofThroughput(_ load: Saturation, _ single: WriteLatency) -> Bottleneck {
         let alone = load.writes ? single.total : single.client
-        let times = "A request takes \(Format.time(load.nanoseconds)) under load"
+        let times = "On average, a request takes \(Format.time(load.nanoseconds)) under load"
         if load.generatorShare >= 0.8 {
             return Bottleneck(
                 .generator,

@@ -13,7 +13,7 @@ package struct PerformanceCheck {
     private static let terms = [
         "a ping reaches only the client's server; a sync request is ZooKeeper's sync call, which also crosses the links "
             + "between the servers; a disk sync is the server's own fsync of its transaction log",
-        "a tree with hot keys is so small that it fits in every cache",
+        "a disk sync is a mean, and the other single requests are medians, so a few slow syncs can make it the longest",
     ]
     private static let lockClientCounts = [1, 4, 16]
 
@@ -54,18 +54,20 @@ package struct PerformanceCheck {
         for series in all { try measure(series) }
         try server.labelingErrors { try measureLocks() }
         record(probes)
+        let tree = try comparison.label(all[0].workload)
         findings.notes +=
             comparison.notes + [
-                "tree: \(try comparison.label(all[0].workload)), with values of \(experiment.options.valueByteCount) bytes",
+                "tree: \(tree), with values of \(experiment.options.valueByteCount) bytes"
+                    + (tree.hasSuffix("hot keys") ? "; hot keys means that it fits in every cache" : ""),
                 "16 connections have up to 8 requests in flight each, and a list has 100 children",
                 "the clients of a lock release it at once; its latency is the time to acquire it",
             ]
-        findings.notes += Set(probes.compactMap(\.status.version)).sorted().map { "server version: \($0)" } + Self.terms
+        findings.notes += Set(probes.compactMap(\.release)).sorted().map { "server version: \($0)" } + Self.terms
         let latency = "Write latency is limited by \(latencyLimit.resource.text). \(latencyLimit.evidence)"
         let keptUp = bottlenecks.contains { $0.found == nil }
         let advice = keptUp ? ["To find the highest rates, add --saturate, which slows down other clients."] : []
         let queueing =
-            "A saturated step sends each request only after a reply. Its latency omits the queueing that the other steps include, so it can be lower than theirs."
+            "A saturated step keeps a fixed number of requests in flight, and the other steps are shares of its rate. Its latency omits the queueing that they include, so it can be lower than theirs."
         findings.conclusions = [headline, verdict, latency] + conclusions + (saturates ? [queueing] : []) + advice
     }
 
@@ -78,9 +80,9 @@ package struct PerformanceCheck {
     /// Locks and elections take a few writes in a row.
     private var verdict: String {
         switch single.total {
-        case ..<10e6: "That is good: below 10 ms per write, locks and leader elections are quick."
-        case ..<100e6: "That is usable, but above 10 ms per write, contended locks are slow."
-        default: "That is poor: above 100 ms per write, clients are likely to time out under load."
+        case ..<10e6: "That write latency is good: below 10 ms, locks and leader elections are quick."
+        case ..<100e6: "That write latency is usable, but above 10 ms, contended locks are slow."
+        default: "That write latency is poor: above 100 ms, clients are likely to time out under load."
         }
     }
 

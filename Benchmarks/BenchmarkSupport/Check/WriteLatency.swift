@@ -6,6 +6,7 @@ struct WriteLatency {
     /// The median times of one request at a time on one server.
     struct Probe {
         let status: ServerStatus
+        let release: String?
         let ping: Double
         let syncRequest: Double
         let write: Double
@@ -75,6 +76,7 @@ extension WriteLatency.Probe {
         let path = "\(server.recipe.root)/bench-probe"
         try client.ensure(path)
         status = ServerStatus(at: address)
+        release = status.release(at: address)
         ping = try median(SessionFrames.ping)
         syncRequest = try median(SessionFrames.sync)
         let before = (try? server.counters(at: address)) ?? [:]

@@ -1,5 +1,6 @@
 import CoreTypes
 import Glibc
+import ToolOutput
 
 /// The finished points of a sweep, in a file with the format of a history.
 ///
@@ -12,12 +13,19 @@ struct CurveProgress {
         let builds = ([ScratchDirectory.ownProgram] + experiment.recipes.flatMap(Self.files)).map(Self.version)
         let conditions = Array("\(experiment.recipes) \(experiment.options) \(builds) \(points.map(\.subject))".utf8)
         path = "\(directory)/curves-\(String(hash64(conditions.span.bytes), radix: 16)).jsonl"
-        do {
-            try RunRecord.prepare(path)
-            for run in try RunRecord.read(path) { finished[run.title] = run.findings }
-        } catch {
-            throw BenchmarkError("cannot resume from \(path); delete it to measure all points again")
+        guard access(path, F_OK) == 0 else {
+            for name in ScratchDirectory.names(in: directory)
+            where name.hasPrefix("curves-") && name.hasSuffix(".jsonl") {
+                ProgressReporter.step(
+                    "not resuming from \(directory)/\(name), which is for other points, options or builds; delete it if it is obsolete"
+                )
+            }
+            return
         }
+        guard let text = TextFile.read(path) else { throw BenchmarkError.system("read", path) }
+        // A crash or a full disk can leave an incomplete line. Its point is measured again.
+        for run in text.split(separator: "\n").compactMap(RunRecord.init(line:)) { finished[run.title] = run.findings }
+        if !text.hasSuffix("\n") { try TextFile.write("\n", to: path, isAppended: true) }
     }
 
     private static func files(of recipe: ServerRecipe) -> [String] {

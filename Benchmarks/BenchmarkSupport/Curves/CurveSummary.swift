@@ -6,7 +6,7 @@ struct CurveSummary {
         (figure: "written each", title: "bytes written"),
     ]
     /// Takes the place of a server's name in the figures that are ratios.
-    private static let ratioName = "advantage"
+    static let ratioName = "advantage"
 
     private struct Ratio {
         let point: Curve.Point
@@ -42,10 +42,12 @@ struct CurveSummary {
             worstFirst.first { $0.result == result }?.sentence
         }
         let counts = Self.results.map { result in
-            "\(result.title) at \(ratios.count { $0.result == result.title && $0.median < 0.8 })"
+            "\(ratios.count { $0.result == result.title && $0.median < 0.8 }) for \(result.title)"
         }
         findings.conclusions =
-            worstOfEach + ["Of \(measured.count) points, the ratio is below 0.8 for \(counts.joined(separator: ", "))."]
+            worstOfEach + [
+                "Points with a ratio below 0.8, out of \(measured.count): \(counts.joined(separator: ", "))."
+            ]
     }
 
     private mutating func add(_ point: Curve.Point, _ found: Findings, servers: [String]) {

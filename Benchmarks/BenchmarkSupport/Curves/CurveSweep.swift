@@ -10,6 +10,10 @@ package struct CurveSweep {
     ///   - labels: the labels of the points to measure, or nil for all.
     ///   - progressDirectory: keeps the finished points until `finish` is called.
     package init(_ experiment: Experiment, curves: [Curve], labels: [String]?, progressDirectory: String) throws {
+        guard !experiment.recipes.contains(where: { $0.name == CurveSummary.ratioName }) else {
+            throw BenchmarkError(
+                "the name \(CurveSummary.ratioName) is that of the ratios; rename that server in --servers")
+        }
         self.experiment = experiment
         points = try Self.points(of: curves, labels: labels)
         progress = try CurveProgress(in: progressDirectory, of: experiment, points: points)

@@ -18,12 +18,17 @@ package struct RunRecord: Codable, Sendable {
         self.findings = findings
     }
 
+    init?(line: Substring) {
+        guard let run = try? JSONDecoder().decode(RunRecord.self, from: Data(line.utf8)) else { return nil }
+        self = run
+    }
+
     /// Reads the runs of a history file, oldest first.
     package static func read(_ path: String) throws -> [RunRecord] {
         guard let text = TextFile.read(path) else { throw BenchmarkError.system("read", path) }
         let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         return try lines.enumerated().filter { !$1.isEmpty }.map { index, line in
-            guard let run = try? JSONDecoder().decode(RunRecord.self, from: Data(line.utf8)) else {
+            guard let run = RunRecord(line: line) else {
                 throw BenchmarkError(
                     "\(path), line \(index + 1): not a valid run record; use a file written by --history")
             }

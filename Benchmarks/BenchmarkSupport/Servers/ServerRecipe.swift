@@ -143,7 +143,8 @@ extension ServerRecipe {
                     + " or remove it from --servers")
         case .aviaryd(let path, _) where access(path, X_OK) != 0:
             throw BenchmarkError(
-                "aviaryd not found at \(path); start the tool with Tools/run, or give --aviaryd the program's path")
+                "aviaryd not found at \(path); start the tool with Tools/run, or correct the path in --aviaryd or --servers"
+            )
         case .etcd(let path, _) where access(path, X_OK) != 0:
             throw BenchmarkError(
                 "etcd not found at \(path); run apt-get install etcd-server, set --etcd PATH, or remove it from --servers"

@@ -6,6 +6,12 @@ struct ServerStatus {
 
     var isZooKeeper: Bool { version?.contains("aviary") == false }
 
+    /// Aviary's own release if `mntr` reports it, because its `version` is that of the ZooKeeper protocol.
+    func release(at address: ServerAddress) -> String? {
+        let metrics = isZooKeeper ? "" : (try? SimpleClient.ask(address, word: "mntr")) ?? ""
+        return TextFile.value("zk_release\t", in: metrics).map { "Aviary \($0)" } ?? version
+    }
+
     /// Parses the output of `srvr` or `mntr`.
     init(_ text: String) {
         func value(_ keys: String...) -> String? {
