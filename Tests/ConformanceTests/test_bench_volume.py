@@ -1,12 +1,13 @@
 """The volume model of `aviary-bench`, at a tiny size. It needs root, libfuse3-dev and xfsprogs."""
 
+import json
 import pathlib
 import signal
 import subprocess
 
 import pytest
 
-from support.bench import BRIEF, figures, run_bench
+from support.bench import BRIEF, figures, run_bench, started
 from support.server import Aviary, wait_until
 
 pytestmark = pytest.mark.benchmark
@@ -27,6 +28,17 @@ def test_rows_count_the_device_traffic_of_both_systems(tmp_path):
         assert figures(document, "read")["restart", server] > 1 << 20
     assert [goal["bound"] for goal in document["findings"]["goals"]] == [1.5, 0.3, 1, 20]
     assert not mounts_and_devices(tmp_path)
+
+
+def test_a_restart_is_cold_although_another_mount_namespace_has_the_volume(tmp_path):
+    line = f"volume --servers zookeeper --rows set-128,restart --seconds 2 --restart-seconds 1 {SMALL} --json"
+    with started(tmp_path, line) as tool:
+        assert any("set-128, zookeeper" in text for text in tool.stderr)
+        with subprocess.Popen(["unshare", "--mount", "cat"], stdin=subprocess.PIPE):
+            assert any("restart, zookeeper: first read" in text for text in tool.stderr)
+        output, progress = tool.communicate(timeout=240)
+    assert tool.returncode == 0, progress
+    assert figures(json.loads(output), "read")["restart", "zookeeper"] > 1 << 20
 
 
 def test_overload_counts_elections_and_lost_sessions(tmp_path):

@@ -34,6 +34,8 @@ final class MountedVolume {
 
     /// Drops this volume's data and metadata from the kernel's caches. No process may have a file open on it.
     func remount() throws {
+        // A mount namespace that was created meanwhile keeps the file system mounted, and its caches with it.
+        try ScratchDirectory.evict(path)
         try ChildProcess.run(ChildProcess.find("umount", package: "mount"), [path], logPath: logPath)
         try ChildProcess.run(ChildProcess.find("mount", package: "mount"), ["/dev/\(device)", path], logPath: logPath)
     }
