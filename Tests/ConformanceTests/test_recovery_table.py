@@ -140,6 +140,11 @@ def test_the_plan_predicts_the_start(prepared, name):
         shutil.rmtree(one.data)
         shutil.copytree(one.folder / "copy", one.data)
     damage(server.data)
+    if name == "corrupt identity" and not (server.data / "identity.copy").exists():
+        # Release 0.1 keeps no copy.
+        assert "restore the file from a backup" in aviaryctl("inspect", server.data, status=DAMAGED)
+        assert "restore the file from a backup" in server.refuse(status=DAMAGED)
+        return
     summary = aviaryctl_json("inspect", server.data, status=inspect)
     aviaryctl("verify", server.data, status=verify)
     aviaryctl("repair", server.data, "--dry-run", status=repair)
