@@ -205,7 +205,8 @@ def test_a_server_with_space_does_not_fill_the_disks_of_a_quorum(tmp_path, disk)
         for replica in cluster:
             with session(replica) as wire:
                 assert wire.create(f"/lock{replica.number}", flags=EPHEMERAL).error == 0
-                assert wire.set(paths[0], bytes(200_000)).error == 0
+                # The jobs may still be catching up with the burst.
+                wait_until(lambda wire=wire: wire.set(paths[0], bytes(200_000)).error == 0, 30, "an overwrite")
         delete(cluster[3], paths)
         for replica in cluster:
             wait_until_writable(replica)

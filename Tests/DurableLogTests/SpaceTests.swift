@@ -32,6 +32,23 @@ struct SpaceTests {
         #expect(most == 128 << 10)
     }
 
+    @Test("the extent has the real size of small spares, and that of the segments that are not prepared yet")
+    func extentOfGrowingLog() throws {
+        var fixture = try LogFixture()
+        fixture.options.segmentDoublingCount = 2
+        let (log, _) = try fixture.open()
+        try fill(log, 1...200)
+        let obsoleteByteCount = log.extent.byteCount(after: .none, through: Slot(rawValue: 200))
+        log.retire(checkpoint: Slot(rawValue: 200), snapshot: Slot(rawValue: 200))
+        repeat { #expect(log.extent.spareByteCount <= obsoleteByteCount) } while log.stepPreparer()
+        #expect(log.extent.unpreparedByteCount == 0)
+        for slot in 201...300 as ClosedRange<UInt64> where log.status.preparedCount == 2 {
+            try log.accept(slot, count: 5_000)
+            log.flush()
+        }
+        #expect(log.extent.unpreparedByteCount == log.segmentByteCount)
+    }
+
     @Test(
         "segments are recycled when checkpoint and snapshot have both passed them, and slots stay readable until then")
     func recycles() throws {

@@ -293,6 +293,31 @@ struct MaintenanceSchedulerTests {
         #expect(space.room(for: .overwrite) < 0 && space.room(for: .small) > 0)
     }
 
+    @Test("a small gain starts a compaction once an overwrite is refused, even if a smaller one would fit")
+    func refusedOverwrite() {
+        let scheduler = MaintenanceScheduler(used: 108 << 20, packed: 100 << 20)
+        scheduler.space = DiskSpace(freeByteCount: 120 << 20, segmentByteCount: 16 << 20, copyByteCount: 112 << 20)
+        #expect(scheduler.space.room(for: .overwrite) == 0 && !scheduler.isDue(.compaction, now: tick(9_000)))
+        scheduler.space.hasRefusedOverwrite = true
+        #expect(scheduler.isDue(.compaction, now: tick(9_000)))
+    }
+
+    @Test("a full tree leaves room for overwrites, although its next snapshot releases none of the active segment")
+    func activeSegment() {
+        var space = DiskSpace(freeByteCount: 200 << 20, segmentByteCount: 16 << 20, copyByteCount: 112 << 20)
+        space.freeByteCount -= space.headroom + space.segmentByteCount / 2
+        space.freeByteCount -= space.segmentByteCount
+        #expect(space.room(for: .overwrite) >= 3 << 20)
+    }
+
+    @Test("the tree does not take the space of the segments that the log is about to prepare")
+    func unpreparedSegments() {
+        var space = DiskSpace(freeByteCount: 166 << 20, segmentByteCount: 16 << 20, copyByteCount: 110 << 20)
+        #expect(space.room(for: .growth) > 0)
+        space.unpreparedLogByteCount = 32 << 20
+        #expect(space.room(for: .growth) < 0 && space.room(for: .overwrite) > 0)
+    }
+
     @Test("a file that a job has just removed does not count twice", arguments: [(0, 94), (94, 0)])
     func removedFile(temporary: Int, history: Int) {
         var space = DiskSpace(freeByteCount: 120, historyByteCount: history)

@@ -21,6 +21,8 @@ package struct LogExtent: Sendable {
     package var base: LogBase?
     /// The approximate size of the files that have left the log, and wait only to be reused or removed.
     package var spareByteCount = 0
+    /// By how much the prepared segments will grow. A burst of writes can outrun their preparation.
+    package var unpreparedByteCount = 0
     /// The size of the segments that the log will allocate as soon as it has space.
     package var overdueByteCount = 0
 
@@ -63,9 +65,12 @@ extension LogExtent {
             tailByteCount += segment.byteCount
         }
         base = shared.base
-        spareByteCount = catalog.retiring.filter(shared.isReusable).reduce(
-            catalog.spares.count * shared.segmentSize.byteCount
-        ) { $0 + $1.byteCount }
+        spareByteCount =
+            catalog.retiring.filter(shared.isReusable).reduce(0) { $0 + $1.byteCount }
+            + catalog.spares.reduce(0) { $0 + ($1.byteCount ?? shared.segmentSize.byteCount) }
+        let preparedByteCount = catalog.prepared.reduce(0) { $0 + Int($1.header.segmentByteCount) }
+        unpreparedByteCount = max(
+            SegmentPreparer.preparedCountWanted * shared.usualSegmentByteCount - preparedByteCount, 0)
         if shared.preparerShortage != nil {
             overdueByteCount =
                 max(SegmentPreparer.preparedCountWanted - catalog.prepared.count, 0) * shared.usualSegmentByteCount

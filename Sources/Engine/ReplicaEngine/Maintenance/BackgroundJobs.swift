@@ -243,7 +243,9 @@ final class BackgroundJobs {
     private func measureDisk() {
         guard faults.stopReason == nil else { return }
         let control = scheduler[.snapshot].isRunning ? snapshotter.current.control : nil
-        disk.update(temporaryByteCount: control?.fileByteCount.load(ordering: .relaxed) ?? 0)
+        disk.update(
+            temporaryByteCount: control?.fileByteCount.load(ordering: .relaxed) ?? 0,
+            isFreeingTables: maintainer.runningStep == .release)
     }
 
     // MARK: Finished work

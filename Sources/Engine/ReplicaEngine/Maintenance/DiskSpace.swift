@@ -11,7 +11,8 @@ struct DiskSpace {
     var historyByteCount = 0
     var logHistoryByteCount = 0
     var segmentByteCount = 1
-    /// See `LogExtent.overdueByteCount`. Zero if the log is on a separate volume.
+    /// See `LogExtent`. Both are zero if the log is on a separate volume.
+    var unpreparedLogByteCount = 0
     var overdueLogByteCount = 0
     /// See `StoreShape.copyByteCountMax`.
     var copyByteCount = 0
@@ -20,10 +21,12 @@ struct DiskSpace {
     var releasableByteCount = 0
     /// Nil if there is no snapshot.
     var newestSnapshotByteCount: Int?
+    /// Whether an overwrite has exceeded its room since the previous measurement.
+    var hasRefusedOverwrite = false
 
     static let unlimited = 1 << 60
 
-    /// Counts a running snapshot's file as free.
+    /// Counts a running snapshot's file and the store's replaced tables as free.
     ///
     /// - Parameter availableByteCountMax: a limit of the free space and the history together. A file that a job has just removed
     ///   is already free, and would otherwise count twice until the job ends.
@@ -35,8 +38,11 @@ struct DiskSpace {
     }
 
     /// The space that deletes, and the jobs that return their space, may need. The deltas will enlarge both the store and its
-    /// copy.
-    var reserveByteCount: Int { copyByteCount + 2 * deltaByteCount + max(2 * segmentByteCount, stepByteCount) }
+    /// copy. The writes in the active segment enlarge the next snapshot, which does not release that segment.
+    var reserveByteCount: Int {
+        copyByteCount + 2 * deltaByteCount + unpreparedLogByteCount + segmentByteCount
+            + max(2 * segmentByteCount, stepByteCount)
+    }
 
     /// The space for one merge step. A partition has about 8 MiB, or a thousandth of a very large store.
     private var stepByteCount: Int { max(min(copyByteCount, 16 * 1_048_576), copyByteCount / 512) }
@@ -69,13 +75,15 @@ struct DiskSpace {
         let available = freeByteCount + historyByteCount - 2 * deltaByteCount
         let logAvailable = logFreeByteCount.map { $0 + logHistoryByteCount } ?? Self.unlimited
         return switch writeClass {
-        case .growth: isLow ? -1 : headroom - overdueLogByteCount + segmentByteCount / 2
+        case .growth: isLow ? -1 : headroom + segmentByteCount / 2
         case .overwrite:
             min(available - overdueLogByteCount - nextSnapshotByteCount, logAvailable) - segmentByteCount / 2
         case .small:
             min(available - min(nextSnapshotByteCount, max(2 * segmentByteCount, copyByteCount / 4)), logAvailable)
         }
     }
+
+    var refusesOverwrites: Bool { hasRefusedOverwrite || room(for: .overwrite) < 0 }
 
     /// Whether a snapshot would free more than the headroom, in the log or by replacing a larger snapshot.
     var needsSnapshot: Bool {

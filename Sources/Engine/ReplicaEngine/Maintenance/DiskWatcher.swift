@@ -29,6 +29,7 @@ final class DiskWatcher {
     private var hasReleasedLog = false
     /// Whether a write was refused for lack of space since the last measurement.
     var hasRefused = false
+    var hasRefusedOverwrite = false
 
     init(
         state: EngineState, records: RecordLog, scheduler: MaintenanceScheduler, receiver: SnapshotReceiver,
@@ -53,14 +54,21 @@ final class DiskWatcher {
         time.now >= dueTick || written - logByteCount > segmentByteCount / 32
     }
 
-    /// - Parameter temporaryByteCount: the size of the snapshot that is being written.
-    func update(temporaryByteCount: Int) {
+    /// - Parameters:
+    ///   - temporaryByteCount: the size of the snapshot that is being written.
+    ///   - isFreeingTables: whether the store is removing the tables that it has replaced.
+    func update(temporaryByteCount: Int, isFreeingTables: Bool) {
         dueTick = time.now.adding(milliseconds: 250)
         appliedByteCount = slots.pending.appliedByteCount
         segmentByteCount = log.segmentByteCount
         var space = measure()
-        let isRemoving = history.isRemoving || scheduler[.snapshot].isRunning
-        space.add(temporaryByteCount: temporaryByteCount, availableByteCountMax: isRemoving ? availableByteCount : .max)
+        space.hasRefusedOverwrite = exchange(&hasRefusedOverwrite, with: false)
+        let areWritesWaiting = hasRefused
+        let isRemoving = history.isRemoving || scheduler[.snapshot].isRunning || isFreeingTables
+        let retiredByteCount = scheduler.isStorePinned ? 0 : scheduler.shape.retiredByteCount
+        space.add(
+            temporaryByteCount: temporaryByteCount + retiredByteCount,
+            availableByteCountMax: isRemoving ? availableByteCount : .max)
         availableByteCount = space.freeByteCount + space.historyByteCount
         let hasNewBudget =
             options.reservesDiskSpace && log.limit(to: space.logBudget(beside: scheduler.jobNeedingSpace))
@@ -71,6 +79,9 @@ final class DiskWatcher {
         if history.trim(shortage(space), volumeByteCount: directory.fileSystem.volumeByteCount(directory.logPath)) {
             dataDemand.paid(now: time.now)
             logDemand.paid(now: time.now)
+            if areWritesWaiting, scheduler[.snapshot].lastFailure?.isOutOfSpace == true {
+                scheduler.retry(.snapshot, by: time.now.adding(milliseconds: SpaceDemand.settlingMilliseconds))
+            }
         }
         scheduler.fitSnapshots(to: history.policy, segmentByteCount: segmentByteCount)
         guard options.reservesDiskSpace else { return }
@@ -88,7 +99,7 @@ final class DiskWatcher {
         let extent = log.extent
         let free = freeByteCount(directory.path)
         var space = DiskSpace(
-            freeByteCount: free + (scheduler.isStorePinned ? 0 : shape.retiredByteCount),
+            freeByteCount: free,
             volumeByteCount: directory.fileSystem.volumeByteCount(directory.path) ?? 0,
             segmentByteCount: segmentByteCount, copyByteCount: options.reservesDiskSpace ? shape.copyByteCountMax : 0,
             deltaByteCount: scheduler.load.deltaByteCount,
@@ -100,7 +111,10 @@ final class DiskWatcher {
             let distance = max(abs(freeByteCount(directory.path) - free), 65_536)
             if abs(logFree - free) > distance { space.logFreeByteCount = logFree }
         }
-        if space.logFreeByteCount == nil { space.overdueLogByteCount = extent.overdueByteCount }
+        if space.logFreeByteCount == nil {
+            space.unpreparedLogByteCount = extent.unpreparedByteCount
+            space.overdueLogByteCount = extent.overdueByteCount
+        }
         let sizes = history.byteCounts
         space.logHistoryByteCount = sizes.log + extent.spareByteCount
         space.historyByteCount = sizes.snapshots + (space.logFreeByteCount == nil ? space.logHistoryByteCount : 0)
@@ -132,9 +146,11 @@ final class DiskWatcher {
         }
         return RetentionPolicy.Shortage(
             dataByteCount: dataDemand.note(
-                ofData, free: space.freeByteCount, deficit: space.dataDeficit, now: time.now),
+                ofData, free: space.freeByteCount, deficit: space.dataDeficit, history: space.historyByteCount,
+                now: time.now),
             logByteCount: space.logFreeByteCount.map {
-                logDemand.note(ofLog, free: $0, deficit: space.logDeficit, now: time.now)
+                logDemand.note(
+                    ofLog, free: $0, deficit: space.logDeficit, history: space.logHistoryByteCount, now: time.now)
             })
     }
 }

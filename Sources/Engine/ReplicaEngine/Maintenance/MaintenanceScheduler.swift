@@ -288,7 +288,7 @@ final class MaintenanceScheduler {
     private var isCompactionDue: Bool {
         let gain = shape.usedByteCount - shape.packedByteCount
         // While overwrites are refused, no write pays for a merge.
-        let divisor = space.room(for: .overwrite) < 0 ? 32 : 8
+        let divisor = space.refusesOverwrites ? 32 : 8
         return !isCompact && gain > max(-space.dataDeficit, shape.packedByteCount / divisor, space.segmentByteCount / 4)
     }
 

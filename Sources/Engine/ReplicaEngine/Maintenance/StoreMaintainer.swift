@@ -28,7 +28,8 @@ final class StoreMaintainer {
     private(set) var checkpoint = JobControl()
     /// Whether the frozen delta has waited for an overdue step.
     private var isHeld = false
-    private(set) var isStepping = false
+    private(set) var runningStep: StoreStep?
+    var isStepping: Bool { runningStep != nil }
     /// The last step that was begun.
     private var step = (control: JobControl(), isOwed: false)
     /// The most that a step has written.
@@ -177,7 +178,7 @@ final class StoreMaintainer {
     }
 
     private func start(_ step: StoreStep, isOwed: Bool) {
-        isStepping = true
+        runningStep = step
         let control = JobControl(onAwaitedProgress: wake)
         self.step = (control, isOwed)
         updateRests()
@@ -193,7 +194,7 @@ final class StoreMaintainer {
     }
 
     func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>) {
-        isStepping = false
+        runningStep = nil
         scheduler.shape = store.shape
         switch result {
         case .success(let work):

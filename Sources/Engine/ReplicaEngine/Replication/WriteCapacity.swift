@@ -77,8 +77,9 @@ final class WriteCapacity {
         guard !peers.othersSuffice(for: .growth),
             let writeClass = tree.withLock({ allowance.classify(operation, body, in: &$0) })
         else { return true }
-        return total <= limit(for: writeClass)
-            ? !peers.needsShortPeer(for: writeClass) : peers.othersSuffice(for: writeClass)
+        if total <= limit(for: writeClass) { return !peers.needsShortPeer(for: writeClass) }
+        if writeClass == .overwrite { jobs.disk.hasRefusedOverwrite = true }
+        return peers.othersSuffice(for: writeClass)
     }
 
     /// Why growth is refused, and the remedy.

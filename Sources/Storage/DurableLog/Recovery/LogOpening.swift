@@ -81,7 +81,7 @@ struct LogOpening {
             // The later segments are empty, but may be corrupt too. Prepare them again.
             for name in try fileSystem.list(directory).reversed() {
                 guard case .log(let ordinal) = SegmentName(name), ordinal > last else { continue }
-                catalog.spares.append(try rename(directory.appending(name), .spare(ordinal)))
+                catalog.spares.append(SpareSegment(path: try rename(directory.appending(name), .spare(ordinal))))
             }
             let shared = LogShared(
                 fileSystem: fileSystem, directory: directory, options: options, syncMode: .syncCall, recovered: log,
@@ -149,14 +149,14 @@ struct LogOpening {
         }
         var catalog = SegmentCatalog()
         catalog.live = recovery.live
-        catalog.spares = files.spares
+        catalog.spares = files.spares.map { SpareSegment(path: $0) }
         catalog.prepared = recovery.prepared
         // Prepared segments whose size differs from the configured size become spare files again. Rename the newest
         // first, so that a crash leaves no gap in the segment numbers.
         while let last = catalog.prepared.last,
             last.header.segmentByteCount != UInt64(options.usualByteCount(within: last.header))
         {
-            catalog.spares.append(try rename(last.path, .spare(last.header.ordinal)))
+            catalog.spares.append(SpareSegment(path: try rename(last.path, .spare(last.header.ordinal))))
             catalog.prepared.removeLast()
         }
         for path in files.unfinished { try fileSystem.remove(path) }

@@ -13,7 +13,7 @@ struct SegmentCatalog {
     /// Segments that have left the log and wait for the preparer to retire them, oldest first.
     var retiring: [LiveSegment] = []
     /// Files that can be prepared again.
-    var spares: [FilePath] = []
+    var spares: [SpareSegment] = []
 
     /// The ordinal of the prepared segment that the writer took last. It may not be in `live` yet.
     private var takenOrdinal: UInt64 = 0
@@ -121,4 +121,11 @@ final class LiveSegment: @unchecked Sendable {
         if let index { return slot >= index.lowestSlot && slot <= index.highestSlot }
         return slot >= lowestSlot && slot <= highestSlot
     }
+}
+
+/// A file that has left the log, and waits to be reused or removed.
+struct SpareSegment {
+    let path: FilePath
+    /// Nil for a file that was found when the log was opened.
+    var byteCount: Int?
 }

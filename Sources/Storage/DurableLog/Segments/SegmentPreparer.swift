@@ -98,7 +98,9 @@ final class SegmentPreparer: @unchecked Sendable {
     /// Removes the obsolete and spare segments of a log whose threads have ended.
     func trim() throws(FileError) {
         while let segment = shared.locked({ takeForRetirement() }) { try retire(segment) }
-        while let spare = shared.locked({ shared.catalog.spares.popLast() }) { try shared.fileSystem.remove(spare) }
+        while let spare = shared.locked({ shared.catalog.spares.popLast()?.path }) {
+            try shared.fileSystem.remove(spare)
+        }
         if shared.options.keepsSegmentsSmall, named == nil { try shrinkPrepared() }
     }
 
@@ -141,12 +143,12 @@ final class SegmentPreparer: @unchecked Sendable {
     /// and session changes and fill the active segment, as it could on other file systems. Spares are also removed if
     /// an oversized segment cannot be created otherwise.
     private func takeFileToFree() -> FilePath? {
-        if shared.lacksLongSegment, shared.preparerShortage != nil, let spare = shared.catalog.spares.popLast() {
+        if shared.lacksLongSegment, shared.preparerShortage != nil, let spare = shared.catalog.spares.popLast()?.path {
             return spare
         }
         guard shared.lacksRoom else { return nil }
         shared.lacksRoom = false
-        if let spare = shared.catalog.spares.popLast() { return spare }
+        if let spare = shared.catalog.spares.popLast()?.path { return spare }
         guard !hasFreedSegment, shared.catalog.prepared.count > 1 else { return nil }
         hasFreedSegment = true
         return shared.catalog.prepared.removeLast().path
@@ -165,7 +167,7 @@ final class SegmentPreparer: @unchecked Sendable {
     private func takeSurplus() -> FilePath? {
         let (count, options) = (shared.locked { shared.catalog.spares.count }, shared.options)
         if count > shared.locked({ shared.budget.optionalSegmentCount }) {
-            return shared.locked { shared.catalog.spares.popLast() }
+            return shared.locked { shared.catalog.spares.popLast()?.path }
         }
         guard count > options.spareCountMax else { return nil }
         if count <= options.spareCountMaxWithRoom, let free = try? shared.fileSystem.freeByteCount(shared.directory),
@@ -173,7 +175,7 @@ final class SegmentPreparer: @unchecked Sendable {
         {
             return nil
         }
-        return shared.locked { shared.catalog.spares.popLast() }
+        return shared.locked { shared.catalog.spares.popLast()?.path }
     }
 
     /// Returns the oldest obsolete segment if its file may be reused. The caller must hold the lock.
@@ -197,7 +199,8 @@ final class SegmentPreparer: @unchecked Sendable {
         shared.locked {
             shared.catalog.retiring.removeFirst()
             let isUsable = segment.header.segmentByteCount == UInt64(shared.usualSegmentByteCount)
-            shared.catalog.spares.insert(spare, at: isUsable ? 0 : shared.catalog.spares.count)
+            shared.catalog.spares.insert(
+                SpareSegment(path: spare, byteCount: segment.byteCount), at: isUsable ? 0 : shared.catalog.spares.count)
         }
     }
 
@@ -226,7 +229,7 @@ final class SegmentPreparer: @unchecked Sendable {
     private func makeNext() throws(FileError) -> (PreparedSegment, isRecycled: Bool) {
         shared.locked { shared.growSegments() }
         let (ordinal, spare, byteCount) = shared.locked {
-            (shared.catalog.nextOrdinal, shared.catalog.spares.first, shared.nextSegmentByteCount)
+            (shared.catalog.nextOrdinal, shared.catalog.spares.first?.path, shared.nextSegmentByteCount)
         }
         let isRecycled: Bool
         let source: FilePath
@@ -243,7 +246,7 @@ final class SegmentPreparer: @unchecked Sendable {
         try writeHeaders(header, to: source)
         let path = shared.directory.appending(SegmentName.log(ordinal).string)
         try shared.fileSystem.rename(source, to: path)
-        if isRecycled { shared.locked { shared.catalog.spares.removeAll { $0 == source } } }
+        if isRecycled { shared.locked { shared.catalog.spares.removeAll { $0.path == source } } }
         return (PreparedSegment(header: header, path: path), isRecycled)
     }
 
@@ -255,7 +258,7 @@ final class SegmentPreparer: @unchecked Sendable {
             if byteCount == UInt64(wantedByteCount) { return true }
             try shared.fileSystem.remove(spare)
         }
-        shared.locked { shared.catalog.spares.removeAll { $0 == spare } }
+        shared.locked { shared.catalog.spares.removeAll { $0.path == spare } }
         return false
     }
 
