@@ -86,6 +86,8 @@ def test_checkpoints_leave_no_table_behind(server):
             return server.figure("checkpoint_count") > 600
 
         wait_until(write, 120, "600 checkpoints", pause=0)
-    assert server.figure("store_used_bytes") < 1_000_000 and len(tables(server.data)) < 10
+    assert server.figure("store_used_bytes") < 1_000_000
+    # A combination of the last runs may still be running.
+    wait_until(lambda: len(tables(server.data)) < 10, 30, "few tables")
     with open(f"/proc/{server.process.pid}/maps") as maps:
-        assert maps.read().count(".mdb") < 10
+        wait_until(lambda: maps.seek(0) == 0 and maps.read().count(".mdb") < 10, 30, "few mapped tables")
