@@ -35,7 +35,7 @@ def test_the_page_is_current_and_short(checkout: Path) -> None:
     for name in OUTPUTS:
         assert (checkout / name).read_text() == (CHECKOUT / name).read_text(), "run Tools/results --recorded"
     prose = re.sub(r"^\|.*", "", (checkout / PAGE).read_text(), flags=re.MULTILINE)
-    assert len(prose.split()) < 1000
+    assert len(prose.split()) < 1200
 
 
 def test_the_headline_repeats_the_page() -> None:

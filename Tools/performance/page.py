@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from html import escape
 from pathlib import Path
 
+from embedded import collections, plain_values
 from formatting import ABSENT, duration, mebibytes, number, table
 from records import HERE, RECORD, Run, last_commit, measured, median, parts, serialized, variant
 from slower import slower_cases
@@ -55,12 +56,6 @@ COORDINATION = {
     ("recipes", "lock with 100 waiters"): "Lock handovers, 100 waiters",
     ("recipes", "queue with 10000 items and 16 consumers"): "Queue items, 16 consumers",
 }
-EMBEDDED = {
-    "one writer": "Single writer",
-    "concurrent writers": "64 writers",
-    "gets": "Reads",
-    "load, 100 rows per transaction": "Bulk load",
-}
 VOLUME = {"set/16x8": "Writes", "mixed/16x8": "90% reads"}
 SUSTAINED = {
     "set-2048": "1 KiB, 2,048 in flight",
@@ -70,6 +65,7 @@ SUSTAINED = {
     "small-values": "100 bytes, 128 in flight",
 }
 RESTARTS = {"crash": "After `kill -9`", "restart": "After a clean stop"}
+LOADS = {"light": "100 sets a second", "moderate": "2,000 sets a second", "full": "Saturated"}
 CURVE_RESULTS = {"rate": "Throughput", "p99": "p99", "CPU each": "CPU time", "written each": "Bytes written"}
 
 
@@ -208,19 +204,15 @@ def origins(runs: dict[str, Run]) -> str:
     return "\n".join([f"The results come from {main}, except for these parts:", "", *apart])
 
 
-def queries(run: Run) -> str:
-    """The tables of `aviary-bench collections --queries-only`, one for each size."""
-    sizes: dict[int, list[list[str]]] = {}
-    for case in dict.fromkeys(key.rpartition(" | ")[0] for key in run["medians"]):
-        title, _, size = case.rpartition(", ")
-        count, unit = size.split()
-        times = [run["medians"][f"{case} | {store}"]["time"] for store in ("aviary", "sqlite", "lmdb")]
-        row = [title, *(number(time, " µs", 1e3) for time in times), number(times[1] / times[0], "")]
-        sizes.setdefault(int(count) // (2 if unit == "values" else 1), []).append(row)
-    columns = ["Aviary", "SQLite", "Raw LMDB", "Ratio"]
-    return "\n\n".join(
-        table([f"{count:,} records or {2 * count:,} values", *columns], rows) for count, rows in sizes.items()
-    )
+def written_bytes(run: Run) -> str:
+    """The table of `aviary-bench scale writes`."""
+    rows = []
+    for case in (key.rpartition(" | ")[0] for key in run["medians"]):
+        figures = run["medians"][f"{case} | aviaryd"]
+        size, _, load = case.partition(" znodes, ")
+        factors = (number(figures[name], "") for name in ("log", "tables", "total"))
+        rows.append([LOADS[load.split()[0]], f"{int(size):,}", *factors])
+    return table(["Load", "Znodes", "Transaction log", "Store", "Total, with snapshots and new segments"], rows)
 
 
 def doubts(runs: dict[str, Run]) -> str:
@@ -248,9 +240,6 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
         found = [median(runs[run], f"{kind}/16x8", server, "share") for kind in ("get", "mixed", "set")]
         return [title, *(number(share, "%", 0.01) for share in found)]
 
-    def embedded(case: str, name: str) -> list[float | None]:
-        return [median(runs["embedded"], case, store, name) for store in ("aviary", "sqlite")]
-
     store = number(own("rejoin", "2000000 znodes, rejoin", "store file"), " GiB", 2**30)
     events = {
         "Writes resume after the leader is killed (10,000 znodes)": own("timeline", "set/16x8", "longest pause"),
@@ -262,16 +251,11 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
         shares("Mutual TLS", "tls", "aviaryd-tls"),
     ]
     isolation = [[title, waits(row, "aviaryd"), waits(row, "zookeeper")] for row, title in LARGE_OPERATIONS.items()]
-    stores = [[title, *(number(rate, "/s") for rate in embedded(case, "rate"))] for case, title in EMBEDDED.items()]
-    stores.append(["Disk use after closing", *map(mebibytes, embedded("disk afterwards, all files", "disk"))])
     return {
         "memory": table(["Znodes of 16 bytes", "Memory", "Start"], [start(1_000_000), start(100_000_000)]),
         "events": table(["Event", "Time"], [[title, duration(time)] for title, time in events.items()]),
         "isolation": table(["Another client", "Aviary", "ZooKeeper, default settings"], isolation),
         "options": table(["Option", "Reads", "90% reads", "Writes"], options),
-        "embedded": table(["200,000 rows", "Aviary", "SQLite 3.40"], stores),
-        "feed_one": number(median(runs["embedded"], "change feed, 1 writing", "aviary", "slowdown"), "%", 0.01),
-        "feed_many": number(median(runs["embedded"], "change feed, 64 writing", "aviary", "slowdown"), "%", 0.01),
         "cold_gets": number(own("cold-store", "9000000 znodes, cold readers", "rate"), ""),
         "cold_sets": number(own("cold-store", "9000000 znodes, cold writers", "rate"), ""),
     }
@@ -282,11 +266,13 @@ def page(runs: dict[str, Run]) -> str:
     template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
     values = comparison(runs["results"]) | others(runs) | volumes(runs)
     values |= sustained(runs["volume"]) | curves(runs["curves"])
+    values |= plain_values(runs["embedded"]) | collections(runs["queries"])
     values["slower"] = slower_cases(runs, WORKLOADS | YCSB | SUSTAINED)
     values["origins"] = origins(runs)
     values["coordination"] = coordination(runs["coordination"], "one server")
     values["cluster_coordination"] = coordination(runs["coordination"], "three servers")
-    values["queries"] = queries(runs["queries"])
+    values["written_bytes"] = written_bytes(runs["writes"])
+    values["degraded"] = (HERE / "degraded-conditions.md").read_text(encoding="utf-8").strip()
     values["doubts"] = doubts(runs)
     lines = template.substitute(values).splitlines()
 

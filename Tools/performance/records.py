@@ -27,7 +27,8 @@ def summary(name: str, record: Run) -> Run:
     medians: dict[str, dict[str, float]] = {}
     for figure in findings["figures"]:
         if figure["rounds"]:
-            row = medians.setdefault(f"{figure['subject']} | {figure['server']}", {})
+            server = re.sub(r"^(Aviary|SQLite)\b.*", lambda title: title[1].lower(), figure["server"])
+            row = medians.setdefault(f"{figure['subject']} | {server}", {})
             row[figure["name"]] = round(statistics.median(figure["rounds"]), 4)
     for key, row in medians.items():
         reference = medians.get(f"{key.rpartition(' | ')[0]} | {REFERENCES.get(name)}", {}).get("rate")
