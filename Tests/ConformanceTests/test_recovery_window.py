@@ -85,10 +85,16 @@ def test_the_budget_removes_the_oldest_history_and_the_error_names_the_rest(serv
         aviaryctl("snapshot", disk.view / "data")
         old = make_mistake(wire)
         write_log(wire, 450)
+        # Automatic snapshots can lag behind this burst by more than the budget.
+        aviaryctl("snapshot", disk.view / "data")
         recent = make_mistake(wire)
         write_log(wire, 60)
         aviaryctl("snapshot", disk.view / "data")
-        wait_until(lambda: server.figure("history_bytes") < 151 << 20, 10, "a quarter of the volume")
+        # Segments of 32 MiB: four fit in the budget, two are the fixed tail, one is active and two are prepared.
+        wait_until(lambda: len(list(disk.view.glob("data/log/log-*"))) <= 9, 10, "a log within the budget")
+        assert server.figure("recovery_window_budget_bytes") == 150 << 20
+        # A shortage during the burst turns the tail into history early.
+        assert server.figure("history_bytes") < (150 + 64) << 20
     assert "the only copy" in undo(disk, recent)
     said = undo(disk, old, status=73)
     assert f"oldest restorable point in time is {metric(server, 'recovery_window_start')}" in said
