@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Aviary
+@testable import AviaryCommon
 
 struct ResourceTests {
     /// Ends a stream when it is freed.
@@ -57,6 +58,26 @@ struct ResourceTests {
         #expect(try await values.next()?.last == "changed")
         try await store.delete("/list/mm")
         #expect(try await values.next() == (descending ? ["n", "m"] : ["m", "n"]))
+        try await store.close()
+    }
+
+    @Test("a new grandchild affects an observation of the children's Stats, but not one of their values")
+    func observedValues() async throws {
+        let store = try await MetadataStore.inMemory()
+        try await store.put("/list/m", "m")
+        var view = try store.openView()
+        func affects() -> [Bool?] {
+            [ZnodeEvent(.created, path: "/list/m/child", zxid: 9), ZnodeEvent(.dataChanged, path: "/list/m", zxid: 9)]
+                .map { view.region?.isAffected(by: $0) }
+        }
+        view.region = ReadRegion()
+        _ = try await view.childNames(of: "/list")
+        #expect(affects() == [false, false])
+        _ = try await view.childValues(of: "/list")
+        #expect(affects() == [false, true])
+        _ = try await view.children(of: "/list")
+        #expect(affects() == [true, true])
+        view.close()
         try await store.close()
     }
 

@@ -8,10 +8,11 @@ final class ReadRegion: Sendable {
 
     private struct Reads {
         var extent = Extent.existence
-        var ranges: Set<ChildRange> = []
+        /// How much was read of the children in each range.
+        var ranges: [ChildRange: Extent] = [:]
 
-        func lists(_ child: String, withStat: Bool) -> Bool {
-            ranges.contains { (!withStat || $0.detail != .names) && $0.contains(key: Array(child.lastName.utf8)) }
+        func lists(_ child: String, with extent: Extent) -> Bool {
+            ranges.contains { $0.value >= extent && $0.key.contains(key: Array(child.lastName.utf8)) }
         }
     }
 
@@ -23,10 +24,13 @@ final class ReadRegion: Sendable {
     func add(_ extent: Extent, of path: String) { change(path) { $0.extent = max($0.extent, extent) } }
 
     /// The range's limit is ignored.
-    func add(_ range: ChildRange, of path: String) {
+    ///
+    /// - Parameter withStats: false if the caller discards the Stats that come with the children's data.
+    func add(_ range: ChildRange, of path: String, withStats: Bool = true) {
+        let extent: Extent = range.detail == .names ? .existence : withStats ? .stat : .data
         change(path) { reads in
-            reads.ranges.insert(range)
-            if reads.ranges.count > Self.rangeCountMax { reads.ranges = [ChildRange(detail: .data)] }
+            reads.ranges[range] = max(reads.ranges[range] ?? extent, extent)
+            if reads.ranges.count > Self.rangeCountMax { reads.ranges = [ChildRange(): .stat] }
         }
     }
 
@@ -39,8 +43,7 @@ final class ReadRegion: Sendable {
         reads.withLock { reads in
             func isRead(_ extent: Extent, of path: String) -> Bool {
                 if let own = reads[Array(path.utf8)], own.extent >= extent { return true }
-                return path.parentPath.flatMap { reads[Array($0.utf8)] }?.lists(path, withStat: extent > .existence)
-                    == true
+                return path.parentPath.flatMap { reads[Array($0.utf8)] }?.lists(path, with: extent) == true
             }
             if event.kind == .dataChanged { return isRead(.data, of: event.path) }
             return isRead(.existence, of: event.path) || event.path.parentPath.map { isRead(.stat, of: $0) } == true

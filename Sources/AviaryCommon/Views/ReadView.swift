@@ -210,6 +210,7 @@ public struct ReadView: ZnodeReader {
         return page
     }
 
+    /// - Parameter omitsUnreadable: false reads only values, and the caller must not use the Stats.
     nonisolated(nonsending) func all(of path: String, _ range: ChildRange, omitsUnreadable: Bool = true)
         async throws(AviaryError) -> ViewedPage
     {
@@ -222,7 +223,7 @@ public struct ReadView: ZnodeReader {
         if let region {
             var covered = range
             if all.children.count == range.limit, let last = all.children.last { covered.end(with: last.name) }
-            region.add(covered, of: path)
+            region.add(covered, of: path, withStats: omitsUnreadable)
         }
         return all
     }
