@@ -132,6 +132,21 @@ struct UpgradeTests {
         #expect(engine.identity.commandVersion == next)
     }
 
+    @Test("a leader that cannot record a version for lack of space transfers its leadership soon")
+    func fullDiskAtLeader() throws {
+        let cluster = try Programs([next, next, next]).cluster
+        let leader = try #require(cluster.leader)
+        cluster.settle()
+        leader.engine?.cluster.identity.commandVersion = released
+        leader.disk.inject(FaultInjection(.write, errno: .noSpace, isPersistent: true, pathPart: "/data/identity"))
+        let follower = try #require(cluster.replicas.first { $0 !== leader })
+        follower.create("/first")
+        cluster.pass(milliseconds: 100)
+        follower.create("/second")
+        cluster.wait("the write", milliseconds: 2_500) { follower.has("/second") }
+        #expect(cluster.leader !== leader)
+    }
+
     @Test("a new version becomes active only when the last server supports it, and rollback works until then")
     func rolling() throws {
         let programs = try Programs([released, released, released])

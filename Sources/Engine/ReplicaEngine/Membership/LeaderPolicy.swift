@@ -234,7 +234,9 @@ final class LeaderPolicy {
             return .slowDisk
         } else if let batch = intake.proposals.waiting.first, !capacity.hasRoom(for: batch) {
             let byteCount = batch.bytes.count
-            guard log.hasRoom(forByteCount: byteCount, longest: byteCount) else { return .logFull }
+            guard !records.awaitsSpace, log.hasRoom(forByteCount: byteCount, longest: byteCount) else {
+                return .logFull
+            }
             if successorForStore() != nil { return .checkpointBehind }
         }
         if consensus.state.isDamaged(slots.applied.next) { return .corruptValue }
