@@ -119,6 +119,8 @@ struct ServiceRegistryExample {
                     guard number.isMultiple(of: 10) else { continue }
                     group.addTask {
                         var (index, counts) = (ServiceIndex(), [Int]())
+                        // This store may not have applied the other's write yet.
+                        try await store.sync()
                         try await index.follow(store) { index in
                             counts.append(index.addresses(of: "db").count)
                             return counts.last != 100

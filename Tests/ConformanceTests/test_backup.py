@@ -48,7 +48,7 @@ def test_a_server_is_restored_from_one_file(server, tmp_path):
     server.start()
     with kazoo(server) as client:
         fill(client)
-        place = aviaryctl("snapshot", server.data).strip()
+        place = aviaryctl("snapshot", server.data).splitlines()[0]
         assert pathlib.Path(place).parent == server.data / "snapshots"
         shutil.copy(place, backup)
         client.set("/kept", b"newer")
@@ -119,7 +119,7 @@ def test_servers_that_were_not_all_restored_found_nothing(tmp_path):
             old.start()
             with kazoo(old) as client:
                 fill(client)
-            backup = aviaryctl("snapshot", old.data).strip()
+            backup = aviaryctl("snapshot", old.data).splitlines()[0]
             for number in (1, 2):
                 aviaryctl("restore", backup, cluster[number].data)
         for replica in cluster:
@@ -142,7 +142,7 @@ def test_a_quorum_that_was_restored_fills_the_empty_rest(tmp_path):
             old.start()
             with kazoo(old) as client:
                 fill(client)
-            backup = aviaryctl("snapshot", old.data).strip()
+            backup = aviaryctl("snapshot", old.data).splitlines()[0]
             for number in (1, 2):
                 aviaryctl("restore", backup, cluster[number].data)
         cluster[1].options = ["--initialize"]
@@ -159,7 +159,7 @@ def test_a_restore_that_is_killed_is_made_good_by_another(server, tmp_path, plac
         old.start()
         with kazoo(old) as client:
             fill(client)
-        backup = aviaryctl("snapshot", old.data).strip()
+        backup = aviaryctl("snapshot", old.data).splitlines()[0]
     # On a fast disk, the temporary file can come and go between two looks.
     SlowDisks(tmp_path, [old]).set_sync_time(0.3)
     run = subprocess.Popen([*old.confinement, Aviary.find().with_name("aviaryctl"), "restore", backup, server.data])

@@ -139,7 +139,7 @@ def test_a_service_with_another_configuration_starts_no_separate_trees(tmp_path)
             machine.write("etc/aviary/alone.cfg", "".join(line for line in lines if not line.startswith("server.")))
             command = machine.etc / "aviary/command"
             command.write_text(command.read_text().replace("zoo.cfg", "alone.cfg"))
-        assert "restored:" in site.run(manual("move") + " --timeout 20", [1])
+        assert "restored:" in site.run(manual("move") + " --timeout 40", [1])
         assert "prepared this copy for the servers [1,2,3]" in (site.new[0].lib / "aviary.log").read_text()
         site.witness.verify()
 

@@ -11,7 +11,7 @@ from kazoo.security import make_acl, make_digest_acl
 from support.clients import kazoo
 from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_lines, znodes
-from support.server import Aviary
+from support.server import Aviary, wait_until
 from support.wire import CONTAINER, Op, Wire
 
 ALICE = [("digest", "alice:secret")]
@@ -157,8 +157,12 @@ def test_the_drill(tmp_path, login, count):
             writers = [pool.submit(write, replica) for replica in cluster]
             try:
                 assert f"{count + 1} znodes deleted" in aviaryctl("rm", "-r", "/config", "-s", server.hosts, *login)
-                deletes = aviaryctl_lines("log", "dump", server.data, "--path", "/config", "--operation", "delete")
-                first = next(line for line in deletes if line["result"] == "ok")
+                dump = ("log", "dump", server.data, "--path", "/config", "--operation", "delete")
+                # A follower can answer before its own files have the write.
+                deletes = wait_until(
+                    lambda: [line for line in aviaryctl_lines(*dump) if line["result"] == "ok"], 30, "the delete"
+                )
+                first = deletes[0]
                 assert first["identities"] == ["digest:alice"] and first["time_ms"] > client.exists("/load").ctime
                 restore(server, server.data, "/config", "--to-zxid", first["zxid"] - 1)
             finally:

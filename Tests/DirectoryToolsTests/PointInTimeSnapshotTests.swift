@@ -64,7 +64,9 @@ struct PointInTimeSnapshotTests {
     func moments() async throws {
         try await withScratchDirectory { scratch in
             var random = SplitMix64(seed: 16)
-            let store = try await MetadataStore.open("\(scratch)/store")
+            var options = StoreOptions()
+            options.recoveryWindowSeconds = 3_600
+            let store = try await MetadataStore.open("\(scratch)/store", options: options)
             let history = try await write(400, to: store, &random)
             try await store.close()
             let directory = try StoppedDirectory("\(scratch)/store", logDirectory: nil)

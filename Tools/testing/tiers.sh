@@ -11,8 +11,9 @@ slow_swift_tests+='|^AviaryTests\.(SessionDeadline|LostLock|MigrationFailure|Que
 # WorldTests/seeds stays in the first tier.
 slow_swift_tests+='|^SimulationTests\.(CorruptionMatrix|LargeHistory|Linearizability)Tests/'
 slow_swift_tests+='|\.WorldTests/(memory|determinism|singleServer|growth|transactions|manyReplicas)'
-# These tests use real timers, so they must not run at low priority beside a build.
-timed_modules='(Aviary|Program)Tests\.'
+# These tests use real timers. They must not run at low priority beside a build, or share a process with tests that
+# occupy its few threads for many seconds.
+timed_modules='(Aviary|Program|PeerTransport)Tests\.'
 
 # shellcheck disable=SC2120 # Tools/test passes options.
 smoke_tests() { blackbox "black-box tests of the debug build" .build/debug "$conformance" "${workers[@]}" -m smoke "$@"; }
@@ -24,7 +25,10 @@ first_tier() {
     { need_packages strace && need_linters && need_pytest; } || { fail "installation of the test tools, see above"; return; }
     build debug --build-tests || return
     in_background lint
-    swift_tests "fast Swift tests" --skip "Campaign|$slow_swift_tests"
+    # If all started at once, one could wait longer for a thread than its timeouts allow.
+    SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$((4 * $(nproc))) \
+        swift_tests "fast Swift tests with timers" --skip "Campaign|$slow_swift_tests|^(?!$timed_modules)"
+    swift_tests "fast Swift tests" --skip "Campaign|$slow_swift_tests|^$timed_modules"
     smoke_tests
     join_background
 }
