@@ -49,7 +49,7 @@ def pytest_configure(config):
 def pytest_ignore_collect(collection_path, config):
     """These files need something that only a part of `Tools/test full` builds or installs."""
     needs = {"test_upgrade.py": "--former", "test_upgrade_from_0_2.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
-    needs |= {f"test_upgrade_from_0_{minor}.py": "--former" for minor in (3, 4, 5)}
+    needs |= {f"test_upgrade_from_0_{minor}.py": "--former" for minor in (3, 4, 5, 6)}
     needs |= {"test_clickhouse.py": "--applications", "test_applications.py": "--applications"}
     needs["test_chart.py"] = "--kubernetes"
     option = needs.get(collection_path.name)

@@ -149,5 +149,6 @@ final class CrashWorkload {
         if log.status.isShortOfSpace { log.flush() }
         guard log.durableSequence == last else { throw LogRefusal.failed }
         moments.acknowledge()
+        if last.rawValue % 3 == 0 { log.stepPosition() }
     }
 }

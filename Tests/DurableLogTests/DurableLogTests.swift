@@ -224,7 +224,7 @@ struct DurableLogTests {
         #expect(try fixture.inspect().accepted.first?.byteCount == 0)
     }
 
-    @Test("a clean stop is seen, and opening after it writes nothing")
+    @Test("a clean stop is seen, and opening after it writes no segment")
     func cleanStop() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -233,10 +233,10 @@ struct DurableLogTests {
         log.stepMark(isCleanStop: true)
         log.close()
         #expect(throws: LogRefusal.closed) { try log.accept(2) }
-        let before = fixture.fileSystem.callCount(.write)
+        fixture.fileSystem.record(true)
         let (_, recovered) = try fixture.open()
         #expect(recovered.report.wasCleanStop)
-        #expect(fixture.fileSystem.callCount(.write) == before)
+        #expect(fixture.fileSystem.calls.allSatisfy { $0.operation != .write || $0.path.stem == "durable-position" })
         let (_, crashed) = try LogFixture(fixture.fileSystem.image).open()
         #expect(crashed.report.wasCleanStop)
     }

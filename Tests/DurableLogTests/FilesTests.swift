@@ -32,7 +32,8 @@ struct FilesTests {
         fixture.fileSystem.observe { _, image in moments.images.append(image) }
         try DurableLog.removeSegments(fileSystem: fixture.fileSystem, directory: directory)
         fixture.fileSystem.observe(nil)
-        #expect(try fixture.fileSystem.list(directory) == ["cut-0000000000000001", "log-1", "notes"])
+        let kept = ["cut-0000000000000001", "durable-position", "durable-position.latest", "log-1", "notes"]
+        #expect(try fixture.fileSystem.list(directory) == kept)
         #expect(try DurableLog.owner(fileSystem: fixture.fileSystem, directory: directory) == nil)
         #expect(segmentCount > 1 && moments.images.count == segmentCount, "each is synced before the next one")
         for (number, moment) in moments.images.enumerated() {

@@ -32,6 +32,7 @@ struct GoldenTests {
         _ = try log.append(base: LogBase(slot: Slot(rawValue: 1), description: [UInt8]("snapshot".utf8)))
         log.flush()
         log.stepMark(isCleanStop: true)
+        log.stepPosition()
         return fixture.fileSystem
     }
 
@@ -86,6 +87,23 @@ struct GoldenTests {
         }
         let golden = try RealFileSystem().readFile(path, byteCountMax: 1_000_000)
         #expect(String(decoding: golden, as: UTF8.self) == now, "the format changed: raise its version instead")
+    }
+
+    @Test("the durable position is written byte for byte as it was when its format was fixed, and is readable")
+    func position() throws {
+        let fileSystem = try make()
+        let path = Self.folder.appending("position.txt")
+        let now = text(fileSystem.image.bytes(of: LogFixture.directory.appending("durable-position")))
+        if getenv("REWRITE") != nil { try RealFileSystem().replaceFile(path, with: [UInt8](now.utf8).span.bytes) }
+        let golden = String(decoding: try RealFileSystem().readFile(path, byteCountMax: 4_096), as: UTF8.self)
+        #expect(golden == now, "the format changed: raise its version instead")
+        let stored = bytes(golden)
+        let decoded = DurablePosition(decoding: stored.span.bytes)
+        let position = try #require(decoded)
+        #expect(position.identity.incarnation.value.description == "101112131415161718191a1b1c1d1e1f")
+        #expect(position.segment == 1 && position.group == 5)
+        #expect(position.promised == Ballot(round: 3, replica: ReplicaID(rawValue: 2)))
+        #expect([position.chosenThrough, position.highestSlot, position.baseSlot].map(\.rawValue) == [1, 2, 1])
     }
 
     @Test(

@@ -205,7 +205,8 @@ struct OpeningTests {
         _ = try fixture.open()
         let calls = fixture.fileSystem.calls.prefix { $0.operation != .write }
         let synced = Set(calls.filter { $0.operation == .sync }.map(\.path))
-        #expect(synced.count > 3 && synced == Set(calls.filter { $0.operation == .read }.map(\.path)))
+        let read = calls.filter { $0.operation == .read && $0.path.stem != "durable-position" }
+        #expect(synced.count > 3 && synced == Set(read.map(\.path)))
         #expect(calls.contains { $0.operation == .syncDirectory })
     }
 }

@@ -166,7 +166,9 @@ struct RestoreTests {
     func occupied() throws {
         let full = #expect(throws: EngineError.self) { try restore(to: "old") }
         #expect(full?.kind == .directoryNotUsable)
-        #expect(full?.description.contains("is not empty: it holds identity") == true, "\(full?.description ?? "")")
+        #expect(
+            full?.description.contains("is not empty: it holds durable-position, identity") == true,
+            "\(full?.description ?? "")")
         try RealFileSystem().createDirectory(FilePath(path("mine")))
         try scratch.write([1], to: "mine/letter")
         #expect(throws: EngineError.self) { try restore(to: "mine") }

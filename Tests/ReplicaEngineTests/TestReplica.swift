@@ -167,6 +167,14 @@ final class TestReplica: ClientGateway, PeerOutbox {
         return false
     }
 
+    /// Like `damageLog`, but the durable position does not cover the record, as after a power failure during its write.
+    func tearLog(at text: String) -> Bool {
+        disk.change { image in
+            for path in image.paths where path.stem == "durable-position" { image.lose(path) }
+        }
+        return damageLog(at: text)
+    }
+
     /// Flips a bit in the header of the one-block group that contains `text`, while the engine runs.
     func damageGroup(of text: String) -> Bool {
         let (image, wanted) = (disk.image, Array(text.utf8))

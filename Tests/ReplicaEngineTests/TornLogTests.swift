@@ -27,7 +27,7 @@ struct TornLogTests {
     func tornAtQuorum() throws {
         let cluster = try TestCluster.serving()
         let (holders, absent) = try crashDuringWrite(cluster, "/torn")
-        for holder in holders { #expect(holder.damageLog(at: "/torn")) }
+        for holder in holders { #expect(holder.tearLog(at: "/torn")) }
         // The second start finds groups after the torn one.
         for _ in 0..<2 {
             for holder in holders {
@@ -52,12 +52,7 @@ struct TornLogTests {
         let cluster = try TestCluster.serving()
         let (holders, other) = try crashDuringWrite(cluster, "/lost")
         let (damaged, absent) = (holders[0], holders[1])
-        if !isTorn {
-            // A start proves that the last group was intact.
-            try damaged.start(now: cluster.now)
-            damaged.crash()
-        }
-        #expect(damaged.damageLog(at: "/lost"))
+        #expect(isTorn ? damaged.tearLog(at: "/lost") : damaged.damageLog(at: "/lost"))
         for replica in [damaged, other] { try replica.start(now: cluster.now) }
         cluster.pass(milliseconds: 3_000)
         let leader = try #require(
@@ -78,7 +73,7 @@ struct TornLogTests {
     func leavingLeader() throws {
         let cluster = try TestCluster.serving()
         let (holders, other) = try crashDuringWrite(cluster, "/torn")
-        #expect(holders[0].damageLog(at: "/torn"))
+        #expect(holders[0].tearLog(at: "/torn"))
         for replica in [holders[0], other] { try replica.start(now: cluster.now) }
         cluster.pass(milliseconds: 3_000)
         let leader = try #require(cluster.replicas.compactMap(\.engine).first { $0.tornWrites != nil })
@@ -104,7 +99,7 @@ struct TornLogTests {
         cluster.loses = { _, _, _ in false }
         for holder in holders {
             holder.crash()
-            #expect(holder.damageLog(at: "/chosen"))
+            #expect(holder.tearLog(at: "/chosen"))
             try holder.start(now: cluster.now)
         }
         try absent.start(now: cluster.now)
@@ -126,7 +121,7 @@ struct TornLogTests {
         let slot = try #require(slow.engine?.appliedSlot)
         #expect(slow.has("/torn"))
         slow.crash()
-        #expect(slow.damageLog(at: "/torn"))
+        #expect(slow.tearLog(at: "/torn"))
         try slow.start(now: cluster.now)
         let promise = try #require(slow.engine?.consensus.state.makePromise(.none, firstSlot: slot))
         #expect(promise.unknown.isEmpty && promise.entries.map(\.value) == [.torn])
@@ -149,7 +144,7 @@ struct TornLogTests {
         #expect(cluster.replicas.contains { $0.engine?.outage(ageMax: 1_000)?.kind == .undecidedSlot })
     }
 
-    @Test("a sole voter recovers its corrupt last group from an observer, or discards it", arguments: [true, false])
+    @Test("a sole voter recovers its torn last group from an observer, or discards it", arguments: [true, false])
     func soleVoterKeepsLastGroup(isObserverUp: Bool) throws {
         let cluster = try TestCluster.serving(count: 1, observers: 1)
         cluster[1].create("/last")
@@ -157,11 +152,24 @@ struct TornLogTests {
         #expect(cluster[2].has("/last"))
         cluster[1].crash()
         if !isObserverUp { cluster[2].wipe() }
-        #expect(cluster[1].damageLog(at: "/last"))
+        #expect(cluster[1].tearLog(at: "/last"))
         try cluster[1].start(now: cluster.now)
         #expect(cluster[1].engine?.status.recoveryNotices.contains { $0.contains("is torn") } == true)
         cluster.wait("a leader") { cluster.leader != nil }
         #expect(cluster[1].has("/last") == isObserverUp)
+    }
+
+    @Test("a sole voter never discards a last group that is known to be synced", arguments: [true, false])
+    func soleVoterWaitsForSyncedGroup(isObserverUp: Bool) throws {
+        let cluster = try TestCluster.serving(count: 1, observers: 1)
+        cluster[1].create("/last")
+        cluster.settle()
+        cluster[1].crash()
+        if !isObserverUp { cluster[2].wipe() }
+        #expect(cluster[1].damageLog(at: "/last"))
+        try cluster[1].start(now: cluster.now)
+        cluster.pass(milliseconds: 5_000)
+        #expect(cluster[1].isServing == isObserverUp && cluster[1].has("/last") == isObserverUp)
     }
 
     private func shrink(_ cluster: TestCluster, to survivor: TestReplica) throws {
@@ -183,7 +191,7 @@ struct TornLogTests {
         survivor.writesLeft = 1
         survivor.work()
         survivor.crash()
-        #expect(survivor.damageLog(at: "/acknowledged"))
+        #expect(survivor.tearLog(at: "/acknowledged"))
         survivor.writesLeft = nil
         try survivor.start(now: cluster.now)
         #expect(survivor.engine?.status.recoveryNotices.contains { $0.contains("is torn") } == true)
@@ -202,7 +210,7 @@ struct TornLogTests {
         survivor.create("/torn")
         cluster.settle()
         survivor.crash()
-        #expect(survivor.damageLog(at: "/torn"))
+        #expect(survivor.tearLog(at: "/torn"))
         try survivor.start(now: cluster.now)
         #expect(survivor.engine?.replay.checkpointSlot == Slot.none)
         cluster.wait("a leader", milliseconds: 3_000) { survivor.isServing }
@@ -219,7 +227,7 @@ struct TornLogTests {
             cluster.settle()
         }
         server.crash()
-        #expect(server.damageLog(at: String(decoding: membership, as: UTF8.self)) && server.damageLog(at: "/torn"))
+        #expect(server.damageLog(at: String(decoding: membership, as: UTF8.self)) && server.tearLog(at: "/torn"))
         try server.start(now: cluster.now)
         cluster.wait("a leader", milliseconds: 3_000) { server.isServing }
         #expect(server.has("/kept") && !server.has("/torn"))

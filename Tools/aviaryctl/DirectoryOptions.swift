@@ -94,7 +94,7 @@ struct PointInTimeOptions: ParsableArguments {
                 """
                     + "use aviaryctl recover-quorum to include them")
         }
-        for slot in written.lostSlots { printError("LOST: the writes in slot \(slot.rawValue)") }
+        for writes in written.lostWrites { printError("LOST: \(writes)") }
         if let reason = written.lostLog {
             printError("LOST: the writes after slot \(written.slot.rawValue): \(reason)")
         }

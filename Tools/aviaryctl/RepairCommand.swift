@@ -121,7 +121,7 @@ struct RepairCommand: ParsableCommand {
     private func lost(_ step: DirectoryRepair.Step) -> [String] {
         guard case .resetForNewCluster(let store) = step else { return [] }
         let written = store.contents
-        var lines = written.lostSlots.map { "the writes in slot \($0.rawValue)" }
+        var lines = written.lostWrites
         if let reason = written.lostLog {
             lines.append(
                 "any writes after slot \(written.slot.rawValue): \(reason)")

@@ -2,8 +2,9 @@
 # Sourced by Tools/test: tests that need another build, of an earlier release, of LMDB, of the explorers, or with
 # sanitizers.
 
-releases=(0.1 0.2 0.3 0.4 0.5)
-declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d3bb1e [0.5]=746013d5)
+releases=(0.1 0.2 0.3 0.4 0.5 0.6)
+declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d3bb1e [0.5]=746013d5
+    [0.6]=0bf3dd73)
 
 # build_commit COMMIT FOLDER PRODUCT...: all commits share one build folder, so that their dependencies are compiled once.
 build_commit() (
@@ -54,7 +55,7 @@ upgrade() {
         ;;
     *)
         # The store is not converted either.
-        tests=("$conformance/test_upgrade_from_0_5.py" "$with_tls"
+        tests=("$conformance/test_upgrade_from_0_5.py" "$conformance/test_upgrade_from_0_6.py" "$with_tls"
             "$conformance"/test_upgrade.py::test_a_{snapshot_of_an_older_release_restores,killed_server_rolls_back}
             "$conformance/test_upgrade_from_0_4.py::test_a_complete_upgrade_is_rolled_back_under_load"
             "$conformance/test_upgrade_from_0_4.py::test_ttl_znodes_and_runs_survive_a_crash_and_a_change_of_release"

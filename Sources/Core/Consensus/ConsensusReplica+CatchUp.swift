@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import DequeModule
 
 /// Fetching chosen values from peers, and serving such fetches.
 extension ConsensusReplica {
@@ -198,7 +199,7 @@ struct CatchUp: Hashable, Sendable {
     /// The slots of the chosen prefix whose bytes are lost locally, in ascending order.
     var damaged: [SlotRange] = []
     /// Details of the slots in `damaged`; see `RecoveredState.damagedSlots`.
-    var damagedSlots: [DamagedSlot] = []
+    var damagedSlots: Deque<DamagedSlot> = []
 
     /// The slots of the fetch in flight.
     var asked: SlotRange?

@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import DequeModule
 
 /// Learning which values are chosen, and tracking the applied prefix.
 extension ConsensusReplica {
@@ -103,7 +104,12 @@ extension ConsensusReplica {
         recordBallot(promised, into: &effects)
         _ = issue(
             .accept(AcceptRecord(slot: slot, ballot: promised, source: source, value: value)), into: &effects)
-        catchUp.damagedSlots.removeAll { $0.slot == slot }
+        // A log can lose many thousands of slots. They are repaired in order, so the search ends at the front.
+        if let place = catchUp.damagedSlots.firstIndex(where: { $0.slot >= slot }),
+            catchUp.damagedSlots[place].slot == slot
+        {
+            catchUp.damagedSlots.remove(at: place)
+        }
         let range = catchUp.damaged.remove(at: index)
         if slot < range.last { catchUp.damaged.insert(SlotRange(first: slot.next, last: range.last), at: index) }
         if range.first < slot { catchUp.damaged.insert(SlotRange(first: range.first, last: slot.previous), at: index) }

@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import DequeModule
 
 /// Recovery by a new leader: it finds the values that may have been chosen, and proposes them again before it serves.
 extension ConsensusReplica {

@@ -2,5 +2,5 @@
 package enum Release {
     /// The only definition of the version number. `--version` prints it, and the Debian package reads it from that
     /// output.
-    package static let version = "0.6"
+    package static let version = "0.7"
 }

@@ -24,6 +24,20 @@ package struct PointInTimeSnapshot {
         package var lostLog: String?
         /// The number of slots after `slot` that this replica accepted but does not know to be chosen.
         package var laterSlotCount: UInt64 = 0
+
+        /// Describes each run of consecutive `lostSlots`.
+        package var lostWrites: [String] {
+            var runs: [(first: Slot, last: Slot)] = []
+            for slot in lostSlots {
+                let first = runs.last?.last.next == slot ? runs.removeLast().first : slot
+                runs.append((first, slot))
+            }
+            return runs.map { first, last in
+                first == last
+                    ? "the writes in slot \(first.rawValue)"
+                    : "the writes in slots \(first.rawValue) to \(last.rawValue)"
+            }
+        }
     }
 
     /// If the log ends before this slot, `run` fails and leaves the target unchanged.

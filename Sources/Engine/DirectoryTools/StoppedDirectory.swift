@@ -248,7 +248,8 @@ package final class StoppedDirectory {
     ) throws(LogError) -> StoppedLog {
         func read() throws(LogError) -> StoppedLog {
             try StoppedLog(
-                fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
+                fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
+                policy: policy,
                 firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax,
                 tolerance: tolerance)
         }

@@ -119,7 +119,8 @@ final class SurvivorLogs: ProposalSource {
             throw EngineError(
                 .damaged,
                 "slot \(slot.rawValue) was committed, but none of these directories has it in a log or snapshot; "
-                    + "add more directories, or restore a backup")
+                    + "add more directories, or restore a backup; to give up the writes from this slot on, omit the "
+                    + "directories that aviaryctl verify calls corrupt")
         }
         if slot > knownChosenSlot { doubts.unconfirmedSlotCount += 1 }
         // Report the slot as damaged if a corrupt record may have held a newer value than the best surviving record. A

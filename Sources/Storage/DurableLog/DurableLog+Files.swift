@@ -26,7 +26,7 @@ extension DurableLog {
     ) throws(LogError) -> [UInt8]? {
         for segment in try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .salvaging).segments.reversed()
         {
-            let scan = try SegmentScan.of(segment.file, segment.header)
+            let scan = try SegmentScan.of(segment.file, segment.header, mayBeUnused: true)
             for change in scan.groups.reversed().flatMap({ $0.stateChanges.reversed() }) {
                 switch change {
                 case .membership(let bytes): return bytes
@@ -79,10 +79,12 @@ extension DurableLog {
     /// - Parameter checkpoint: the store's slot, which must cover every slot of the log.
     /// - Returns: the new segment.
     package static func startSegment(
-        fileSystem: any FileSystem, directory: FilePath, options: LogOptions = LogOptions(), after checkpoint: Slot
+        fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil,
+        options: LogOptions = LogOptions(), after checkpoint: Slot
     ) throws(LogError) -> FilePath {
         try LogOpening(
-            fileSystem: fileSystem, directory: directory, options: options, firstSlotNeeded: checkpoint.next,
+            fileSystem: fileSystem, directory: directory, dataDirectory: dataDirectory, options: options,
+            firstSlotNeeded: checkpoint.next,
             onProgress: {}
         ).startSegment()
     }

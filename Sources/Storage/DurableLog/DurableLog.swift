@@ -27,6 +27,7 @@ package final class DurableLog: @unchecked Sendable {
     private let wantedByteCount = Atomic(0)
     private let writerThread: DedicatedThread?
     private let preparerThread: DedicatedThread?
+    private let positionThread: DedicatedThread?
     private let archiver: SegmentArchiver?
     private let archiverThread: DedicatedThread?
 
@@ -35,18 +36,21 @@ package final class DurableLog: @unchecked Sendable {
     /// The recovered state and any truncation are durable on return.
     ///
     /// - Parameters:
+    ///   - dataDirectory: where the synced copy of the durable position is stored. Nil stores it beside the segments.
     ///   - identity: the expected identity. Nil accepts the segments' identity, or generates one for a new log.
     ///   - firstSlotNeeded: the slot after the store's checkpoint. `RecoveredLog.accepted` omits older slots.
     ///   - analysis: one that was made under the same lock, and since which no file has changed.
     ///   - onProgress: called by the log's threads after each durable group, on failure, and when the disk fills up or
     ///     has space again. It must not block or call the log.
     package static func open(
-        fileSystem: any FileSystem, directory: FilePath, options: LogOptions = LogOptions(),
-        identity: LogIdentity? = nil, firstSlotNeeded: Slot, analysis: LogAnalysis? = nil,
+        fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil,
+        options: LogOptions = LogOptions(), identity: LogIdentity? = nil, firstSlotNeeded: Slot,
+        analysis: LogAnalysis? = nil,
         onProgress: @escaping @Sendable () -> Void
     ) throws(LogError) -> (DurableLog, RecoveredLog) {
         let opening = LogOpening(
-            fileSystem: fileSystem, directory: directory, options: options, firstSlotNeeded: firstSlotNeeded,
+            fileSystem: fileSystem, directory: directory, dataDirectory: dataDirectory, options: options,
+            firstSlotNeeded: firstSlotNeeded,
             onProgress: onProgress)
         let parts = try opening.open(identity, analysis: analysis)
         return (DurableLog(parts), parts.recovered)
@@ -54,10 +58,13 @@ package final class DurableLog: @unchecked Sendable {
 
     /// Reads a log, open or not, without changing it. For tools.
     package static func inspect(
-        fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot
+        fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil, policy: RecoveryPolicy,
+        firstSlotNeeded: Slot
     ) throws(LogError) -> RecoveredLog {
         let start = MonotonicClock.nanoseconds
-        var log = try LogOpening.recover(fileSystem, directory, policy: policy, firstSlotNeeded: firstSlotNeeded).log
+        var log = try LogOpening.recover(
+            fileSystem, directory, dataDirectory: dataDirectory, policy: policy, firstSlotNeeded: firstSlotNeeded
+        ).log
         log.report.durationNanoseconds = MonotonicClock.nanoseconds - start
         return log
     }
@@ -74,11 +81,13 @@ package final class DurableLog: @unchecked Sendable {
         guard parts.shared.options.runsOwnThreads else {
             writerThread = nil
             preparerThread = nil
+            positionThread = nil
             archiverThread = nil
             return
         }
         writerThread = DedicatedThread(name: "log-writer") { [shared, writer] in writer.run(shared) }
         preparerThread = DedicatedThread(name: "log-preparer") { [preparer] in preparer.run() }
+        positionThread = shared.recorder.map { recorder in DedicatedThread(name: "log-position") { recorder.run() } }
         archiverThread = archiver.map { archiver in
             DedicatedThread(name: "log-archiver", niceness: 15) { archiver.run() }
         }
@@ -370,6 +379,7 @@ package final class DurableLog: @unchecked Sendable {
     /// The log's current state and counters. Thread-safe.
     package var status: LogStatus {
         let (archiveFailure, archiveLag) = (archiver?.failure, archiver?.lagMilliseconds ?? 0)
+        let positionFailure = shared.recorder?.failure
         return shared.locked {
             let catalog = shared.catalog
             return LogStatus(
@@ -378,7 +388,8 @@ package final class DurableLog: @unchecked Sendable {
                 preparedCount: catalog.prepared.count, spareCount: catalog.spares.count, promised: shared.promised,
                 chosenThrough: shared.chosenThrough, pendingByteCount: shared.pendingByteCount,
                 syncAgeMilliseconds: syncAgeMilliseconds,
-                shortage: shared.shortage, archiveFailure: archiveFailure, archiveLagMilliseconds: archiveLag)
+                shortage: shared.shortage, archiveFailure: archiveFailure, archiveLagMilliseconds: archiveLag,
+                positionFailure: positionFailure)
         }
     }
 
@@ -415,6 +426,9 @@ package final class DurableLog: @unchecked Sendable {
         writerThread?.join()
         preparerThread?.join()
         if writerThread != nil { finishWriting() }
+        shared.recorder?.stop()
+        positionThread?.join()
+        shared.recorder?.sync()
         // The next run reuses any file that is left.
         if shared.options.trimsOnClose, failure == nil { try? preparer.trim() }
         guard let archiver, let archiverThread else { return }
@@ -465,6 +479,9 @@ package final class DurableLog: @unchecked Sendable {
     /// - Returns: whether more work may remain.
     @discardableResult
     package func stepPreparer() -> Bool { archiver?.step() == true || preparer.step() == .worked }
+
+    /// Syncs the durable position, as its thread does.
+    package func stepPosition() { shared.recorder?.sync() }
 
     /// Brings the archive up to date, as the archiver thread does once per interval.
     package func stepArchiver() { archiver?.synchronize() }

@@ -56,7 +56,7 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
 
     /// A cluster member must not start from a backup, because it would forget the votes that it has cast since.
     private static let replacementRemedy =
-        "a cluster member can rejoin with an empty data directory, and a standalone server can be restored from a "
+        "a cluster member can rejoin with empty data and log directories, and a standalone server can be restored from a "
         + "backup with aviaryctl restore"
 }
 
@@ -103,6 +103,8 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
         case missingSegment
         /// A range of groups whose headers are lost, by group number.
         case groups(first: UInt64, last: UInt64)
+        /// The log ends before its durable position. It has the slots through `last`, and had those through `synced`.
+        case end(last: Slot, synced: Slot)
         case recordTable
         case payload(Slot)
     }
@@ -110,11 +112,14 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     package var path: FilePath
     package var offset: UInt64
     package var part: Part
-    /// Whether a later group proves that these bytes had been synced.
+    /// Whether a later group or the durable position proves that these bytes had been synced.
     package var wasDurable: Bool
 
     /// Whether a server refuses the log, even if its peers have the records.
     package var preventsStart: Bool { [.segmentHeader, .fileSize, .unusedSpace, .missingSegment].contains(part) }
+
+    /// Whether the log ends before its durable position.
+    package var isMissingEnd: Bool { if case .end = part { true } else { false } }
 
     /// Whether `DurableLog.restoreHeaders` repairs it. No record is affected.
     package var isRepairableInPlace: Bool { part == .oneSegmentHeader || part == .unusedSpace }
@@ -132,6 +137,9 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
         case .missingSegment: "the segment is missing"
         case .groups(let first, let last) where first == last: "group \(first) is corrupt"
         case .groups(let first, let last): "groups \(first) to \(last) are corrupt"
+        case .end(let last, let synced) where last < synced:
+            "the end of the log is missing, with slots \(last.next.rawValue) to \(synced.rawValue)"
+        case .end: "the end of the log is missing"
         case .recordTable: "the record table is corrupt"
         case .payload(let slot): "the record of slot \(slot.rawValue) is corrupt"
         }

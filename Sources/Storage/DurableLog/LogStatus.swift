@@ -33,6 +33,8 @@ package struct LogStatus: Sendable {
     package var archiveFailure: String?
     /// An upper bound on the age of the oldest write that cannot be restored from the archive; 0 if there is none.
     package var archiveLagMilliseconds: UInt64
+    /// The error that keeps the durable position from being updated; normally nil.
+    package var positionFailure: FileError?
     package var isShortOfSpace: Bool { shortage != nil }
 }
 

@@ -14,6 +14,8 @@ package enum Mutant: String, CaseIterable, Sendable {
     case staleDisk
     /// Injected bug: a crash loses the last groups of a transaction log, although they were acknowledged.
     case tailForgotten
+    /// Injected bug: a standalone server relies on its segments alone to find the end of its log.
+    case positionIgnored
     /// Injected bug: the store's checkpoint includes slots that the transaction log does not have.
     case checkpointAhead
     /// Injected bug: an installed snapshot differs from the one that was sent.
@@ -242,6 +244,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         switch self {
         case .wipedKeepsName, .votesBeforeReadmission: [.wipe]
         case .holdIgnored: [.crash]
+        case .positionIgnored: [.lostEnd]
         case .faultyAsNone: [.rot, .unreadable, .misdirect, .crash, .partition]
         case .tailForgotten, .checkpointAhead, .learnerVotes: [.crash, .partition]
         case .promiseForgotten: [.crash, .partition, .oneWay, .handOver, .disconnect]
@@ -253,11 +256,12 @@ package enum Mutant: String, CaseIterable, Sendable {
     /// Where the search begins by default. Record the seed that `simulate --mutant` prints when it needs many runs.
     package var firstSeed: UInt64 {
         switch self {
-        case .learnerVotes: 5_087
-        case .leaseUnnoted: 5_081
-        case .faultyAsNone: 5_056
-        case .promiseWithoutEntries: 5_041
-        case .readIndexStale, .readIndexReused, .readBeforeClock: 5_036
+        case .learnerVotes: 5_186
+        case .leaseUnnoted: 5_092
+        case .faultyAsNone: 5_077
+        case .promiseWithoutEntries: 5_053
+        case .readBeforeClock: 5_046
+        case .readIndexStale, .readIndexReused: 5_036
         case .acceptedEarly: 5_033
         case .promiseForgotten: 5_093
         case .votesBeforeReadmission, .readBeforeEvents, .holdIgnored: 5_030
@@ -269,7 +273,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     package var seedCountMax: Int {
         switch self {
         case .acceptedEarly, .unsyncedLog, .staleDisk, .forgottenLog, .readIndexStale,
-            .attachUnseen, .wipedKeepsName, .tailForgotten, .checkpointAhead,
+            .attachUnseen, .wipedKeepsName, .tailForgotten, .positionIgnored, .checkpointAhead,
             .servedUnchecked, .holeAsNoOp, .readIndexReused, .activityUnconfirmed, .eventsUnconfirmed,
             .deadlinesRestarted, .backlogAsContact, .readBeforeClock, .ttlByWallClock, .holdIgnored:
             40

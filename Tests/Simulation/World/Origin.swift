@@ -27,7 +27,9 @@ struct Origin: Sendable {
 
     init(_ options: WorldOptions, _ hardship: Hardship) {
         var generator = SplitMix64(seed: options.seed ^ 0x0B16)
-        if options.mutant != nil || hardship.ailing != nil || hardship.strain != nil || options.isSlow {
+        if options.mutant == .positionIgnored {
+            kind = .standalone
+        } else if options.mutant != nil || hardship.ailing != nil || hardship.strain != nil || options.isSlow {
             kind = .given
         } else if options.isGrowing || options.replicaCount == 1 {
             kind = generator.oneIn(4) ? (options.isGrowing ? .given : .bootstrap) : .standalone

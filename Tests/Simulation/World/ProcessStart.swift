@@ -135,6 +135,7 @@ final class ProcessStart {
             if let text = forecast?.check(failed: error) { world.fail(.safety, "\(replica): \(text)") }
             throw error
         }
+        replica.intactDisk = nil
         if let text = forecast?.check(started: engine) { world.fail(.safety, "\(replica): \(text)") }
         guard let image = moment.image else { return engine }
         engine.abandon()
@@ -208,6 +209,7 @@ final class ProcessStart {
         world.counters.replayedSlots += engine.replay.slotCount
         if engine.replay.log.cut != nil { world.counters.torn += 1 }
         if engine.commandVersion > ReplicaEngine.commandVersionMax { world.counters.startsUpgraded += 1 }
+        if engine.replay.log.damages.contains(where: \.isMissingEnd) { world.counters.lostEndsFound += 1 }
         world.counters.damagesFound += engine.replay.log.damages.count
         world.logEvent(
             "\(replica) starts, applied through \(engine.appliedSlot.rawValue), damages \(engine.replay.log.damages), "
@@ -257,6 +259,7 @@ final class ProcessStart {
         }
         let kind = (error as? EngineError)?.kind
         if world.oldImageTrial?.expects("\(error)", at: replica) == true { return }
+        if kind == .damaged || kind == .damagedStore, world.restoreEnd(of: replica) { return }
         if kind == .damaged, replica.hasUnreadableBlocks { return world.copyDisk(of: replica) }
         if replica.isDiskFull, kind == .diskFull || kind == .directoryNotUsable {
             world.counters.startsWithoutRoom += 1

@@ -119,6 +119,10 @@ final class SimulatedReplica {
     var readIndex: Slot?
     /// An image of the disk at an earlier start.
     var oldImage: World.Directory?
+    /// An earlier image of the disk, to which single files can revert.
+    var earlierDisk: (image: DiskImage, identity: ReplicaIdentity)?
+    /// The disk before it lost the end of its log. Nil once a start has accepted or refused that log.
+    var intactDisk: DiskImage?
 
     init(place: Int, identity: ReplicaIdentity, clock: SimulatedClock, world: World) {
         self.place = place

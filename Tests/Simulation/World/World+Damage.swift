@@ -24,7 +24,9 @@ extension World {
                 let site = drawSite(map, nemesis, lastDurable: lastDurableGroup(of: replica.disk.image, map)),
                 let change = drawChange(site, map, nemesis)
             else { return }
-            guard grant(site, change, to: replica) else {
+            var image = replica.disk.image
+            change(&image)
+            guard grant(site.losses, in: site.path, leaving: image, to: replica) else {
                 counters.damageDenied += 1
                 return
             }
@@ -36,7 +38,7 @@ extension World {
         if generator.oneIn(2) { crashAndRestart(replica) }
     }
 
-    private func map(of image: DiskImage) -> LogMap? {
+    func map(of image: DiskImage) -> LogMap? {
         try? LogMap(fileSystem: MemoryFileSystem(image: image), directory: Self.logPath)
     }
 
@@ -143,30 +145,27 @@ extension World {
 
     // MARK: Limiting the damage
 
-    /// Asks `atlas`, which limits damage to what the cluster can repair, whether the replica may lose the slots stored
-    /// at `site`. The request includes any other slots that recovery would be unsure of after `change` is applied to
-    /// the disk.
-    private func grant(
-        _ site: LogDamageSite, _ change: (inout DiskImage) -> Void, to replica: SimulatedReplica
-    ) -> Bool {
-        var image = replica.disk.image
-        guard let before = inspect(image) else { return false }
-        change(&image)
-        guard let after = inspect(image), !after.mayMissRecords else { return false }
-        var losses = site.losses
+    /// Asks `atlas`, which limits damage to what the cluster can repair, whether the replica may lose these slots of a
+    /// segment. The request includes any other slots that recovery would be unsure of on the damaged disk `image`.
+    func grant(_ losses: [Loss], in segment: FilePath, leaving image: DiskImage, to replica: SimulatedReplica) -> Bool {
+        guard let before = inspect(replica.disk.image), let after = inspect(image), !after.mayMissRecords else {
+            return false
+        }
+        var losses = losses
         for entry in after.accepted where entry.state != .whole {
             let known = before.accepted.first { $0.slot == entry.slot }
             // Count only new losses. A record that was already torn by a crash counts as newly lost if this damage
             // destroys the evidence of the tear, because recovery then treats the record as corrupt.
             guard known?.state ?? .whole == .whole || known?.isTorn == true && !entry.isTorn else { continue }
-            losses.append(Loss(slot: entry.slot, ballot: entry.ballot, segment: site.path))
+            losses.append(Loss(slot: entry.slot, ballot: max(entry.ballot, entry.lostBallot), segment: segment))
         }
         return grant(losses, to: replica)
     }
 
     func inspect(_ image: DiskImage) -> RecoveredLog? {
         try? DurableLog.inspect(
-            fileSystem: MemoryFileSystem(image: image), directory: Self.logPath, policy: .cluster,
+            fileSystem: MemoryFileSystem(image: image), directory: Self.logPath, dataDirectory: "/data",
+            policy: .cluster,
             firstSlotNeeded: Slot(rawValue: 1))
     }
 
@@ -223,14 +222,15 @@ extension World {
         }
     }
 
-    /// Destroys the last `count` groups of a replica's log, within its last segment. Injected bugs (`Mutant`) use this
-    /// to lose acknowledged writes.
+    /// Destroys the last `count` groups of a replica's log, within its last segment, and its durable position. Injected
+    /// bugs (`Mutant`) use this to lose acknowledged writes.
     func forgetGroups(of replica: SimulatedReplica, count: Int) {
         guard let map = map(of: replica.disk.image), let last = map.groups.last else { return }
         let groups = map.groups.filter { $0.path == last.path && !$0.isFirst }.suffix(count)
         for group in groups {
             replica.disk.change { $0.damage(group.path, at: group.header.lowerBound, flipping: 0xFF) }
         }
+        replica.disk.change(removePosition)
     }
 
     // MARK: Torn writes

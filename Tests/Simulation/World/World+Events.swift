@@ -268,6 +268,7 @@ extension World {
         if let host = replica.host { readOnlyVisitor.visit(replica, host.gateway) }
         largeSession.visit(replica)
         while replica.onOtherThread(engine.stepLogPreparer) {}
+        engine.stepLogPosition()
         if now >= replica.workEnd, replica.onOtherThread(engine.stepMaintenance) {
             scheduleCompletions(replica)
             if phase == .safety { replica.workEnd = now.adding(microseconds: hardship.drawWorkMicroseconds()) }

@@ -32,6 +32,7 @@ extension World {
         case .storeLoss: if generator.oneIn(2) { loseStore(of: replica) }
         case .duplicateID: if generator.oneIn(3) { startDuplicate(of: replica) }
         case .rot, .misdirect, .unreadable: damageLog(of: replica, by: nemesis)
+        case .lostEnd: loseEnd(of: replica)
         case .snapshotRot: damageSnapshot(of: replica)
         case .tamper: tamperingEnd = now.adding(microseconds: 10 * drawDuration())
         case .diskFull: fillDisk(replica)
@@ -257,4 +258,6 @@ package enum Nemesis: String, CaseIterable, Sendable {
     case diskFull
     /// A write or a sync of a log fails.
     case diskFailure
+    /// The synced end of a log, or its durable position, is zeroed, missing or older.
+    case lostEnd
 }

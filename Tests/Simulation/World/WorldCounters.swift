@@ -46,6 +46,10 @@ package struct WorldCounters: Hashable, Sendable {
         package let flips = "flipped bits in logs"
         package let misdirectedWrites = "misdirected writes"
         package let unreadableBlocks = "unreadable blocks"
+        package let endsLost = "ends of logs lost"
+        package let lostEndsRefused = "starts refused for a lost end"
+        package let lostEndsFound = "members started after a lost end"
+        package let positionsLost = "durable positions damaged"
         package let snapshotsDamaged = "damaged snapshots"
         package let piecesTampered = "tampered pieces"
         /// Snapshot installations that were restarted because of corrupt pieces or a disk error.

@@ -69,7 +69,7 @@ extension WorldPlan {
     /// Enables the faults that are needed to expose the injected bug, and disables those that would get in the way.
     mutating func serve(_ mutant: Mutant?) {
         guard let mutant else { return }
-        nemeses.removeAll { $0 == .storeLoss || $0 == .duplicateID }
+        nemeses.removeAll { [.storeLoss, .duplicateID, .lostEnd].contains($0) }
         // This injected bug shows only after a disk wipe. Disable log corruption, because the damage tracker (`Atlas`)
         // rarely permits a wipe while a log is corrupt.
         if mutant.needs.contains(.wipe) { nemeses.removeAll { [.rot, .misdirect, .unreadable].contains($0) } }
@@ -134,6 +134,7 @@ package struct WorldOptions: Hashable, Sendable {
     /// The bug to inject.
     package var mutant: Mutant? {
         didSet {
+            if mutant == .positionIgnored { voterCount = 1 }
             if mutant?.needsChanges == true { isChanging = true }
             if mutant?.needsTransactions == true { runsTransactions = true }
         }

@@ -190,6 +190,26 @@ extension DiskImage {
         }
     }
 
+    /// Fills whole blocks with zeros on the disk itself.
+    package mutating func zero(_ path: FilePath, blocks: Range<UInt64>) {
+        guard let number = file(path) else { return }
+        let zeros = [UInt8](repeating: 0, count: FileImage.blockByteCount)
+        for offset in stride(from: blocks.lowerBound, to: blocks.upperBound, by: zeros.count) {
+            files[number]?.replaceBlock(at: offset, with: zeros)
+        }
+    }
+
+    /// Replaces the selected files with those of another disk.
+    package mutating func revert(to earlier: DiskImage, where isSelected: (FilePath) -> Bool) {
+        for path in paths where isSelected(path) { lose(path) }
+        for path in earlier.paths where isSelected(path) {
+            files[nextFile] = earlier.file(path).flatMap { earlier.files[$0] }
+            liveNames[path] = .file(nextFile)
+            durableNames[path] = .file(nextFile)
+            nextFile += 1
+        }
+    }
+
     /// Discards a file's contents, but keeps its name.
     package mutating func empty(_ path: FilePath) {
         guard case .file(let number)? = liveNames[path] else { return }

@@ -143,7 +143,7 @@ package struct DirectoryRepair {
         let recovery = RecoveryPlan(survey, for: .repair)
         if isLogDamaged || recovery.refusal?.obstacle == .log,
             let loss = try LogRepair(
-                directory: directory, survey: survey, recovery: recovery, hasSources: !others.isEmpty
+                directory: directory, survey: survey, recovery: recovery, hasSources: !others.isEmpty, isLossy: isLossy
             ).plan(&plan)
         {
             return try planLoss(directory, loss, survey.store, &plan)
@@ -250,7 +250,8 @@ package struct DirectoryRepair {
         let checkpoint = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
         try EngineError.ofLog { () throws(LogError) in
             let (log, _) = try DurableLog.open(
-                fileSystem: fileSystem, directory: directory.directory.logPath, options: options,
+                fileSystem: fileSystem, directory: directory.directory.logPath, dataDirectory: directory.directory.path,
+                options: options,
                 firstSlotNeeded: checkpoint.next, onProgress: {})
             log.stepMark(isCleanStop: false)
             log.close()

@@ -58,7 +58,8 @@ struct LogRepair {
         let logPath = directory.directory.logPath
         do throws(LogError) {
             let log = try StoppedLog(
-                fileSystem: directory.directory.fileSystem, directory: logPath, policy: soleVoterPolicy,
+                fileSystem: directory.directory.fileSystem, directory: logPath, dataDirectory: directory.directory.path,
+                policy: soleVoterPolicy,
                 firstSlotNeeded: checkpoint.next)
             let found = log.recovered
             if found.report.cut == nil, found.mayHaveLostLastGroup {
@@ -106,7 +107,8 @@ struct LogRepair {
         // A snapshot of a tree that the peers dispute must not become the base of a rebuild.
         guard !isStoreDamaged, !survey.markers.contains(where: DirectoryMarker.ofStore.contains) else { return }
         let whole = try DurableLog.inspect(
-            fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath, policy: .cluster,
+            fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath,
+            dataDirectory: directory.directory.path, policy: .cluster,
             firstSlotNeeded: .none)
         // In a member's log, a later copy replaces a torn or corrupt record.
         if !directory.state.isSoleVoter, !whole.mayMissRecords, whole.accepted.allSatisfy({ $0.state == .whole }) {

@@ -46,7 +46,9 @@ struct LogRestart {
         try tree.advance()
         try tree.writeCheckpoint()
         let first = try EngineError.ofLog { () throws(LogError) in
-            try DurableLog.startSegment(fileSystem: fileSystem, directory: logPath, after: tree.tree.appliedSlot)
+            try DurableLog.startSegment(
+                fileSystem: fileSystem, directory: logPath, dataDirectory: directory.directory.path,
+                after: tree.tree.appliedSlot)
         }
         return try directory.directory.segments(before: first)
     }

@@ -81,7 +81,8 @@ struct SlotRepair {
         (options.policy, options.mayCreate, options.runsOwnThreads) = (.cluster, false, false)
         return try EngineError.ofLog { () throws(LogError) in
             try DurableLog.open(
-                fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath, options: options,
+                fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath,
+                dataDirectory: directory.directory.path, options: options,
                 firstSlotNeeded: .none, onProgress: {}
             ).0
         }

@@ -14,6 +14,8 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
     case identityCopy = "identity.copy"
     case startCount = "life"
     case log
+    /// How far the log has been synced.
+    case durablePosition = "durable-position"
     case store
     case snapshots
     case journal
@@ -43,7 +45,8 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
         switch self {
         case .lock, .myid, .identityCopy, .migration: .ignore
         case .identity, .store, .following: .replaceIfUnfinished
-        case .control, .startCount, .log, .snapshots, .journal, .peers, .suspects, .addresses, .outdated, .secondTree,
+        case .control, .startCount, .log, .durablePosition, .snapshots, .journal, .peers, .suspects, .addresses,
+            .outdated, .secondTree,
             .repaired:
             .refuse
         }
@@ -53,7 +56,7 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
     /// have steps of their own. A marker stays, because only an operator may dismiss it.
     var isReplacedByRepair: Bool {
         switch self {
-        case .startCount, .store, .snapshots, .journal, .peers, .suspects, .addresses: true
+        case .startCount, .durablePosition, .store, .snapshots, .journal, .peers, .suspects, .addresses: true
         case .lock, .control, .myid, .identity, .identityCopy, .log, .outdated, .secondTree, .following, .migration,
             .repaired:
             false
@@ -66,8 +69,8 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
     /// Whether every process that locks the directory creates it, as an empty folder.
     var isCreatedByLocking: Bool { [.log, .store, .snapshots].contains(self) }
 
-    /// The beginnings of the other names: segments, and the folders that a repair sets aside. The log's directory has them too.
-    static let prefixes = ["log-0", "spare-0", "cut-0", "damaged", "replaced-"]
+    /// The beginnings of the other names: the log's files, and the folders that a repair sets aside. The log's directory has them too.
+    static let prefixes = ["log-0", "spare-0", "cut-0", "durable-position.", "damaged", "replaced-"]
 }
 
 extension FilePath {

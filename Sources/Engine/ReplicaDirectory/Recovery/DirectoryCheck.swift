@@ -156,7 +156,8 @@ package struct DirectoryCheck: Sendable {
     private func log() throws(EngineError) -> (Bool, String) {
         do throws(LogError) {
             let found = try DurableLog.inspect(
-                fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy, firstSlotNeeded: .none)
+                fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
+                policy: policy, firstSlotNeeded: .none)
             let isUndamaged = found.report.damages.isEmpty && found.report.cut?.mayHaveBeenAcknowledged != true
             // In a cluster member's log, a corrupt record is harmless if the log holds an intact later copy of it. A
             // corrupt membership record is harmless too, because startup writes the membership again.

@@ -39,7 +39,8 @@ extension LogFinding {
     ) -> (finding: LogFinding, analysis: LogAnalysis?) {
         func analyze(_ tolerance: SegmentTolerance) throws(LogError) -> LogAnalysis {
             try LogAnalysis(
-                fileSystem: directory.fileSystem, directory: directory.logPath, policy: identity.policy,
+                fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
+                policy: identity.policy,
                 firstSlotNeeded: checkpoint.next, tolerance: tolerance)
         }
         var finding = LogFinding()

@@ -40,6 +40,7 @@ extension ReplicaEngine {
     ///
     /// - Throws: the reason why the shutdown was not clean. No acknowledged write is lost in that case.
     package func close() throws(EngineError) {
+        maintenance.jobs.place.check()
         finishInFlight()
         finishBegunSlot()
         reads.stop()
@@ -54,7 +55,11 @@ extension ReplicaEngine {
         journal?.stop()
         journal?.flush()
         var failure = stopReason
-        if failure == nil { failure = lastCheckpoint() }
+        if failure == nil {
+            failure = lastCheckpoint()
+        } else if maintenance.jobs.place.needsCheckpoint {
+            _ = lastCheckpoint()
+        }
         // A restore from the log or its archive ends at the last slot that is recorded as chosen.
         if failure == nil, commands.records.isAppliedDurable { _ = try? log.append(chosenThrough: appliedSlot) }
         if !options.log.runsOwnThreads { log.stepMark(isCleanStop: failure == nil) }

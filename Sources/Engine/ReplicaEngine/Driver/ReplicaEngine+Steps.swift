@@ -14,6 +14,9 @@ extension ReplicaEngine {
     /// Prepares or recycles a segment.
     package func stepLogPreparer() -> Bool { log.stepPreparer() }
 
+    /// Syncs the log's durable position.
+    package func stepLogPosition() { log.stepPosition() }
+
     /// Writes a mark after the last group, as the log does when it has been idle.
     package func stepLogMark() -> Bool { log.stepMark() }
 

@@ -29,6 +29,7 @@ package struct HealthCondition: Equatable, Sendable, CustomStringConvertible {
         case snapshotFailing = "snapshot_failing"
         case scrubFailing = "scrub_failing"
         case archiveFailing = "archive_failing"
+        case positionFailing = "position_failing"
         case installationFailing = "installation_failing"
         case aclsSkipped = "acls_skipped"
         case aclMismatch = "acl_mismatch"
@@ -88,7 +89,8 @@ extension HealthCondition.Kind {
             .fileCorrupt, .diskFull, .lowDiskSpace, .writesRefused, .syncStalled, .checkpointFailing, .mergeFailing:
             .critical
         case .notMember, .installingSnapshot, .lagging, .awaitingVote, .compactionFailing, .snapshotFailing,
-            .scrubFailing, .archiveFailing, .installationFailing, .aclsSkipped, .aclMismatch, .cacheProbeFailing,
+            .scrubFailing, .archiveFailing, .positionFailing, .installationFailing, .aclsSkipped, .aclMismatch,
+            .cacheProbeFailing,
             .upgradeHeld, .draining, .diskFilling, .historyShortened:
             .warning
         }

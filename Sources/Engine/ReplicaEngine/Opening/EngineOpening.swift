@@ -217,7 +217,8 @@ struct EngineOpening {
         if options.cluster != nil { logOptions.retainedTailByteCount = options.logByteCountForPeers }
         return try EngineError.ofLog { () throws(LogError) in
             try DurableLog.open(
-                fileSystem: fileSystem, directory: start.directory.logPath, options: logOptions, identity: expected,
+                fileSystem: fileSystem, directory: start.directory.logPath, dataDirectory: start.directory.path,
+                options: logOptions, identity: expected,
                 firstSlotNeeded: checkpoint.next,
                 analysis: start.analysis?.firstSlotNeeded == checkpoint.next ? start.analysis : nil,
                 onProgress: onOutcome)

@@ -39,6 +39,11 @@ extension EngineStatus {
                 "the last group of the transaction log is torn: \(torn.path) at byte \(torn.offset); its writes are recovered "
                     + "from other servers, or discarded if no server has them")
         }
+        if let end = replay.log.damages.last, end.isMissingEnd {
+            notices.append(
+                "the transaction log is corrupt: \(end); this server recovers the writes from other servers; check the disk"
+            )
+        }
         if replay.log.wasUnsafeNoSync {
             notices.append(
                 "an earlier run wrote the transaction log without syncing, so its last writes may be missing")

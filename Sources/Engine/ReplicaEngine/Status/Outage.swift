@@ -70,6 +70,16 @@ extension ReplicaEngine {
                 .installingSnapshot, cause: "this server is receiving a snapshot from another one",
                 remedy: "wait; snapshot_receiving_done_bytes shows the progress")
         }
+        let (state, away) = (consensus.state, voters.filter { health(of: $0) == .away })
+        let lacksSlot =
+            state.isDamaged(appliedSlot.next) || consensus.isLeading && state.chosenThrough < state.announcedThrough
+        if lacksSlot, !away.isEmpty {
+            return HealthCondition(
+                mode == .electing ? .electing : .lagging,
+                cause: "slot \(appliedSlot.next.rawValue) was committed, but this server has no intact copy of it",
+                remedy: "if this lasts, start server \(listed(away)); if its data is lost, see aviaryctl recover-quorum"
+            )
+        }
         if mode == .electing {
             return HealthCondition(
                 .electing, cause: "no leader is known",

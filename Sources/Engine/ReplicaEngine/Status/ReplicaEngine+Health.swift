@@ -59,7 +59,9 @@ extension ReplicaEngine {
         add(.compactionFailing, error(of: .compaction))
         add(.snapshotFailing, error(of: .snapshot))
         add(.scrubFailing, error(of: .scrub))
-        add(.archiveFailing, log.status.archiveFailure.map { "cannot archive the transaction log: \($0)" })
+        let logStatus = log.status
+        add(.archiveFailing, logStatus.archiveFailure.map { "cannot archive the transaction log: \($0)" })
+        add(.positionFailing, logStatus.positionFailure.map { "cannot record the end of the transaction log: \($0)" })
         add(.installationFailing, maintenance.receiver.lastFailure)
         if maintenance.jobs.history.isShortened {
             add(

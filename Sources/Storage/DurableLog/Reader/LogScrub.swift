@@ -58,7 +58,7 @@ package final class LogScrub {
         }
         let scan = try SegmentScan.of(segment.file, segment.header)
         finding.byteCount = scan.scannedByteCount
-        finding.damages += damages(in: scan, of: segment, before: end)
+        finding.damages += try damages(in: scan, of: segment, before: end)
     }
 
     /// The next segment to scrub, and an exclusive upper bound on the numbers of the durable groups that it must
@@ -70,7 +70,9 @@ package final class LogScrub {
         return (live[place], next ?? shared.durableGroup + 1)
     }
 
-    private func damages(in scan: SegmentScan, of segment: LiveSegment, before end: UInt64) -> [LogDamage] {
+    private func damages(in scan: SegmentScan, of segment: LiveSegment, before end: UInt64) throws(LogError)
+        -> [LogDamage]
+    {
         var damages: [LogDamage] = []
         var expected = segment.firstGroup ?? scan.groups.first?.header.ordinal ?? end
         var offset = Layout.firstGroupOffset
@@ -80,11 +82,37 @@ package final class LogScrub {
         for group in scan.groups where group.header.ordinal < end {
             let ordinal = group.header.ordinal
             if ordinal > expected { note(.groups(first: expected, last: ordinal - 1), offset) }
-            if let part = group.firstDamage { note(part, group.header.offset) }
+            if let part = group.firstDamage {
+                let isReplaced = group.isTableIntact ? try hasCopies(of: group.header.summary) : false
+                if !isReplaced { note(part, group.header.offset) }
+            }
             expected = ordinal + 1
             offset = group.end
         }
-        if expected < end { note(.groups(first: expected, last: end - 1), offset) }
+        guard expected < end else { return damages }
+        if try hasRecovered(endOf: segment) { return damages }
+        note(.groups(first: expected, last: end - 1), offset)
         return damages
+    }
+
+    /// Whether a start found the segment's end to be lost (`LostEnd`), and the peers have supplied its slots since.
+    private func hasRecovered(endOf segment: LiveSegment) throws(LogError) -> Bool {
+        guard let next = shared.locked({ shared.catalog.live.first { $0.ordinal > segment.ordinal } }),
+            let first = try SegmentScan.firstGroup(of: next.file, next.header)?.header, first.chain == 0
+        else { return false }
+        return first.previous.isEmpty ? true : try hasCopies(of: first.previous)
+    }
+
+    /// Whether a member's log has an intact record of each of these slots, or a base after it.
+    private func hasCopies(of slots: GroupSummary) throws(LogError) -> Bool {
+        guard shared.options.policy == .cluster, !slots.isEmpty else { return false }
+        let (reader, scratch) = (LogReader(shared), ByteBuilder())
+        var slot = max(slots.lowestSlot, shared.locked { shared.base?.slot ?? .none }.next)
+        while slot <= slots.highestSlot {
+            scratch.removeAll()
+            guard try reader.read(slot, into: scratch)?.state == .whole else { return false }
+            slot = slot.next
+        }
+        return true
     }
 }

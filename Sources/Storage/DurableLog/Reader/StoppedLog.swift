@@ -40,16 +40,19 @@ package final class StoppedLog {
     private let endGroup: UInt64
 
     /// - Parameters:
+    ///   - dataDirectory: see `DurableLog.open`.
     ///   - policy: whether corruption throws an error (`alone`) or is listed in the report.
     ///   - firstSlotNeeded: `recovered.accepted` omits older slots.
     ///   - archive: a directory of older, archived segments to read along with the log.
     ///   - segmentCountMax: the number of segments to read from `firstSlotNeeded` on, which bounds memory use.
     package init(
-        fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
-        archive: FilePath? = nil, segmentCountMax: Int = .max, tolerance: SegmentTolerance = .lossless
+        fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil, policy: RecoveryPolicy,
+        firstSlotNeeded: Slot, archive: FilePath? = nil, segmentCountMax: Int = .max,
+        tolerance: SegmentTolerance = .lossless
     ) throws(LogError) {
         let recovery = try LogOpening.recover(
-            fileSystem, directory, policy: policy, firstSlotNeeded: firstSlotNeeded, archive: archive,
+            fileSystem, directory, dataDirectory: dataDirectory, policy: policy, firstSlotNeeded: firstSlotNeeded,
+            archive: archive,
             segmentCountMax: segmentCountMax, tolerance: tolerance)
         hasMore = recovery.hasMore
         recovered = recovery.log
@@ -60,7 +63,7 @@ package final class StoppedLog {
         catalog.live = recovery.live
         shared = LogShared(
             fileSystem: fileSystem, directory: directory, options: LogOptions(), syncMode: .syncCall,
-            recovered: recovery.log, catalog: catalog, onProgress: {})
+            recovered: recovery.log, catalog: catalog, positionFiles: nil, onProgress: {})
     }
 
     package var extent: LogExtent { shared.locked { LogExtent(shared) } }

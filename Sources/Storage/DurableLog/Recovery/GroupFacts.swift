@@ -13,7 +13,7 @@ struct GroupFacts: Hashable, Sendable {
     var header: Header
     /// Whether the table and the payloads match their checksums. Meaningless without an intact header.
     var areRecordsIntact: Bool
-    /// Whether the header of a later group or mark records that this group had been synced.
+    /// Whether the durable position, or the header of a later group or mark, records that this group had been synced.
     var wasDurable: Bool
     var policy: RecoveryPolicy
 }

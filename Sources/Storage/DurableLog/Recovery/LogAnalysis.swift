@@ -20,11 +20,12 @@ package struct LogAnalysis {
     /// - Parameter tolerance: `DurableLog.open` needs `strict`.
     /// - Throws: the error of `DurableLog.open`.
     package init(
-        fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
-        tolerance: SegmentTolerance = .strict
+        fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil, policy: RecoveryPolicy,
+        firstSlotNeeded: Slot, tolerance: SegmentTolerance = .strict
     ) throws(LogError) {
         let start = MonotonicClock.nanoseconds
-        files = try LogFiles(fileSystem, directory, isSyncing: false, tolerance: tolerance)
+        files = try LogFiles(
+            fileSystem, directory, dataDirectory: dataDirectory, isSyncing: false, tolerance: tolerance)
         guard let owner = try files.owner(expected: nil) else { throw .missing(directory: directory) }
         var recovery = LogRecovery(policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
         try recovery.run(files)

@@ -34,6 +34,9 @@ struct LogFiles {
     /// The faults of whole files that were tolerated, in ascending order. A run of missing segments has one entry.
     private(set) var faults: [(ordinal: UInt64, damage: LogDamage)] = []
     let tolerance: SegmentTolerance
+    let positionFiles: PositionFiles
+    /// The copies of the durable position. They are read first, so that they are not ahead of a log that is being written.
+    let positions: [DurablePosition?]
     private var openFiles: [SegmentFile] = []
 
     /// Lists a directory and reads all segment headers.
@@ -42,12 +45,16 @@ struct LogFiles {
     /// relies on names or data that a killed process left only in the kernel's cache. `LastGroup` handles pages whose
     /// sync failed earlier.
     ///
-    /// - Parameter archive: a directory of archived segments. Those that directly precede the log's own are included.
+    /// - Parameters:
+    ///   - dataDirectory: see `PositionFiles`.
+    ///   - archive: a directory of archived segments. Those that directly precede the log's own are included.
     init(
-        _ fileSystem: any FileSystem, _ directory: FilePath, isSyncing: Bool, archive: FilePath? = nil,
-        tolerance: SegmentTolerance = .lossless
+        _ fileSystem: any FileSystem, _ directory: FilePath, dataDirectory: FilePath? = nil, isSyncing: Bool,
+        archive: FilePath? = nil, tolerance: SegmentTolerance = .lossless
     ) throws(LogError) {
         self.tolerance = tolerance
+        positionFiles = PositionFiles(fileSystem, directory: directory, dataDirectory: dataDirectory)
+        positions = try LogError.mapping(positionFiles.read)
         let names = try LogError.mapping { () throws(FileError) in
             if isSyncing { try fileSystem.syncDirectory(directory) }
             return try fileSystem.list(directory)

@@ -8,6 +8,7 @@ internal import SystemPackage
 struct LogOpening {
     let fileSystem: any FileSystem
     let directory: FilePath
+    let dataDirectory: FilePath?
     let options: LogOptions
     let firstSlotNeeded: Slot
     let onProgress: @Sendable () -> Void
@@ -27,7 +28,7 @@ struct LogOpening {
         var random = options.makeGenerator()
         let files =
             if let analysis { analysis.files } else {
-                try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .strict)
+                try LogFiles(fileSystem, directory, dataDirectory: dataDirectory, isSyncing: false, tolerance: .strict)
             }
         let owner = try files.owner(expected: identity) ?? LogIdentity(using: &random)
         var recovery =
@@ -45,6 +46,10 @@ struct LogOpening {
             if options.syncMode != .unsafeNoSync {
                 try sync(files, after: log.report)
                 try recovery.lastGroup?.settle(fileSystem)
+            }
+            // Recovery has found that this position is obsolete, and the log will use its group numbers again.
+            if let recorded = files.positions.newest(of: owner), recorded.group >= recovery.position.groupOrdinal {
+                try files.positionFiles.remove()
             }
             log.report.cut = try cutTail(recovery.position) ?? log.report.cut
             var finished = try act(recovery, log, files, random)
@@ -66,7 +71,8 @@ struct LogOpening {
 
     /// See `DurableLog.startSegment`.
     func startSegment() throws(LogError) -> FilePath {
-        let files = try LogFiles(fileSystem, directory, isSyncing: true, tolerance: .salvaging)
+        let files = try LogFiles(
+            fileSystem, directory, dataDirectory: dataDirectory, isSyncing: true, tolerance: .salvaging)
         guard let owner = try files.owner(expected: nil) else { throw .missing(directory: directory) }
         var recovery = LogRecovery(policy: .cluster, firstSlotNeeded: firstSlotNeeded, identity: owner)
         try recovery.run(files)
@@ -85,7 +91,7 @@ struct LogOpening {
             }
             let shared = LogShared(
                 fileSystem: fileSystem, directory: directory, options: options, syncMode: .syncCall, recovered: log,
-                catalog: catalog, onProgress: onProgress)
+                catalog: catalog, positionFiles: files.positionFiles, onProgress: onProgress)
             let preparer = SegmentPreparer(shared, random: options.makeGenerator())
             try begin(LogWriter(shared, position: position), preparer, shared, isMarked: false)
             guard let started = shared.catalog.live.last, started.ordinal > last else {
@@ -97,11 +103,13 @@ struct LogOpening {
 
     /// Runs the analysis phase of recovery, without changing any file.
     static func recover(
-        _ fileSystem: any FileSystem, _ directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
-        archive: FilePath? = nil, segmentCountMax: Int = .max, tolerance: SegmentTolerance = .lossless
+        _ fileSystem: any FileSystem, _ directory: FilePath, dataDirectory: FilePath?, policy: RecoveryPolicy,
+        firstSlotNeeded: Slot, archive: FilePath? = nil, segmentCountMax: Int = .max,
+        tolerance: SegmentTolerance = .lossless
     ) throws(LogError) -> LogRecovery {
         let files = try LogFiles(
-            fileSystem, directory, isSyncing: false, archive: archive, tolerance: tolerance)
+            fileSystem, directory, dataDirectory: dataDirectory, isSyncing: false, archive: archive,
+            tolerance: tolerance)
         guard let owner = try files.owner(expected: nil) else {
             throw files.faults.first.map { .damaged($0.damage) } ?? .missing(directory: directory)
         }
@@ -164,9 +172,10 @@ struct LogOpening {
         let shared = LogShared(
             fileSystem: fileSystem, directory: directory, options: options,
             syncMode: options.syncMode ?? SyncModeProbe.choose(probe), recovered: log, catalog: catalog,
-            onProgress: onProgress)
+            positionFiles: files.positionFiles, onProgress: onProgress)
         let preparer = SegmentPreparer(shared, random: random)
         let writer = LogWriter(shared, position: recovery.position)
+        writer.recordRecoveredPosition()
         try begin(writer, preparer, shared, isMarked: recovery.position.isMarked)
         return Parts(shared: shared, writer: writer, preparer: preparer, recovered: log, probe: probe)
     }

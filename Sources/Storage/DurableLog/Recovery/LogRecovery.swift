@@ -10,7 +10,8 @@ internal import SystemPackage
 ///    `firstSlotNeeded`.
 /// 3. Collect every intact group header from there on (`SegmentScan`).
 /// 4. Walk the groups in number order. Apply the decision table (`GroupFacts.verdict`) to each group and each gap.
-/// 5. Choose the write position. It follows the last group if only garbage comes after that. Otherwise it is in a new
+/// 5. Compare the last group with the durable position (`LostEnd`).
+/// 6. Choose the write position. It follows the last group if only garbage comes after that. Otherwise it is in a new
 ///    segment, so that the truncated groups remain available for inspection and can never reappear.
 struct LogRecovery {
     let policy: RecoveryPolicy
@@ -36,6 +37,11 @@ struct LogRecovery {
     private var expected: UInt64?
     private var previous: ScannedGroup?
     private var isCut = false
+    /// The durable position; nil if there is none, or if it does not describe the segments that are read.
+    private var recorded: DurablePosition?
+    private var recordedGroup: UInt64 { recorded?.group ?? 0 }
+    /// Set if the log continues after groups that it has lost from its end.
+    private var loss: LostEnd?
 
     init(
         policy: RecoveryPolicy, firstSlotNeeded: Slot, identity: LogIdentity, segmentCountMax: Int = .max
@@ -55,7 +61,14 @@ struct LogRecovery {
         hasMore = count > segmentCountMax
         let segments = Array(files.segments.dropLast(max(0, count - segmentCountMax)))
         live.removeLast(files.segments.count - segments.count)
-        let scans = try segments[start...].map { one throws(LogError) in try SegmentScan.of(one.file, one.header) }
+        recorded = hasMore ? nil : files.positions.newest(of: log.identity)
+        let lastUsed = recorded?.segment ?? .max
+        let scans = try segments[start...].map { one throws(LogError) in
+            try SegmentScan.of(one.file, one.header, mayBeUnused: one.header.ordinal > lastUsed)
+        }
+        if let last = scans.compactMap(\.groups.last).last, recorded?.isSuperseded(by: last.header) == true {
+            recorded = nil
+        }
         boundEarlierSlots(start, scans)
         if segments[start].header.ordinal == 1 { expected = 1 }
         try walk(scans)
@@ -68,6 +81,7 @@ struct LogRecovery {
                     path: first.path, offset: Layout.firstGroupOffset, part: .groups(first: 1, last: 1),
                     wasDurable: true))
         }
+        try decideEnd()
         finish(segments, start, scans)
         // The writer fills segments in order, so a further group would be in the last used segment or the next one.
         let last = live.last?.ordinal ?? 0
@@ -126,7 +140,7 @@ struct LogRecovery {
     /// Visits every group and every gap in the group numbers, in log order. For each, applies `GroupFacts.verdict`:
     /// keep the records, truncate the log or refuse to open it.
     private mutating func walk(_ scans: [SegmentScan]) throws(LogError) {
-        let proofs = Proofs(scans)
+        let proofs = Proofs(scans, recordedGroup: recordedGroup)
         for place in scans.indices {
             let end = proofs.nextOrdinal[place] ?? .max
             for (number, group) in scans[place].groups.enumerated() {
@@ -145,7 +159,7 @@ struct LogRecovery {
                 let following = next ?? scans[(place + 1)...].lazy.compactMap(\.groups.first).first
                 try decide(
                     group, scans[place], proofs.durable(from: place, number + 1),
-                    isTorn: group.isTorn(before: following?.header))
+                    isTorn: group.isTorn(before: following?.header, recordedGroup: recordedGroup))
                 if isCut { return }
             }
             let isLast = proofs.nextOrdinal[place] == nil
@@ -243,6 +257,28 @@ struct LogRecovery {
                 path: scan.path, offset: offset, part: .groups(first: ordinal, last: ordinal), wasDurable: false))
     }
 
+    /// Handles a log that ends before its durable position.
+    private mutating func decideEnd() throws(LogError) {
+        guard let recorded, let last = previous, let path = lastGroup?.path, !recorded.isReached(by: last) else {
+            return
+        }
+        let damage = LogDamage(
+            path: path, offset: last.end, part: .end(last: log.reachedSlot, synced: recorded.reachedSlot),
+            wasDurable: true)
+        guard policy == .cluster else {
+            // A standalone server writes each slot once. If it has them all, it has lost only marks and promises.
+            guard recorded.reachedSlot <= log.reachedSlot else { throw .damaged(damage) }
+            log.promised = max(log.promised, recorded.promised)
+            return
+        }
+        let loss = LostEnd(after: log, last: last.header, through: recorded)
+        self.loss = loss
+        log.report.damages.append(damage)
+        lose(loss.next.previous)
+        adopt(loss.next)
+        position = loss.writerPosition
+    }
+
     private func damage(of group: ScannedGroup, _ scan: SegmentScan, _ facts: GroupFacts) -> LogDamage {
         LogDamage(
             path: scan.path, offset: group.header.offset, part: group.firstDamage ?? .recordTable,
@@ -252,13 +288,6 @@ struct LogRecovery {
     /// Adds a group's records and header state to the recovered log.
     private mutating func take(_ group: ScannedGroup, _ scan: SegmentScan, isTorn: Bool) {
         let header = group.header
-        let known = max(log.chosenThrough, log.baseSlot)
-        defer { if log.baseSlot > known { log.skippedSlots.append(known.next...log.baseSlot) } }
-        log.promised = max(log.promised, header.promised)
-        log.chosenThrough = max(log.chosenThrough, header.chosenThrough)
-        log.highestSlot = max(log.highestSlot, header.highestSlot)
-        log.baseSlot = max(log.baseSlot, header.baseSlot)
-        if header.flags.contains(.unsafeNoSync) { log.report.wasUnsafeNoSync = true }
         log.report.groupCount += 1
         log.report.recordCount += Int(header.recordCount)
         if group.isTableIntact {
@@ -274,7 +303,7 @@ struct LogRecovery {
         } else {
             lose(header.summary, isTorn: isTorn)
         }
-        for change in group.stateChanges { apply(change) }
+        adopt(header, group.stateChanges)
         previous = group
         lastGroup = LastGroup(segment: scan.header, path: scan.path, bytes: header.offset..<group.end)
         expected = header.ordinal + 1
@@ -283,6 +312,18 @@ struct LogRecovery {
             groupOrdinal: header.ordinal + 1, chain: group.chainValue, previous: header.summary,
             highestSlot: log.highestSlot, baseSlot: log.baseSlot, isMarked: header.flags.contains(.mark))
         position.followsTornGroup = isTorn
+    }
+
+    /// Adopts the acceptor's state after a group.
+    private mutating func adopt(_ header: GroupHeader, _ changes: [ScannedGroup.StateChange] = []) {
+        let known = max(log.chosenThrough, log.baseSlot)
+        log.promised = max(log.promised, header.promised)
+        log.chosenThrough = max(log.chosenThrough, header.chosenThrough)
+        log.highestSlot = max(log.highestSlot, header.highestSlot)
+        log.baseSlot = max(log.baseSlot, header.baseSlot)
+        for change in changes { apply(change) }
+        if log.baseSlot > known { log.skippedSlots.append(known.next...log.baseSlot) }
+        if header.flags.contains(.unsafeNoSync) { log.report.wasUnsafeNoSync = true }
         log.report.wasCleanStop = header.flags.contains(.cleanStop)
     }
 
@@ -321,15 +362,17 @@ struct LogRecovery {
         log.report.segmentCount = segments.count
         log.report.scannedSegmentCount = scans.count
         log.report.scannedByteCount = scans.reduce(0) { $0 + $1.scannedByteCount }
-        let lastTaken = position.segment?.header.ordinal ?? 0
+        let lastTaken = lastGroup?.segment.ordinal ?? 0
         var lastHeader: GroupHeader?
         for (place, scan) in scans.enumerated() {
-            let next = scans.dropFirst(place + 1).first { !$0.groups.isEmpty }?.groups[0].header
+            let next = scans.dropFirst(place + 1).first { !$0.groups.isEmpty }?.groups[0].header ?? loss?.next
             let end = min(next?.ordinal ?? .max, position.groupOrdinal)
-            live[start + place].index = SegmentIndex(scan, before: end, previous: lastHeader, next: next)
+            live[start + place].index = SegmentIndex(
+                scan, before: end, previous: lastHeader, next: next, recordedGroup: recordedGroup)
             lastHeader = scan.groups.last { $0.header.ordinal < end }?.header ?? lastHeader
             if scan.header.ordinal <= lastTaken { continue }
-            if scan.groups.isEmpty {
+            // A segment that has lost all its groups is not reused, because the disk might return them later.
+            if scan.groups.isEmpty, scan.header.ordinal > loss?.lastSegment ?? 0 {
                 prepared.append(PreparedSegment(header: scan.header, path: scan.path))
             } else {
                 cutSegments.append(segments[start + place])

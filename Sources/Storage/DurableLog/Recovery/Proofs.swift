@@ -1,4 +1,4 @@
-/// Determines which groups are known to have been synced, from the headers of the groups written after them. Recovery
+/// Determines which groups are known to have been synced, from the durable position and the headers of later groups. Recovery
 /// needs this to tell corruption of synced data from an unfinished write.
 struct Proofs {
     /// For each scanned segment: the number of the first group in the segments after it, if there is one.
@@ -7,9 +7,10 @@ struct Proofs {
     /// later group, shows to have been synced.
     private var durable: [[UInt64]] = []
 
-    init(_ scans: [SegmentScan]) {
+    /// - Parameter recordedGroup: the group of the durable position; 0 if there is none.
+    init(_ scans: [SegmentScan], recordedGroup: UInt64) {
         var next: UInt64?
-        var known: UInt64 = 0
+        var known = recordedGroup
         for scan in scans.reversed() {
             nextOrdinal.append(next)
             var values: [UInt64] = [known]

@@ -17,16 +17,20 @@ struct SegmentScan {
     private(set) var unreadableOffset: UInt64?
     private(set) var scannedByteCount: UInt64 = 0
 
-    /// How far to search for group headers in a segment whose first block holds none. The distance covers a destroyed
+    /// How far to search for group headers in a segment that is probably unused. The distance covers a destroyed
     /// first group, which holds only the membership and the base, and one following group of normal size.
     private static let searchByteCount: UInt64 = 2 * 1_048_576
 
     init(_ file: any File, _ header: SegmentHeader) { (self.file, self.header) = (file, header) }
 
     /// Scans a whole segment.
-    static func of(_ file: any File, _ header: SegmentHeader) throws(LogError) -> SegmentScan {
+    ///
+    /// - Parameter mayBeUnused: ends the scan early if the start of the segment holds no group.
+    static func of(
+        _ file: any File, _ header: SegmentHeader, mayBeUnused: Bool = false
+    ) throws(LogError) -> SegmentScan {
         var scan = SegmentScan(file, header)
-        try LogError.mapping { () throws(FileError) in try scan.scan() }
+        try LogError.mapping { () throws(FileError) in try scan.scan(mayBeUnused: mayBeUnused) }
         return scan
     }
 
@@ -35,14 +39,13 @@ struct SegmentScan {
         return try LogError.mapping { () throws(FileError) in try scan.scanFirstGroup() }
     }
 
-    /// Reads the whole segment.
-    private mutating func scan() throws(FileError) {
+    private mutating func scan(mayBeUnused: Bool) throws(FileError) {
         let window = SegmentWindow(file, byteCount: header.segmentByteCount)
         let end = Layout.groupsEnd(segmentByteCount: header.segmentByteCount)
         let block = UInt64(Layout.blockByteCount)
         var offset = Layout.firstGroupOffset
         while offset + block <= end {
-            if groups.isEmpty, offset >= Layout.firstGroupOffset + Self.searchByteCount { break }
+            if mayBeUnused, groups.isEmpty, offset >= Layout.firstGroupOffset + Self.searchByteCount { break }
             guard try window.load(offset, Layout.blockByteCount) else { break }
             scannedByteCount = offset + block
             if let group = try group(at: offset, end, window) {
@@ -62,7 +65,7 @@ struct SegmentScan {
     mutating func endsBefore(truncationAt byteCount: UInt64) throws(FileError) -> Bool {
         guard byteCount < header.segmentByteCount else { return false }
         if byteCount >= Layout.groupsEnd(segmentByteCount: header.segmentByteCount) { return true }
-        try scan()
+        try scan(mayBeUnused: false)
         let end = groups.last?.end ?? Layout.firstGroupOffset
         let window = SegmentWindow(file, byteCount: byteCount, pieceByteCount: Layout.blockByteCount)
         guard unreadableOffset == nil, try window.load(end, Layout.blockByteCount) else { return false }
@@ -196,11 +199,14 @@ struct ScannedGroup {
     /// Returns whether the group is torn: its records are corrupt, and were already corrupt when it was the last group
     /// of the log. The cause is either a crash during the write or later corruption; recovery cannot tell them apart.
     ///
-    /// - Parameter next: the next intact header, or nil if there is none. When the log continues after a torn group,
-    ///   the next header's `durableThrough` excludes that group, so that later recoveries still recognize it as torn.
-    func isTorn(before next: GroupHeader?) -> Bool {
+    /// - Parameters:
+    ///   - next: the next intact header, or nil if there is none. When the log continues after a torn group, the next
+    ///     header's `durableThrough` excludes that group, so that later recoveries still recognize it as torn.
+    ///   - recordedGroup: the group of the durable position; 0 if there is none.
+    func isTorn(before next: GroupHeader?, recordedGroup: UInt64) -> Bool {
         guard !areRecordsIntact else { return false }
-        return next.map { $0.ordinal == header.ordinal + 1 && $0.durableThrough < header.ordinal } ?? true
+        guard let next else { return header.ordinal > recordedGroup }
+        return next.ordinal == header.ordinal + 1 && next.durableThrough < header.ordinal
     }
 
     var end: UInt64 { header.offset + UInt64(header.byteCount) }

@@ -20,12 +20,17 @@ struct SegmentIndex: Sendable {
     ///     segment.
     ///   - previous: the last intact header before the segment, if known.
     ///   - next: the first intact header after the segment.
-    init(_ scan: SegmentScan, before end: UInt64, previous: GroupHeader? = nil, next: GroupHeader?) {
+    ///   - recordedGroup: the group of the durable position, if known.
+    init(
+        _ scan: SegmentScan, before end: UInt64, previous: GroupHeader? = nil, next: GroupHeader?,
+        recordedGroup: UInt64 = 0
+    ) {
         let groups = scan.groups.prefix { $0.header.ordinal < end }
         var last = previous
         for (place, group) in groups.enumerated() {
             let header = group.header
-            let isTorn = group.isTorn(before: place + 1 < groups.count ? groups[place + 1].header : next)
+            let following = place + 1 < groups.count ? groups[place + 1].header : next
+            let isTorn = group.isTorn(before: following, recordedGroup: recordedGroup)
             for record in scan.records[group.records] {
                 let summary = GroupSummary(lowestSlot: record.slot, highestSlot: record.slot, ballot: record.ballot)
                 if isTorn, record.isDamaged { lose(summary, before: record.offset) } else { append(record) }

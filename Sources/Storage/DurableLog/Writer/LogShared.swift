@@ -14,6 +14,8 @@ final class LogShared: @unchecked Sendable {
     let directory: FilePath
     let options: LogOptions
     let identity: LogIdentity
+    /// Nil for a log that is only read, or that is not synced.
+    let recorder: PositionRecorder?
     /// Called by the writer after each durable group, and whenever something changed that the engine must know.
     let onProgress: @Sendable () -> Void
 
@@ -89,7 +91,8 @@ final class LogShared: @unchecked Sendable {
 
     init(
         fileSystem: any FileSystem, directory: FilePath, options: LogOptions, syncMode: SyncMode,
-        recovered: RecoveredLog, catalog: SegmentCatalog, onProgress: @escaping @Sendable () -> Void
+        recovered: RecoveredLog, catalog: SegmentCatalog, positionFiles: PositionFiles?,
+        onProgress: @escaping @Sendable () -> Void
     ) {
         self.fileSystem = fileSystem
         self.directory = directory
@@ -100,6 +103,7 @@ final class LogShared: @unchecked Sendable {
         stateByteCountMax = options.stateByteCountMax
         self.syncMode = syncMode
         self.identity = recovered.identity
+        recorder = syncMode.isUnsafe ? nil : positionFiles.map(PositionRecorder.init)
         self.onProgress = onProgress
         self.catalog = catalog
         hasReserve = Atomic(!catalog.prepared.isEmpty)

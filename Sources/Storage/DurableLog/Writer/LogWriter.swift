@@ -51,6 +51,8 @@ final class LogWriter: @unchecked Sendable {
     /// The buffer for the marks that the writer generates.
     private let own: GroupBuffer
     private var chosenThroughWritten: Slot
+    /// Whether the durable position covers the groups that recovery found.
+    private var hasRecordedPosition = false
     private(set) var lastWriteNanoseconds: UInt64
 
     init(_ shared: LogShared, position: WriterPosition) {
@@ -69,6 +71,22 @@ final class LogWriter: @unchecked Sendable {
     /// Whether the last group lacks a mark, or more slots have been chosen since the last write.
     var needsMark: Bool {
         !position.isMarked || shared.locked { shared.chosenThrough } != chosenThroughWritten
+    }
+
+    /// Records the position of the last group that recovery has kept and synced, whose records may now be acknowledged. A torn
+    /// or truncated end is covered by the next group instead.
+    func recordRecoveredPosition() {
+        if !position.followsTornGroup { recordPosition(promised: shared.promised) }
+    }
+
+    private func recordPosition(promised: Ballot) {
+        guard let segment = position.segment?.header.ordinal else { return }
+        hasRecordedPosition = true
+        shared.recorder?.record(
+            DurablePosition(
+                identity: shared.identity, segment: segment, group: position.groupOrdinal - 1, chain: position.chain,
+                promised: promised, chosenThrough: chosenThroughWritten, highestSlot: position.highestSlot,
+                baseSlot: position.baseSlot))
     }
 
     /// Writes the oldest group that may be written.
@@ -236,6 +254,8 @@ final class LogWriter: @unchecked Sendable {
         position.baseSlot = header.baseSlot
         position.isMarked = flags.contains(.mark)
         chosenThroughWritten = header.chosenThrough
+        // A mark acknowledges nothing, so it is not worth another sync of the position.
+        if !flags.contains(.mark) || !hasRecordedPosition { recordPosition(promised: promised) }
         let took = lastWriteNanoseconds - start
         shared.locked {
             shared.controller.noteSync(nanoseconds: took)
