@@ -9,7 +9,8 @@ from support.store import corrupt_values
 from support.wire import Wire
 
 SYSTEM_ERROR = -1
-VALUE = b"a value that the test corrupts " * 3
+#: Long enough for a page of its own, which no other request needs.
+VALUE = b"a value that the test corrupts " * 130
 
 
 @pytest.fixture(params=["standalone", "cluster of one"])

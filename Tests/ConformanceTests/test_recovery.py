@@ -271,11 +271,10 @@ def test_a_store_damaged_while_it_serves_is_replaced(cluster, report):
     corrupt_values(victim, DATA)
     begun = time.monotonic()
     with Bystander(cluster.leader().port), socket.create_connection(("127.0.0.1", victim.port), 20) as monitor:
-        with Wire(victim.port) as wire:
+        with Wire(victim.port) as wire, contextlib.suppress(Closed):
             wire.connect()
-            with contextlib.suppress(Closed):
-                answer = wire.get("/load/7")
-                assert answer.error != 0 or answer.body[0].endswith(DATA), "a damaged value was read"
+            answer = wire.get("/load/7")
+            assert answer.error != 0 or answer.body[0].endswith(DATA), "a damaged value was read"
         await_figure(victim, "zk_snapshots_installed", "1")
         monitor.sendall(b"srvr")
         assert monitor.recv(4096), "a connection without a session was cut off"

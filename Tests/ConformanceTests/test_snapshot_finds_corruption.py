@@ -6,7 +6,8 @@ from support.control import aviaryctl
 from support.server import Aviary, four_letter_word, wait_until
 from support.store import corrupt_values
 
-VALUE = b"a value that the test corrupts " * 3
+#: Long enough for a page of its own, which no other request needs.
+VALUE = b"a value that the test corrupts " * 130
 FAILURE = tuple(range(1, 128))
 
 

@@ -13,6 +13,7 @@ private final class SampleFile {
     let rows: [[[UInt8]]]
     let file: MappedFile
     let database: Database
+    private let copies = PageCopies()
 
     init(pageByteCount: Int, rowCount: Int) throws {
         var random = SplitMix64(seed: UInt64(pageByteCount))
@@ -49,7 +50,7 @@ private final class SampleFile {
     }
 
     func find(_ key: [UInt8]) throws -> [UInt8]? {
-        try database.find(key.span.bytes).map { [UInt8](copying: try $0.verified()) }
+        try database.find(key.span.bytes, using: copies).map { [UInt8](copying: try $0.verified()) }
     }
 
     func probe(_ keys: [[UInt8]]) -> [[UInt8]?] {

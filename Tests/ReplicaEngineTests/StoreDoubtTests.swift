@@ -90,17 +90,28 @@ struct StoreDoubtTests {
         store.close()
     }
 
-    @Test("trusts a verified page for 30 seconds")
-    func expiry() throws {
+    @Test("does not trust a page that it has verified at the start")
+    func changedPage() throws {
         let scratch = try ScratchDirectory("doubt")
         let store = try DiskStore(try filledDirectory(scratch), byteCountMax: 1 << 30)
         try flipBit(scratch)
-        let isReadable = try [0, 30_000].map { (milliseconds: UInt64) in
-            _ = store.tick(now: MonotonicClock.tick.adding(milliseconds: milliseconds))
-            let reader = try store.makeReader()
-            return (try? reader.forEachChild(of: .root, after: RawSpan()) { _, _ in true }) != nil
+        #expect(throws: StorageFault.self) {
+            try store.makeReader().forEachChild(of: .root, after: RawSpan()) { _, _ in true }
         }
-        #expect(isReadable == [true, false])
+        store.close()
+    }
+
+    @Test("reports a page that has become unreadable since its last use, instead of crashing")
+    func unreadablePage() throws {
+        let scratch = try ScratchDirectory("doubt")
+        let store = try DiskStore(try filledDirectory(scratch), byteCountMax: 1 << 30)
+        for name in try scratch.fileSystem.list(scratch.file("store/znodes")) where name.hasSuffix(".mdb") {
+            try scratch.fileSystem.open(scratch.file("store/znodes/" + name), .write).resize(to: 0)
+        }
+        _ = store.tick(now: MonotonicClock.tick.adding(milliseconds: 30_000))
+        #expect(throws: StorageFault.self) {
+            try store.makeReader().forEachChild(of: .root, after: RawSpan()) { _, _ in true }
+        }
         store.close()
     }
 

@@ -107,7 +107,7 @@ final class AimedFaultTests {
     }
 
     @Test(
-        "get no valid checksum from a merge, and a verified page is checked again once that has expired",
+        "get no valid checksum from a merge",
         arguments: [false, true])
     func merge(isRun: Bool) throws {
         let driver = try open(isReadOnly: false)
@@ -123,7 +123,37 @@ final class AimedFaultTests {
         let byte = try file.read(byteCountMax: 1, at: offset).map { $0 - 2 }
         try file.write(byte.span.bytes, at: offset)
         #expect(#expect(throws: StoreError.self) { try driver.store.compact() }?.kind == .damaged)
-        driver.store.expireVerification(now: MonotonicClock.tick.adding(milliseconds: 30_000))
         #expect(answers(driver, looksAhead: true).contains(nil))
+    }
+
+    @Test(
+        "give no wrong answer when the kernel rereads a page that was verified before",
+        arguments: Fault.allCases.filter { $0 != .truncation })
+    func rereads(fault: Fault) throws {
+        var random = SplitMix64(seed: 102 + fault.rawValue)
+        let driver = try open()
+        let expected = answers(driver, looksAhead: false)
+        let names = try directory.tableNames()
+        var refusedCount = 0
+        for round in 0..<200 {
+            let name = names[round % names.count]
+            let intact = try directory.read(name)
+            var bytes = intact
+            try apply(fault, to: &bytes, &random)
+            try driver.store.verifyPages(of: driver.store.tables, VerifyPace())
+            // The fault comes before the lookahead, or between the lookahead and the reads.
+            if round % 3 == 0 { driver.lookAhead(paths) }
+            try overwrite(name, with: bytes)
+            let found = answers(driver, looksAhead: round % 3 == 1)
+            #expect(zip(found, expected).allSatisfy { $0 == nil || $0 == $1 }, "round \(round)")
+            if found.contains(nil) { refusedCount += 1 }
+            try overwrite(name, with: intact)
+        }
+        #expect(refusedCount > 30)
+    }
+
+    /// Changes a file under its map.
+    private func overwrite(_ name: String, with bytes: [UInt8]) throws {
+        try directory.fileSystem.open(directory.file(name), .write).write(bytes.span.bytes, at: 0)
     }
 }

@@ -62,6 +62,6 @@ struct ChildPageLoadTests {
             let handle = try #require(FileHandle(forReadingAtPath: file.path))
             #expect(posix_fadvise(handle.fileDescriptor, 0, 0, POSIX_FADV_DONTNEED) == 0)
         }
-        store.tables.forgetVerifiedPages()
+        store.tables.forgetLoadedPages()
     }
 }

@@ -105,7 +105,7 @@ struct LookaheadTests {
         #expect(try drivers[0].store.chunkRows() == drivers[1].store.chunkRows())
     }
 
-    @Test("a page fault, or many misses that replace other pages, end the trust in verified pages")
+    @Test("a page fault, or many misses that replace other pages, make no page count as cached")
     func aging() {
         var aging = CacheAging()
         func advance(seconds: UInt64, faultCount: Int, missCount: Int = 0, residentCount: Int = 0) -> Bool {

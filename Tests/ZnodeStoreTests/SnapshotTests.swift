@@ -178,8 +178,7 @@ struct StoreSnapshotTests {
             try driver.store.writeSnapshot(to: path, origin: sampleOrigin, fileSystem: fileSystem)
         }
         #expect(error?.kind == .damaged)
-        let key = row.key.span.bytes.hexadecimal
-        #expect(error?.what.contains(key) == true)
+        #expect(error?.what.contains("page") == true)
         #expect(try fileSystem.exists(path) == false)
     }
 

@@ -73,37 +73,40 @@ static bool is_readable(const aviary_file *file, size_t offset, size_t size) {
 }
 
 /// The salt and the page number reveal a block of another file or position, even if its checksum came with it.
-static uint32_t checksum(const aviary_file *file, size_t page) {
-    return aviary_crc32c(file->salt + (uint32_t)page, file->map + page * file->page_size, file->page_size);
+static uint32_t checksum(const aviary_file *file, size_t page, const uint8_t *bytes) {
+    return aviary_crc32c(file->salt + (uint32_t)page, bytes, file->page_size);
 }
 
-static void mark_verified(const aviary_file *file, size_t page) {
-    __atomic_fetch_or(&file->verified[page / 64], 1ull << page % 64, __ATOMIC_RELAXED);
+static void mark_loaded(const aviary_file *file, size_t page) {
+    __atomic_fetch_or(&file->loaded[page / 64], 1ull << page % 64, __ATOMIC_RELAXED);
 }
 
 static size_t checksum_page(const aviary_file *file, size_t page) { return checksum_offset(file, page) / file->page_size; }
 
 static bool needs_checksum_page(const aviary_file *file, size_t page) {
-    return file->has_checksums && !is_verified(file, checksum_page(file, page));
+    return file->has_checksums && !is_loaded(file, checksum_page(file, page));
+}
+
+bool aviary_is_intact(const aviary_file *file, size_t page, const uint8_t *bytes) {
+    if (!file->has_checksums) return true;
+    uint32_t expected;
+    memcpy(&expected, file->map + checksum_offset(file, page), 4);
+    return expected == checksum(file, page, bytes);
 }
 
 /// Checks a page that is readable, as its checksum is.
 static bool matches(const aviary_file *file, size_t page) {
-    if (file->has_checksums) {
-        uint32_t expected;
-        memcpy(&expected, file->map + checksum_offset(file, page), 4);
-        if (expected != checksum(file, page)) return false;
-        if (needs_checksum_page(file, page)) mark_verified(file, checksum_page(file, page));
-    }
-    mark_verified(file, page);
+    if (!aviary_is_intact(file, page, file->map + page * file->page_size)) return false;
+    if (needs_checksum_page(file, page)) mark_loaded(file, checksum_page(file, page));
+    mark_loaded(file, page);
     return true;
 }
 
 bool aviary_file_seal(const aviary_file *file, size_t first, size_t count, uint32_t *checksums) {
     if (!is_readable(file, first * file->page_size, count * file->page_size)) return false;
     for (size_t page = first; page < first + count; page++) {
-        checksums[page] = checksum(file, page);
-        mark_verified(file, page);
+        checksums[page] = checksum(file, page, file->map + page * file->page_size);
+        mark_loaded(file, page);
     }
     return true;
 }
@@ -122,18 +125,10 @@ size_t aviary_file_verify(const aviary_file *file, size_t first, size_t count) {
             continue;
         }
         // Other pages may have changed with this one.
-        aviary_file_forget_verified(file);
+        aviary_file_forget_loaded(file);
         return page;
     }
     return first + count;
-}
-
-size_t aviary_verify_value(const aviary_file *file, aviary_row row) {
-    size_t last = row.overflow + (file->header_size + row.value_size - 1) / file->page_size;
-    for (size_t page = row.overflow; row.overflow != 0 && page <= last; page++) {
-        if (!verified_page(file, page, last - page)) return page;
-    }
-    return 0;
 }
 
 static bool is_cached(const aviary_file *file, size_t offset) {
@@ -152,9 +147,9 @@ int aviary_page_cache_error(void) {
     return mincore(machine_page_of(&state), 1, &state) == 0 ? 0 : errno;
 }
 
-void aviary_file_forget_verified(const aviary_file *file) {
+void aviary_file_forget_loaded(const aviary_file *file) {
     for (size_t word = 0, count = aviary_file_word_count(file); word < count; word++) {
-        __atomic_store_n(&file->verified[word], 0, __ATOMIC_RELAXED);
+        __atomic_store_n(&file->loaded[word], 0, __ATOMIC_RELAXED);
     }
 }
 

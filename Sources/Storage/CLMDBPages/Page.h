@@ -1,7 +1,7 @@
 #ifndef AVIARY_CLMDB_PAGE_H
 #define AVIARY_CLMDB_PAGE_H
 
-// Parses one page. Every offset is checked, because a page can change after its verification.
+// Parses one page. Every offset is checked, because a mapped page can change at any time.
 
 #include <string.h>
 
@@ -11,19 +11,19 @@ enum { entry_header_size = 8, page_branch = 1, page_leaf = 2, entry_overflows = 
 
 static inline size_t u16_at(const uint8_t *bytes) { return bytes[0] | (size_t)bytes[1] << 8; }
 
-static inline bool is_verified(const aviary_file *file, size_t page) {
-    return __atomic_load_n(&file->verified[page / 64], __ATOMIC_RELAXED) >> page % 64 & 1;
+static inline bool is_loaded(const aviary_file *file, size_t page) {
+    return __atomic_load_n(&file->loaded[page / 64], __ATOMIC_RELAXED) >> page % 64 & 1;
 }
 
 /// Verifies a page if that needs no disk read.
 aviary_outcome aviary_verify_cached(const aviary_file *file, size_t page);
 
-/// Returns a verified page, or null. If the page must be read, `ahead` further ones are read with it.
-static inline const uint8_t *verified_page(const aviary_file *file, size_t page, size_t ahead) {
+/// Returns a page in the map, or null if reading it reveals corruption. If the page must be read, `ahead` further ones are read with it.
+static inline const uint8_t *loaded_page(const aviary_file *file, size_t page, size_t ahead) {
     if (page >= file->page_count) return NULL;
-    if (!is_verified(file, page)) {
+    if (!is_loaded(file, page)) {
         size_t count = 1;
-        while (count <= ahead && page + count < file->page_count && !is_verified(file, page + count)) count++;
+        while (count <= ahead && page + count < file->page_count && !is_loaded(file, page + count)) count++;
         if (aviary_file_verify(file, page, count) == page) return NULL;
     }
     return file->map + page * file->page_size;
@@ -94,5 +94,29 @@ static inline aviary_outcome decode_row(const aviary_file *file, const uint8_t *
     row->value = file->map + row->overflow * file->page_size + file->header_size;
     return aviary_outcome_found;
 }
+
+/// A verified copy of one entry and of the next entry's key, which is all that a search needs from a page.
+typedef struct {
+    bool is_leaf;
+    size_t index, count;
+    /// `next` is null after the last entry.
+    const uint8_t *entry, *next;
+} excerpt;
+
+/// Returns false if the page is corrupt, or has no such entry. The result is valid until the next call with `copies`.
+bool aviary_read_excerpt(const aviary_file *file, size_t page, size_t index, aviary_copies *copies, excerpt *result);
+void aviary_prefetch_excerpt(const aviary_file *file, size_t page, size_t index);
+
+/// Whether the excerpt's entry is the one that `floor_index` finds in the intact page.
+static inline bool is_floor(const aviary_file *file, const excerpt *part, const uint8_t *key, size_t key_size) {
+    return (part->index == 0 || compare_entry(file, part->entry, part->entry, key, key_size) <= 0) &&
+           (!part->next || compare_entry(file, part->next, part->next, key, key_size) > 0);
+}
+
+/// Whether some bytes are the intact contents of a page, which must be loaded.
+bool aviary_is_intact(const aviary_file *file, size_t page, const uint8_t *bytes);
+
+/// Copies a page to a buffer. Returns the verified copy, or null.
+const uint8_t *aviary_copy_page(const aviary_file *file, size_t page, aviary_buffer *buffer);
 
 #endif

@@ -8,16 +8,49 @@ static inline void finish(aviary_search *search, const uint8_t *page, const uint
     search->outcome = is_equal ? decode_row(search->file, page, entry, &search->row) : aviary_outcome_absent;
 }
 
-void aviary_find(aviary_search *search) {
+void aviary_confirm(aviary_search *search, aviary_copies *copies) {
+    excerpt part;
+    search->outcome = aviary_outcome_corrupt;
+    if (!aviary_read_excerpt(search->file, search->page, search->index, copies, &part) || !part.is_leaf) return;
+    finish(search, part.entry, part.entry);
+    if (search->outcome == aviary_outcome_absent && !is_floor(search->file, &part, search->key, search->key_size)) {
+        search->outcome = aviary_outcome_corrupt;
+    }
+}
+
+/// Whether the intact branch page leads a search through an entry to a child.
+static bool leads_to(size_t child, size_t page, size_t index, const aviary_search *search, aviary_copies *copies) {
+    excerpt part;
+    return aviary_read_excerpt(search->file, page, index, copies, &part) && !part.is_leaf &&
+           child_of(part.entry) == child && is_floor(search->file, &part, search->key, search->key_size);
+}
+
+void aviary_find(aviary_search *search, aviary_copies *copies) {
     const aviary_file *file = search->file;
     search->outcome = file ? aviary_outcome_corrupt : aviary_outcome_absent;
-    for (int depth = 0; file && depth < aviary_depth_max; depth++) {
-        const uint8_t *page = verified_page(file, search->page, 0);
+    if (!file) return;
+    size_t pages[aviary_depth_max + 1], indexes[aviary_depth_max], depth = 0;
+    for (pages[0] = search->page; depth < aviary_depth_max; pages[++depth] = search->page) {
+        // In case this is the leaf. Two cache lines have the checksums of a typical leaf's excerpts.
+        aviary_prefetch_excerpt(file, search->page, 0);
+        aviary_prefetch_excerpt(file, search->page, 16);
+        const uint8_t *page = loaded_page(file, search->page, 0);
         size_t count = page ? entry_count(file, page) : 0;
-        if (count == 0) return;
-        const uint8_t *entry = entry_at(file, page, floor_index(file, page, count, search->key, search->key_size));
-        if (page_flags(file, page) == page_leaf) return finish(search, page, entry);
-        search->page = child_of(entry);
+        if (count == 0) break;
+        search->index = indexes[depth] = floor_index(file, page, count, search->key, search->key_size);
+        if (page_flags(file, page) == page_leaf) {
+            aviary_confirm(search, copies);
+            break;
+        }
+        search->page = child_of(entry_at(file, page, search->index));
+    }
+    // A file has one row for a key, so the way to that row does not matter.
+    if (search->outcome == aviary_outcome_found) return;
+    for (size_t level = 0; level < depth; level++) {
+        if (leads_to(pages[level + 1], pages[level], indexes[level], search, copies)) continue;
+        search->page = pages[level];
+        search->outcome = aviary_outcome_corrupt;
+        return;
     }
 }
 
@@ -99,7 +132,7 @@ static inline void bisect(bisection *steps, size_t count) {
 /// Whether the search may use its page. If not, the search ends.
 static inline bool is_ready(aviary_search *search) {
     if (search->page >= search->file->page_count) return false;
-    if (is_verified(search->file, search->page)) return true;
+    if (is_loaded(search->file, search->page)) return true;
     aviary_outcome outcome = aviary_verify_cached(search->file, search->page);
     if (outcome != aviary_outcome_found) search->outcome = outcome;
     return outcome == aviary_outcome_found;
@@ -120,6 +153,8 @@ static inline bool follow(bisection *step) {
         is_ready(search);
         return false;
     }
+    search->index = step->first;
+    aviary_prefetch_excerpt(step->file, search->page, search->index);
     uintptr_t start = (uintptr_t)search->row.value;
     for (uintptr_t line = start & ~63ul; line < start + search->row.value_size; line += 64) __builtin_prefetch((void *)line);
     return false;
@@ -132,7 +167,7 @@ static inline size_t enter(bisection *steps, size_t count) {
         size_t number = step->search->page < step->file->page_count ? step->search->page : 0;
         step->page = step->file->map + number * step->file->page_size;
         __builtin_prefetch(step->page);
-        __builtin_prefetch(&step->file->verified[number / 64]);
+        __builtin_prefetch(&step->file->loaded[number / 64]);
     }
     size_t entered = 0;
     for (bisection *step = steps; step < steps + count; step++) {

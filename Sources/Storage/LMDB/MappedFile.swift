@@ -48,14 +48,14 @@ internal import SystemPackage
             to: aviary_file(
                 map: nil, page_count: geometry.pageCount, page_size: geometry.pageByteCount,
                 header_size: geometry.format.pageHeaderByteCount, is_lmdb_1: geometry.format == .lmdb10,
-                has_checksums: geometry.salt != nil, salt: geometry.salt ?? 0, verified: nil, path: nil))
+                has_checksums: geometry.salt != nil, salt: geometry.salt ?? 0, loaded: nil, path: nil))
         owner = nil
         allocateBits()
         try check(unsafe aviary_file_open(file, path), "open", path)
     }
 
-    /// Shares a file's map, but none of its verifications.
-    package init(unverified owner: MappedFile) {
+    /// Shares a file's map, but counts no page as loaded.
+    package init(unloaded owner: MappedFile) {
         self.owner = owner
         path = owner.path
         geometry = owner.geometry
@@ -65,13 +65,13 @@ internal import SystemPackage
     }
 
     private func allocateBits() {
-        unsafe file.pointee.verified = .allocate(capacity: aviary_file_word_count(file))
-        forgetVerifiedPages()
+        unsafe file.pointee.loaded = .allocate(capacity: aviary_file_word_count(file))
+        forgetLoadedPages()
     }
 
     deinit {
         if owner == nil { unsafe aviary_file_close(file) }
-        unsafe file.pointee.verified.deallocate()
+        unsafe file.pointee.loaded.deallocate()
         unsafe file.deallocate()
     }
 
@@ -91,7 +91,9 @@ internal import SystemPackage
     /// - Parameter mainRoot: the root of the database that lists the others.
     package func root(ofDatabaseNamed name: String, mainRoot: Int) throws(LMDBError) -> Int? {
         let key = Array(name.utf8) + (geometry.format == .lmdb10 ? [0] : [])
-        guard let value = unsafe try database(root: mainRoot).find(key.span.bytes) else { return nil }
+        let copies = PageCopies()
+        defer { withExtendedLifetime(copies) {} }
+        guard let value = unsafe try database(root: mainRoot).find(key.span.bytes, using: copies) else { return nil }
         // The value is an `MDB_db`. Its flags would change the order of the keys.
         let record = try value.verified()
         guard record.byteCount == 48, record.integer(at: 4, UInt16.self) == 0 else {
@@ -101,23 +103,28 @@ internal import SystemPackage
         return root == -1 ? 0 : root
     }
 
-    /// Reads and verifies pages, even if they were verified before.
-    @discardableResult
-    @_lifetime(borrow self)
-    package func verify(pages: Range<Int>) throws(LMDBError) -> RawSpan {
+    /// Reads and verifies pages, even if they are loaded.
+    package func verify(pages: Range<Int>) throws(LMDBError) {
         invariant(pages.lowerBound >= 0 && pages.upperBound <= geometry.pageCount, "pages outside the file")
         let end = unsafe aviary_file_verify(file, pages.lowerBound, pages.count)
         guard end == pages.upperBound else { throw unsafe LMDBError(corruptPage: end, of: file) }
-        let size = geometry.pageByteCount
-        let bytes = unsafe RawSpan(mapped: file.pointee.map + pages.lowerBound * size, byteCount: pages.count * size)
-        return unsafe _overrideLifetime(bytes, borrowing: self)
+    }
+
+    /// Returns a verified copy of pages, which is valid until the next use of `copies`.
+    @_lifetime(borrow copies)
+    package func copy(pages: Range<Int>, using copies: borrowing PageCopies) throws(LMDBError) -> RawSpan {
+        let end = unsafe aviary_copy_pages(file, pages.lowerBound, pages.count, copies.state)
+        guard end == pages.upperBound else { throw unsafe LMDBError(corruptPage: end, of: file) }
+        let bytes = unsafe RawSpan(
+            mapped: copies.state.pointee.pages.bytes, byteCount: pages.count * geometry.pageByteCount)
+        return unsafe _overrideLifetime(bytes, borrowing: copies)
     }
 
     /// Brings pages into the page cache, without holding the lock of the address space while it waits.
     package func load(pages: Range<Int>) { unsafe aviary_file_request(file, pages.lowerBound, pages.count, true) }
 
-    /// Makes the next use of each page verify it again, because the kernel may have evicted it.
-    package func forgetVerifiedPages() { unsafe aviary_file_forget_verified(file) }
+    /// Makes the next use of each page check that it is cached and readable, because the kernel may have evicted it.
+    package func forgetLoadedPages() { unsafe aviary_file_forget_loaded(file) }
 
     /// Removes the pages from this process's resident memory. The next access to a cached page costs a minor fault.
     package func releaseResidentPages() { unsafe aviary_file_release(file) }

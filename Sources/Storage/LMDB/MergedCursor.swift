@@ -1,7 +1,7 @@
 internal import CoreTypes
 
 /// A cursor over the rows of several databases in key order. Rows with equal keys appear one after the other, in the order
-/// of their databases.
+/// of their databases. It owns the memory of the current row, so the caller must extend its lifetime while it uses that row.
 package struct MergedCursor {
     private var cursors: [Cursor] = []
     /// A binary min-heap of the indexes of the cursors that are on a row.

@@ -3,10 +3,28 @@ internal import CLMDBPages
 /// Searches for many keys at once, and never waits for the disk.
 ///
 /// The searches advance in lockstep, which overlaps their CPU cache misses. A search stops at a page that is not in the page
-/// cache. Used by one thread at a time.
+/// cache. The outcomes are unverified hints. Used by one thread at a time.
 @safe package struct PageProbe: ~Copyable {
-    /// A value in a verified leaf page. It is valid while its file is mapped.
+    /// The place of a row. It is valid while its file is mapped.
+    @safe package struct Place {
+        fileprivate let file: UnsafePointer<aviary_file>
+        fileprivate let page: Int
+        fileprivate let index: Int
+
+        /// Returns the verified value. Returns nil if the place has another key or is corrupt, which `Database.find` reports.
+        package func value(of key: RawSpan, using copies: PageCopies) -> StoredValue? {
+            var search = unsafe Database(file: file, root: page).search(for: key)
+            unsafe search.index = index
+            unsafe aviary_confirm(&search, copies.state)
+            return unsafe search.outcome == .found
+                ? StoredValue(file: file, row: search.row, copies: copies.state) : nil
+        }
+    }
+
+    /// A value in the map. It is valid while its file is mapped.
     @safe package struct Value {
+        /// Nil for a value in overflow pages.
+        package let place: Place?
         fileprivate let start: UnsafePointer<UInt8>?
         fileprivate let byteCount: Int
 
@@ -51,8 +69,11 @@ internal import CLMDBPages
         let search = unsafe searches[index]
         switch unsafe search.outcome {
         case .found:
-            let byteCount = unsafe search.row.overflow == 0 ? search.row.value_size : 0
-            return unsafe .found(Value(start: search.row.value, byteCount: byteCount))
+            guard unsafe search.row.overflow == 0 else {
+                return unsafe .found(Value(place: nil, start: nil, byteCount: 0))
+            }
+            let place = unsafe Place(file: search.file, page: search.page, index: search.index)
+            return unsafe .found(Value(place: place, start: search.row.value, byteCount: search.row.value_size))
         case .absent: return .absent
         case .cold: return unsafe .cold(ColdPage(file: search.file, number: search.page))
         case .corrupt: return .corrupt

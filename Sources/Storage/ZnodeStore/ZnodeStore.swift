@@ -19,14 +19,9 @@ package final class ZnodeStore: ZnodeBase {
     let residency: Residency
     /// The pages that requests have waited for, which `WarmUp` resets.
     let loadedPageCount = Atomic(0)
-    /// The tick at which all pages must be verified again. Readers notice its changes.
-    let verificationExpiry = Atomic(MonotonicClock.tick.rawValue + ZnodeStore.verificationMilliseconds)
     /// Locked during each change.
     let writer: Mutex<StoreWriter>
     let state: Mutex<State>
-
-    /// How long a verified page is trusted. The kernel may evict and reread it at any time.
-    private static let verificationMilliseconds: UInt64 = 30_000
 
     struct State: Sendable {
         var tables: TableSet
@@ -123,12 +118,8 @@ package final class ZnodeStore: ZnodeBase {
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { ZnodeStoreReader(self) }
 
-    /// Ends the trust in verified pages if that is due. Readers call this now and then, and a server also at each tick.
-    package func expireVerification(now: Tick) {
-        guard now.rawValue >= verificationExpiry.load(ordering: .relaxed) else { return }
-        tables.forgetVerifiedPages()
-        verificationExpiry.store(now.rawValue + Self.verificationMilliseconds, ordering: .relaxed)
-    }
+    /// Makes the next use of each page check that it is cached and readable, because the kernel may have evicted it.
+    package func forgetLoadedPages() { tables.forgetLoadedPages() }
 
     /// Takes the store's pages out of this process's page tables.
     package func trimResidentPages() { residency.release(tables) }

@@ -9,7 +9,7 @@ package struct ZnodeStoreOptions: Sendable {
     /// and touching them again costs one minor fault per 64 KiB (about 5 µs). A limit below the working set therefore
     /// makes reads several times slower. Nil means no limit.
     package var residentByteCountMax: Int?
-    /// The largest store whose pages are all verified on open. Otherwise each is verified at its first use.
+    /// The largest store whose pages are all verified on open. Otherwise each is verified when it is used.
     package var pagesCheckedByteCountMax = Limits.auditedAtOpenByteCountMax
     /// Whether to open read-only, without creating a missing store or converting a `LegacyFile`.
     package var isReadOnly = false

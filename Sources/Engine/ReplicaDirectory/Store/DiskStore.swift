@@ -18,7 +18,10 @@ package final class DiskStore: EngineStore {
     private let ioErrorCount = Atomic(0)
     private let owner = Mutex<ClusterID?>(nil)
     private let warmUp = Mutex<WarmUp?>(nil)
+    private let loadedPeriod = Atomic(MonotonicClock.tick.rawValue / DiskStore.loadedMilliseconds)
 
+    /// How long a page counts as cached. Touching an evicted page blocks the thread, and crashes it if the page is unreadable.
+    private static let loadedMilliseconds: UInt64 = 30_000
     /// The number of consecutive I/O errors after which the store counts as permanently failed. That is about 20
     /// seconds of checkpoint retries, which outlasts a brief outage of network storage.
     private static let ioErrorCountMax = 10
@@ -75,7 +78,8 @@ package final class DiskStore: EngineStore {
     package var isWarmingUp: Bool { warmUp.withLock { $0?.isRunning == true } }
 
     package func tick(now: Tick) -> String? {
-        opened.withLock { $0 }?.expireVerification(now: max(now, MonotonicClock.tick))
+        let period = now.rawValue / Self.loadedMilliseconds
+        if loadedPeriod.exchange(period, ordering: .relaxed) != period { opened.withLock { $0 }?.forgetLoadedPages() }
         return warmUp.withLock { $0?.takeFinding()?.description }
     }
 

@@ -49,7 +49,7 @@ package protocol EngineStore: ZnodeBase {
     /// Throws `.damagedStore` if the store belongs to another cluster. Otherwise it now belongs to this one.
     func claim(for cluster: ClusterID) throws(EngineError)
 
-    /// Lets the verification of pages expire.
+    /// Does the periodic work of the store.
     ///
     /// - Returns: corruption that the store has found in the background.
     func tick(now: Tick) -> String?

@@ -1,13 +1,14 @@
 #ifndef AVIARY_CLMDB_PAGES_H
 #define AVIARY_CLMDB_PAGES_H
 
-// Reads finished LMDB files, and verifies each page before it is used. The article *LMDB* has the layout.
+// Reads finished LMDB files. The kernel can reread a mapped page at any time, so every result comes from a verified copy.
+// The article *LMDB* has the design and the layout.
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-/// A mapped file. Threads share it, and change only `verified`.
+/// A mapped file. Threads share it, and change only `loaded`.
 typedef struct {
     const uint8_t *map;
     size_t page_count, page_size, header_size;
@@ -16,9 +17,9 @@ typedef struct {
     /// Whether a CRC-32C of each page follows the pages. Without them, a page is only checked to be readable.
     bool has_checksums;
     uint32_t salt;
-    /// One bit for each page that was recently verified, and so is probably in the page cache. The pages that hold the
-    /// checksums have bits too.
-    uint64_t *verified;
+    /// One bit for each page that was recently read and intact, and so is probably in the page cache. No result depends on
+    /// it. The pages that hold the checksums have bits too.
+    uint64_t *loaded;
     char *path;
 } aviary_file;
 
@@ -27,16 +28,16 @@ typedef struct {
 int aviary_file_open(aviary_file *file, const char *path);
 void aviary_file_close(aviary_file *file);
 
-/// The length of `verified`, which the caller allocates.
+/// The length of `loaded`, which the caller allocates.
 size_t aviary_file_word_count(const aviary_file *file);
 
-/// Computes the checksums of pages that were just written, and marks them as verified. `checksums` is indexed by page.
+/// Computes the checksums of pages that were just written, and marks them as loaded. `checksums` is indexed by page.
 /// Returns false if a page is unreadable.
 bool aviary_file_seal(const aviary_file *file, size_t first, size_t count, uint32_t *checksums);
 
 /// Reads and verifies consecutive pages. Returns the first one that is unreadable or corrupt, or `first + count`.
 size_t aviary_file_verify(const aviary_file *file, size_t first, size_t count);
-void aviary_file_forget_verified(const aviary_file *file);
+void aviary_file_forget_loaded(const aviary_file *file);
 
 /// Starts to read consecutive pages and their checksums into the page cache, and optionally waits for the last one.
 void aviary_file_request(const aviary_file *file, size_t first, size_t count, bool waits);
@@ -48,6 +49,21 @@ void aviary_file_release(const aviary_file *file);
 int aviary_page_cache_error(void);
 size_t aviary_machine_page_size(void);
 
+typedef struct {
+    uint8_t *bytes;
+    size_t capacity;
+} aviary_buffer;
+
+/// The private memory of one reader. It starts as zeros, and grows on demand.
+typedef struct {
+    aviary_buffer excerpt, pages, leaf, previous_leaf;
+} aviary_copies;
+
+void aviary_copies_free(aviary_copies *copies);
+
+/// Copies consecutive pages to `copies->pages`, and verifies the copy. Returns like `aviary_file_verify`.
+size_t aviary_copy_pages(const aviary_file *file, size_t first, size_t count, aviary_copies *copies);
+
 /// One database of a file. It is empty if `file` is null.
 typedef struct {
     const aviary_file *file;
@@ -57,12 +73,15 @@ typedef struct {
 typedef struct {
     const uint8_t *key, *value;
     size_t key_size, value_size;
-    /// The first page of a value that is outside its leaf, or 0. Such a value needs `aviary_verify_value`.
+    /// The first page of a value that is outside its leaf, or 0. `value` then points into the map.
     size_t overflow;
 } aviary_row;
 
-/// Returns the first unreadable or corrupt page of a row's value, or 0.
-size_t aviary_verify_value(const aviary_file *file, aviary_row row);
+/// Loads the overflow pages of a row's value. Returns the first unreadable or corrupt one, or 0.
+size_t aviary_load_value(const aviary_file *file, aviary_row row);
+
+/// Points a value in overflow pages to a verified copy. Returns like `aviary_load_value`.
+size_t aviary_copy_value(const aviary_file *file, aviary_row *row, aviary_copies *copies);
 
 typedef enum __attribute__((enum_extensibility(closed))) {
     aviary_outcome_absent,
@@ -78,26 +97,35 @@ typedef struct {
     size_t key_size;
     /// The root before the search, and afterwards the page at which the search ended.
     size_t page;
+    /// The entry of that page at which the search ended.
+    size_t index;
     aviary_outcome outcome;
     aviary_row row;
 } aviary_search;
 
-/// Runs one search, which may wait for the disk.
-void aviary_find(aviary_search *search);
+/// Runs one search, which may wait for the disk. The row is in `copies`.
+void aviary_find(aviary_search *search, aviary_copies *copies);
 
-/// Runs searches in lockstep, and never waits for the disk.
+/// Verifies a search that has ended at an entry of a leaf. That proves a found row, but not an absent one.
+void aviary_confirm(aviary_search *search, aviary_copies *copies);
+
+/// Runs searches in lockstep, and never waits for the disk. Their outcomes are unverified.
 void aviary_probe(aviary_search *searches, size_t count);
 
 enum { aviary_depth_max = 16 };
 
 typedef struct {
     aviary_tree tree;
+    aviary_copies *copies;
+    /// A row stays valid during the next move.
     aviary_row row;
     /// The last page that the cursor has entered, or has failed to.
     size_t page;
     size_t depth, entered_count;
+    /// Whether the path ends at a leaf, which is in `copies->leaf`.
+    bool is_at_leaf;
     struct {
-        const uint8_t *page;
+        size_t page;
         uint32_t index, count;
     } path[aviary_depth_max];
 } aviary_cursor;

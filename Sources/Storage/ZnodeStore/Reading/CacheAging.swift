@@ -1,4 +1,4 @@
-/// Notices that the kernel is evicting the store's pages, so that verified pages can no longer count as cached. Times are
+/// Notices that the kernel is evicting the store's pages, so that loaded pages can no longer count as cached. Times are
 /// monotonic nanoseconds.
 struct CacheAging {
     /// The lookups that have missed the page cache since `residentPageCount` was measured.

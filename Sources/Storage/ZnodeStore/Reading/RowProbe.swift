@@ -17,6 +17,8 @@ struct RowProbe: ~Copyable {
         var partition: Int
         /// The search is in the newest of these runs, or in the partition if there is none.
         var runs: UInt64
+        /// Whether a newer run seems to lack the key. The probe does not verify that, so the read must search again.
+        var hasPassedRun = false
     }
 
     private enum Target {
@@ -33,7 +35,8 @@ struct RowProbe: ~Copyable {
     /// The pages at which the last probe has stopped.
     private var cold: [PageProbe.ColdPage] = []
     /// The rows found in the current view, in pairs that the low bits of a key's hash select. The newer row is first.
-    private var found: [(hash: UInt64, value: PageProbe.Value?)] = []
+    private var found: [(hash: UInt64, place: PageProbe.Place?)] = []
+    private let copies = PageCopies()
     private var aging = CacheAging()
 
     private static let foundCount = 2_048
@@ -75,13 +78,12 @@ struct RowProbe: ~Copyable {
         let hash = hash64(key.bytes)
         let slot = Self.slot(of: hash)
         let entry = found[found[slot].hash == hash ? slot : slot + 1]
-        guard entry.hash == hash, let value = entry.value else { return false }
-        // The row's checksum covers its key, so decoding also rejects another key with the same hash.
-        return (try? ZnodeRow.decode(key: key.bytes, value: value.bytes, into: buffer)) != nil
+        guard entry.hash == hash, let value = entry.place?.value(of: key.bytes, using: copies) else { return false }
+        return (try? ZnodeRow.decode(key: key.bytes, value: value.verified(), into: buffer)) != nil
     }
 
     mutating func probe(_ list: inout LookupList, in tables: TableSet) {
-        if remembers, found.isEmpty { found += repeatElement((hash: 0, value: nil), count: Self.foundCount) }
+        if remembers, found.isEmpty { found += repeatElement((hash: 0, place: nil), count: Self.foundCount) }
         let keys = keys
         keys.removeAll()
         keys.append(list.bytes.bytes)
@@ -143,12 +145,13 @@ struct RowProbe: ~Copyable {
         case .absent where step.runs != 0:
             var next = step
             next.runs &= step.runs - 1
+            next.hasPassedRun = true
             steps.append(next)
         case .found(let value) where step.target == .row:
-            if remembers {
+            if remembers, !step.hasPassedRun {
                 let slot = Self.slot(of: step.hash)
                 found[slot + 1] = found[slot]
-                found[slot] = (step.hash, value)
+                found[slot] = (step.hash, value.place)
             }
             let need = list.lookups[step.lookup].need
             let row = value.bytes

@@ -7,6 +7,7 @@ struct StoreView: ~Copyable {
     var tables: TableSet
     private let key = ByteBuilder(capacity: ZnodeKey.byteCountMax + 8)
     private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
+    private let copies = PageCopies()
 
     init(_ tables: TableSet) { self.tables = tables }
 
@@ -36,11 +37,11 @@ struct StoreView: ~Copyable {
         return true
     }
 
-    /// Verifies the pages, but not the row's own checksum.
+    /// Verifies the pages, but not the row's own checksum. The value is valid until the next search.
     @_lifetime(borrow self)
     func value(of key: RawSpan, in section: Section) throws(StorageFault) -> RawSpan? {
         do throws(LMDBError) {
-            guard let value = try tables.find(key, in: section) else { return nil }
+            guard let value = try tables.find(key, in: section, using: copies) else { return nil }
             return try value.verified()
         } catch {
             throw StorageFault(error, section.name, key: key)
@@ -73,7 +74,7 @@ struct StoreView: ~Copyable {
         var index = 0
         while buffer.data.byteCount < byteCount {
             ChunkKey.replace(key, node: buffer.node.id, index: index)
-            guard let chunk = try value(of: key.bytes, in: .chunks), chunk.byteCount <= byteCount else { break }
+            guard let chunk = try unverifiedChunk(key.bytes), chunk.byteCount <= byteCount else { break }
             buffer.appendData(chunk)
             index += 1
         }
@@ -81,6 +82,16 @@ struct StoreView: ~Copyable {
         guard data.byteCount == byteCount, hash64(data) == buffer.dataHash else {
             throw StorageFault(
                 "the data in \(index) chunks does not match the hash in its row", path, "chunks", key: row)
+        }
+    }
+
+    @_lifetime(borrow self)
+    private func unverifiedChunk(_ key: RawSpan) throws(StorageFault) -> RawSpan? {
+        do throws(LMDBError) {
+            guard let value = try tables.find(key, in: .chunks, using: copies) else { return nil }
+            return try value.unverified()
+        } catch {
+            throw StorageFault(error, Section.chunks.name, key: key)
         }
     }
 
@@ -222,6 +233,7 @@ struct StoreView: ~Copyable {
         }
         do throws(LMDBError) {
             var rows = try MergedCursor(tables.databases(section, runs: runs, partition: partition), at: start)
+            defer { withExtendedLifetime(rows) {} }
             while true {
                 guard rows.isAtRow else { return true }
                 let key = rows.key

@@ -11,8 +11,6 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     // Only one thread uses a reader at a time, so run-time exclusivity checks (4% of a read) are unnecessary.
     @exclusivity(unchecked) var view: StoreView
     @safe @exclusivity(unchecked) private var rows = RowProbe()
-    /// The last value of `ZnodeStore.verificationExpiry` that this reader has seen.
-    @safe @exclusivity(unchecked) private var verificationExpiry: UInt64
     private let store: ZnodeStore
     /// The reader's number in the store's `ReaderRegistry`.
     private let number: Int
@@ -25,7 +23,6 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
 
     init(_ store: ZnodeStore) {
         self.store = store
-        verificationExpiry = store.verificationExpiry.load(ordering: .relaxed)
         unsafe view = StoreView(store.tables)
         number = store.readers.enter()
     }
@@ -36,7 +33,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         parent: NodeID, keyName: RawSpan, includingLargeData: Bool, into buffer: ZnodeBuffer
     ) throws(StorageFault) -> Bool {
         unsafe readsLeft -= 1
-        if unsafe readsLeft == 0 || verificationExpiry != store.verificationExpiry.load(ordering: .relaxed) { look() }
+        if unsafe readsLeft == 0 { limitResidency() }
         if rows.read(parent: parent, keyName: keyName, into: buffer),
             !(includingLargeData && buffer.isDataLeftOut)
         {
@@ -59,7 +56,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         below parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        look()
+        limitResidency()
         unsafe try view.forEachRow(below: parent, after: keyName, body)
     }
 
@@ -89,7 +86,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     }
 
     package func probe(_ list: inout LookupList) {
-        if rows.noticesEvictions(store.residency) { unsafe view.tables.forgetVerifiedPages() }
+        if rows.noticesEvictions(store.residency) { unsafe view.tables.forgetLoadedPages() }
         unsafe rows.probe(&list, in: view.tables)
     }
 
@@ -103,15 +100,9 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         store.readers.renewed(number)
     }
 
-    private func look() {
+    private func limitResidency() {
         unsafe store.residency.releaseIfNeeded(view.tables)
         unsafe readsLeft = ZnodeStoreReader.readsPerResidencyCheck
-        store.expireVerification(now: MonotonicClock.tick)
-        let expiry = store.verificationExpiry.load(ordering: .relaxed)
-        guard exchange(&verificationExpiry, with: expiry) != expiry else { return }
-        // The store knows neither the rows that a probe has found, nor the tables that only this reader still has.
-        rows.viewChanged()
-        unsafe view.tables.forgetVerifiedPages()
     }
 }
 

@@ -9,6 +9,7 @@ internal import ZnodeTree
 struct LegacyFile {
     private let file: MappedFile
     private let mainRoot: Int
+    private let copies = PageCopies()
 
     private static let versionMax: UInt32 = 2
     private static let runRecordByteCount = 25
@@ -83,7 +84,8 @@ struct LegacyFile {
         let system = file.database(root: try root(Section.system.name))
         let key = unsafe key.span.bytes
         do throws(LMDBError) {
-            if let value = try system.find(key), let payload = SystemRow.payload(key: key, value: try value.verified()),
+            if let value = try system.find(key, using: copies),
+                let payload = SystemRow.payload(key: key, value: try value.verified()),
                 payload.byteCount >= byteCountMin
             {
                 return [UInt8](copying: payload)

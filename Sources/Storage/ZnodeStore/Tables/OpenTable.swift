@@ -18,7 +18,8 @@ final class OpenTable: Sendable {
             var filter: RunFilter?
             if table.filterByteCount > 0 {
                 let first = geometry.pageCount - 1 - (table.filterByteCount - 1) / geometry.pageByteCount
-                let pages = try file.verify(pages: first..<geometry.pageCount)
+                let copies = PageCopies()
+                let pages = try file.copy(pages: first..<geometry.pageCount, using: copies)
                 filter = RunFilter(bytes: pages.extracting(first: table.filterByteCount))
             }
             self.init(file, filter: filter)

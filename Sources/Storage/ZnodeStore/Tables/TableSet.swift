@@ -60,10 +60,10 @@ final class TableSet: @unchecked Sendable {
         self.path = path
     }
 
-    /// The same tables, but each page is verified again at its first use through the result.
-    func unverified() -> TableSet {
+    /// The same tables, with no page that counts as loaded. A long job thus reads ahead, and survives an unreadable page.
+    func unloaded() -> TableSet {
         TableSet(
-            manifest, tables.mapValues { OpenTable(MappedFile(unverified: $0.file), filter: $0.filter) }, path: path)
+            manifest, tables.mapValues { OpenTable(MappedFile(unloaded: $0.file), filter: $0.filter) }, path: path)
     }
 
     static func newestRuns(_ count: Int) -> UInt64 { ~(UInt64.max << count) }
@@ -121,13 +121,15 @@ final class TableSet: @unchecked Sendable {
         return all
     }
 
-    /// Returns the newest value of a key, or nil if it is absent or deleted. Valid while this set exists.
-    func find(_ key: RawSpan, in section: Section, ignoring ignored: UInt64 = 0) throws(LMDBError) -> StoredValue? {
+    /// Returns the newest value of a key, or nil if it is absent or deleted. Valid until the next use of `copies`.
+    func find(_ key: RawSpan, in section: Section, ignoring ignored: UInt64 = 0, using copies: PageCopies)
+        throws(LMDBError) -> StoredValue?
+    {
         let partition = partition(of: key, in: section)
         var runs = routes[partition].unmergedRuns & ~ignored
         if runs != 0 { runs = candidates(among: runs, hash: hash64(key)) }
         while true {
-            if let value = try newest(section, runs: runs, partition: partition).find(key) {
+            if let value = try newest(section, runs: runs, partition: partition).find(key, using: copies) {
                 return section.isTombstone(byteCount: value.byteCount) ? nil : value
             }
             if runs == 0 { return nil }
@@ -142,7 +144,7 @@ final class TableSet: @unchecked Sendable {
         for file in files { try file.verifyAll(next: next) }
     }
 
-    func forgetVerifiedPages() { for file in files { file.forgetVerifiedPages() } }
+    func forgetLoadedPages() { for file in files { file.forgetLoadedPages() } }
 }
 
 extension MappedFile {

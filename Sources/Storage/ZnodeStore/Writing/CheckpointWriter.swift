@@ -9,6 +9,7 @@ internal import ZnodeTree
     private(set) var counts = CheckpointCounts()
     let output: TableWriter
     private let former: TableSet
+    private let copies = PageCopies()
     private var section = Section.nodes
     /// The partition of the last row.
     private var partition = 0
@@ -96,7 +97,7 @@ internal import ZnodeTree
     }
 
     private func find(_ key: RawSpan) throws(StoreError) -> StoredValue? {
-        do throws(LMDBError) { return try former.find(key, in: section) } catch {
+        do throws(LMDBError) { return try former.find(key, in: section, using: copies) } catch {
             throw StoreError(error)
         }
     }

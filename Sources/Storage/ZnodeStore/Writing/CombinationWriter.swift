@@ -5,6 +5,7 @@ internal import LMDB
 /// on to no table.
 struct CombinationWriter {
     let output: TableWriter
+    private let copies = PageCopies()
     /// The first row that is not read yet; nil after the last one.
     private var position: RowPosition? = RowPosition()
     private(set) var readByteCount = 0
@@ -48,6 +49,7 @@ struct CombinationWriter {
             section, runs: notOlder & ~TableSet.newestRuns(places.lowerBound), partition: nil)
         var rows = try StoreError.ofLMDB { () throws(LMDBError) in unsafe try MergedCursor(sources, at: key.span.bytes)
         }
+        defer { withExtendedLifetime(rows) {} }
         var partition = unsafe tables.partition(of: key.span.bytes, in: section)
         while rows.isAtRow {
             let key = rows.key
@@ -59,7 +61,7 @@ struct CombinationWriter {
                 if isNeeded, value.byteCount == 0 {
                     // A tombstone is needed only while it hides an older row.
                     do throws(LMDBError) {
-                        isNeeded = try tables.find(key, in: section, ignoring: notOlder) != nil
+                        isNeeded = try tables.find(key, in: section, ignoring: notOlder, using: copies) != nil
                     } catch {
                         throw StoreError(error)
                     }

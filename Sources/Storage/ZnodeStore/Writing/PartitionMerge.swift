@@ -83,6 +83,7 @@ struct PartitionMerge {
         do throws(LMDBError) { rows = unsafe try MergedCursor(databases, at: start.span.bytes) } catch {
             throw StoreError(error)
         }
+        defer { withExtendedLifetime(rows) {} }
         var followsTombstone = false
         var reportedByteCount = output.rowByteCount
         while rows.isAtRow {

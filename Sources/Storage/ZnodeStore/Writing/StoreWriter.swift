@@ -53,7 +53,7 @@ final class StoreWriter: @unchecked Sendable {
         var counts = CheckpointCounts()
         var rowByteCount = 0
         let work = try commit(takeNumber()) { number throws(StoreError) in
-            var writer = try CheckpointWriter(delta, after: tables.unverified(), number: number, in: folder)
+            var writer = try CheckpointWriter(delta, after: tables.unloaded(), number: number, in: folder)
             try writer.write(delta, progress: progress)
             let (table, open) = try writer.output.finish(progress: progress)
             writer.noteShrinkage(
@@ -120,7 +120,7 @@ final class StoreWriter: @unchecked Sendable {
         defer { updatePlan() }
         return try commit(takeNumber()) { number throws(StoreError) in
             var merge = try PartitionMerge(
-                partition, of: tables.unverified(), options.tuning, number: number, in: folder)
+                partition, of: tables.unloaded(), options.tuning, number: number, in: folder)
             try merge.write(progress: progress)
             guard merge.output.rowByteCount > 0 else { return (merge.manifest(with: Manifest.Table()), nil) }
             let (table, open) = try merge.output.finish(progress: progress)
@@ -147,7 +147,7 @@ final class StoreWriter: @unchecked Sendable {
             // A table of a temporary store must lose its name within one step.
             try writer.advance(
                 by: folder.isTemporary ? .max / 2 : options.tuning.tableByteCountMin, from: places,
-                of: tables.unverified(), progress: progress)
+                of: tables.unloaded(), progress: progress)
             if writer.isComplete {
                 _ = try commit(combination.number) { _ throws(StoreError) in
                     let run = output.rowByteCount > 0 ? try output.finish(progress: progress) : nil
@@ -206,7 +206,7 @@ final class StoreWriter: @unchecked Sendable {
         }
         tables = TableSet(manifest, open, path: tables.path)
         // Under memory pressure, the kernel evicts new pages first.
-        if !options.fitsInMemory(tables) { added?.file.forgetVerifiedPages() }
+        if !options.fitsInMemory(tables) { added?.file.forgetLoadedPages() }
         return StoreWork(byteCount: added?.file.geometry.byteCount ?? 0)
     }
 
