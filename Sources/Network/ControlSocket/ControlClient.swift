@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import PosixIO
 import SystemPackage
 
 /// Sends requests to the server that runs on a local data directory.
@@ -68,8 +69,8 @@ package enum ControlClient {
             connection.channel.writeAndFlush(ByteBuffer(string: request.text), promise: nil)
             return connection
         } catch {
-            let reason = (error as? IOError).map { "\(Errno(rawValue: $0.errnoCode))" }
-            throw NoServer(reason: reason ?? "\(error)")
+            let errno = (error as? IOError).map { Errno(rawValue: $0.errnoCode) } ?? (error as? FileError)?.errno
+            throw NoServer(reason: errno.map { "\($0)" } ?? "\(error)")
         }
     }
 }

@@ -1,5 +1,6 @@
 package import NIOCore
 import NIOPosix
+package import PosixIO
 
 /// Serves the control socket of a data directory. Each connection carries one request.
 ///
@@ -18,9 +19,10 @@ package final class ControlListener: Sendable {
 
     /// Listens in a data directory.
     package static func start(
-        in dataDirectory: String, on eventLoop: any EventLoop, answer: @escaping Answer
+        in dataDirectory: String, fileSystem: any FileSystem = RealFileSystem(), on eventLoop: any EventLoop,
+        answer: @escaping Answer
     ) async throws -> ControlListener {
-        let address = try ControlAddress(in: dataDirectory, isMade: true)
+        let address = try ControlAddress(in: dataDirectory, of: fileSystem, isMade: true)
         let sender = try await eventLoop.submit { NIOLoopBound(ResponseSender(), eventLoop: eventLoop) }.get()
         let listener = try await ServerBootstrap(group: eventLoop)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
@@ -30,13 +32,15 @@ package final class ControlListener: Sendable {
                 }
             }
             .bind(unixDomainSocketPath: address.socketPath, cleanupExistingSocketFile: true).get()
-        withExtendedLifetime(address) {}
+        // Closing removes the socket by its path.
+        listener.closeFuture.whenComplete { _ in address.release() }
         return ControlListener(listener, sender)
     }
 
     /// Stops accepting connections, and cuts off the bodies in flight.
     package func stop() async {
-        try? await listener.close().get()
+        listener.close(promise: nil)
+        try? await listener.closeFuture.get()
         let transfers = try? await listener.eventLoop.submit { [sender] in sender.value.stop() }.get()
         for transfer in transfers ?? [] { try? await transfer.get() }
     }

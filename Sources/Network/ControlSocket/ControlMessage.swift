@@ -66,28 +66,20 @@ package struct ControlMessage: Equatable, Sendable {
 /// The address of a data directory's control socket, `control/socket`.
 ///
 /// Only its owner can access the directory `control`, whatever the mode of the data directory, so other users cannot
-/// connect. SwiftNIO limits a socket path to 103 bytes. A longer path is reached through an open descriptor of the
-/// directory, which is valid while this object lives.
+/// connect. The socket is reached through an anchor. That keeps its path within SwiftNIO's limit of 103 bytes, and a listener
+/// that closes removes only its own socket.
 final class ControlAddress: Sendable {
+    /// Valid until `release`, while this object lives.
     let socketPath: String
-    private let descriptor: FileDescriptor?
-
-    private static let pathByteCountMax = 103
+    private let fileSystem: any FileSystem
 
     /// - Parameter isMade: whether to create the socket's directory if it is missing.
-    init(in dataDirectory: String, isMade: Bool) throws {
+    init(in dataDirectory: String, of base: any FileSystem = RealFileSystem(), isMade: Bool) throws {
         let directory = FilePath(dataDirectory).appending("control")
-        if isMade { try RealFileSystem().createDirectory(directory) }
-        let path = directory.appending("socket").string
-        if path.utf8.count <= Self.pathByteCountMax {
-            socketPath = path
-            descriptor = nil
-        } else {
-            let opened = try FileDescriptor.open(directory, .readOnly, options: [.directory, .closeOnExec])
-            socketPath = "/proc/self/fd/\(opened.rawValue)/socket"
-            descriptor = opened
-        }
+        if isMade { try base.createDirectory(directory) }
+        fileSystem = try base.anchored(at: directory)
+        socketPath = fileSystem.systemPath(of: directory.appending("socket")).string
     }
 
-    deinit { try? descriptor?.close() }
+    func release() { fileSystem.releaseAnchors() }
 }

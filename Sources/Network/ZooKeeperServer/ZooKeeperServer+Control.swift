@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import PeerTransport
 import ReplicaEngine
+import SystemPackage
 
 /// Requests from `aviaryctl` over the control socket or the client port; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
@@ -115,16 +116,18 @@ extension RunningServer {
         _ server: NIOLoopBound<ZooKeeperServer>, on eventLoop: any EventLoop
     ) async throws -> ControlListener? {
         let (directory, logger) = try await eventLoop.submit {
-            (server.value.engine.status.dataDirectory, server.value.logger)
+            (server.value.engine.directory, server.value.logger)
         }.get()
         do {
-            return try await ControlListener.start(in: directory, on: eventLoop) {
+            return try await ControlListener.start(
+                in: directory.path.string, fileSystem: directory.fileSystem, on: eventLoop
+            ) {
                 server.value.respond(to: $0, from: .local)
             }
         } catch {
             logger.warning(
                 "cannot create the control socket, so aviaryctl cannot reach this server",
-                metadata: ["path": "\(directory)/control", "reason": "\(socketErrorText(error))"])
+                metadata: ["path": "\(directory.path)/control", "reason": "\(socketErrorText(error))"])
             return nil
         }
     }

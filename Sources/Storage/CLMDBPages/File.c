@@ -35,8 +35,8 @@ static int advise(const aviary_file *file, size_t offset, size_t size, int advic
     return madvise(start, (size_t)(file->map + offset + size - start), advice) == 0 ? 0 : errno;
 }
 
-int aviary_file_open(aviary_file *file, const char *path) {
-    int descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+int aviary_file_open(aviary_file *file, const char *path, const char *system_path) {
+    int descriptor = open(system_path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (descriptor < 0) return errno;
     struct stat status;
     int error = fstat(descriptor, &status) != 0 ? errno : (size_t)status.st_size < map_size(file) ? ENODATA : 0;
@@ -46,14 +46,16 @@ int aviary_file_open(aviary_file *file, const char *path) {
     if (error) return error;
     file->map = map;
     file->path = strdup(path);
+    file->system_path = strdup(system_path);
     // Callers request exactly the pages that they need.
     advise(file, 0, map_size(file), MADV_RANDOM);
-    return file->path ? 0 : ENOMEM;
+    return file->path && file->system_path ? 0 : ENOMEM;
 }
 
 void aviary_file_close(aviary_file *file) {
     if (file->map) munmap((void *)file->map, map_size(file));
     free(file->path);
+    free(file->system_path);
 }
 
 void aviary_file_release(const aviary_file *file) { advise(file, 0, map_size(file), MADV_DONTNEED); }
@@ -63,7 +65,7 @@ void aviary_file_release(const aviary_file *file) { advise(file, 0, map_size(fil
 static bool is_readable(const aviary_file *file, size_t offset, size_t size) {
     int error = advise(file, offset, size, MADV_POPULATE_READ);
     if (error != EINVAL) return error != EFAULT && error != EHWPOISON;
-    int descriptor = open(file->path, O_RDONLY | O_CLOEXEC);
+    int descriptor = open(file->system_path, O_RDONLY | O_CLOEXEC);
     if (descriptor < 0) return true;
     uint8_t byte;
     size_t next = offset / 4096 * 4096;
@@ -164,7 +166,7 @@ static void request_bytes(int descriptor, size_t start, size_t size, bool waits)
 // This uses a descriptor, because `madvise` and a major page fault both take the lock of the address space. While a
 // low-priority thread holds that lock, any allocation that needs it blocks the event loop's `mincore`.
 void aviary_file_request(const aviary_file *file, size_t first, size_t count, bool waits) {
-    int descriptor = open(file->path, O_RDONLY | O_CLOEXEC);
+    int descriptor = open(file->system_path, O_RDONLY | O_CLOEXEC);
     if (descriptor < 0) return;
     if (needs_checksum_page(file, first + count - 1)) request_bytes(descriptor, checksum_offset(file, first), 4 * count, waits);
     request_bytes(descriptor, first * file->page_size, count * file->page_size, waits);

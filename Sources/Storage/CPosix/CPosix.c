@@ -39,6 +39,7 @@ int aviary_open(const char *path, int options) {
     if (options & AVIARY_OPEN_ENSURE) flags |= O_CREAT;
     if (options & AVIARY_OPEN_DIRECT) flags |= O_DIRECT;
     if (options & AVIARY_OPEN_DSYNC) flags |= O_DSYNC;
+    if (options & AVIARY_OPEN_PATH) flags |= O_PATH;
     // A directory may be a symbolic link to another disk. Aviary never creates a file as a link, so it follows none.
     flags |= (options & AVIARY_OPEN_DIRECTORY) ? O_DIRECTORY : O_NOFOLLOW;
     int descriptor = RETRY(open(path, flags, 0600));
@@ -201,6 +202,14 @@ int aviary_exists(const char *path) {
     struct stat status;
     if (lstat(path, &status) == 0) return 1;
     return errno == ENOENT || errno == ENOTDIR ? 0 : -errno;
+}
+
+// Both are examined now, because an overlay file system can renumber a file while it is open.
+int aviary_leads_to(int origin, const char *path, int descriptor) {
+    struct stat found, opened;
+    if (fstatat(origin < 0 ? AT_FDCWD : origin, path, &found, 0) != 0) return errno == ENOENT || errno == ENOTDIR ? 0 : -errno;
+    if (fstat(descriptor, &opened) != 0) return -errno;
+    return found.st_dev == opened.st_dev && found.st_ino == opened.st_ino;
 }
 
 int aviary_is_stream(const char *path) {

@@ -16,7 +16,7 @@ package final class DurableLog: @unchecked Sendable {
     // `LogShared.lock` guards the mutable state. `LogWriter` and `SegmentPreparer` are each confined to their own
     // thread. In a log without threads, they are confined to the one thread that calls `stepWriter` and `stepPreparer`.
 
-    private let shared: LogShared
+    let shared: LogShared
     private let writer: LogWriter
     private let preparer: SegmentPreparer
     private let probe: [SyncModeProbe.Result]

@@ -16,15 +16,17 @@ internal import CLMDB
     /// LMDB keeps a transaction's pages in memory, and reuses that memory after a commit.
     private static let transactionByteCount = 2 * 1_048_576
 
-    /// - Parameter byteCountMax: the address space to reserve, which limits the file's size.
-    package init(_ path: String, databaseCount: Int, byteCountMax: Int) throws(LMDBError) {
+    /// - Parameters:
+    ///   - systemPath: opens the file, if `path` is only for messages.
+    ///   - byteCountMax: the address space to reserve, which limits the file's size.
+    package init(_ path: String, systemPath: String? = nil, databaseCount: Int, byteCountMax: Int) throws(LMDBError) {
         _ = try FileFormat.linked(for: path)
         self.path = path
         let flags = UInt32(MDB_NOSUBDIR | MDB_NOLOCK | MDB_NOSYNC | MDB_NORDAHEAD)
         try check(unsafe mdb_env_create(&environment), "create", path)
         try check(unsafe mdb_env_set_mapsize(environment, (byteCountMax / 65_536 + 1) * 65_536), "create", path)
         try check(unsafe mdb_env_set_maxdbs(environment, UInt32(databaseCount)), "create", path)
-        try check(unsafe mdb_env_open(environment, path, flags, 0o600), "create", path)
+        try check(unsafe mdb_env_open(environment, systemPath ?? path, flags, 0o600), "create", path)
         try check(unsafe aviary_mdb_close_on_exec(environment), "create", path)
     }
 

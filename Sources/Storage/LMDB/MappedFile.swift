@@ -40,7 +40,9 @@ internal import SystemPackage
     }
 
     /// Reads nothing from the file.
-    package init(_ path: String, _ geometry: Geometry) throws(LMDBError) {
+    ///
+    /// - Parameter systemPath: opens the file, if `path` is only for messages.
+    package init(_ path: String, systemPath: String? = nil, _ geometry: Geometry) throws(LMDBError) {
         self.path = path
         self.geometry = geometry
         unsafe file = .allocate(capacity: 1)
@@ -48,10 +50,11 @@ internal import SystemPackage
             to: aviary_file(
                 map: nil, page_count: geometry.pageCount, page_size: geometry.pageByteCount,
                 header_size: geometry.format.pageHeaderByteCount, is_lmdb_1: geometry.format == .lmdb10,
-                has_checksums: geometry.salt != nil, salt: geometry.salt ?? 0, loaded: nil, path: nil))
+                has_checksums: geometry.salt != nil, salt: geometry.salt ?? 0, loaded: nil, path: nil, system_path: nil)
+        )
         owner = nil
         allocateBits()
-        try check(unsafe aviary_file_open(file, path), "open", path)
+        try check(unsafe aviary_file_open(file, path, systemPath ?? path), "open", path)
     }
 
     /// Shares a file's map, but counts no page as loaded.

@@ -45,6 +45,25 @@ package protocol FileSystem: AnyObject, Sendable {
 
     /// The size of the directory's file system; nil if it is unknown.
     func volumeByteCount(_ directory: FilePath) -> Int?
+
+    /// Returns a file system in which the paths at and below a directory keep leading to that directory, even if it is moved
+    /// or another takes its name. It also has the anchors of this one. Errors show the caller's paths.
+    func anchored(at directory: FilePath) throws(FileError) -> any FileSystem
+
+    /// Closes the anchored directories, so that their volumes can be unmounted.
+    func releaseAnchors()
+
+    /// The path to pass to a library that opens a file itself. It is valid until the anchors are released.
+    func systemPath(of path: FilePath) -> FilePath
+
+    /// Makes every later operation on a path at or below an anchor fail. Open files stay usable.
+    func detach()
+
+    /// The anchored directories that were moved, deleted or replaced, outermost first. A check that fails finds none.
+    var lostDirectories: [FilePath] { get }
+
+    /// Whether an open file was moved, deleted or replaced. False if the check fails.
+    func hasLost(_ file: any File) -> Bool
 }
 
 /// An open file with positional reads and writes. It is closed when its last reference is released.
@@ -123,4 +142,16 @@ extension FileSystem {
     package func volumeByteCount(_ directory: FilePath) -> Int? { nil }
 
     package func removeGradually(_ path: FilePath) throws(FileError) { try remove(path) }
+
+    package func anchored(at directory: FilePath) throws(FileError) -> any FileSystem { self }
+
+    package func releaseAnchors() {}
+
+    package func systemPath(of path: FilePath) -> FilePath { path }
+
+    package func detach() {}
+
+    package var lostDirectories: [FilePath] { [] }
+
+    package func hasLost(_ file: any File) -> Bool { false }
 }

@@ -10,24 +10,26 @@ package final class RealDirectoryLock: DirectoryLock {
     /// The number of the open descriptor, or -1 once it was released.
     private let descriptor: Atomic<Int32>
 
-    init(_ directory: FilePath) throws(DirectoryLockError) {
+    init(_ directory: FilePath, in fileSystem: RealFileSystem) throws(DirectoryLockError) {
         let options: FileOptions = [.write, .ensure]
-        let opened = try Self.lock(directory.appending("LOCK"), options.rawValue, of: directory)
+        let opened = try Self.lock(directory.appending("LOCK"), options.rawValue, of: directory, in: fileSystem)
         Self.writeOwner(opened)
         descriptor = Atomic(opened)
     }
 
     /// Locks the directory instead of a file in it. On a network file system, this excludes only local processes.
-    init(itself directory: FilePath) throws(DirectoryLockError) {
-        descriptor = Atomic(try Self.lock(directory, AVIARY_OPEN_DIRECTORY, of: directory))
+    init(itself directory: FilePath, in fileSystem: RealFileSystem) throws(DirectoryLockError) {
+        descriptor = Atomic(try Self.lock(directory, AVIARY_OPEN_DIRECTORY, of: directory, in: fileSystem))
     }
 
     private static func lock(
-        _ path: FilePath, _ options: Int32, of directory: FilePath
+        _ path: FilePath, _ options: Int32, of directory: FilePath, in fileSystem: RealFileSystem
     ) throws(DirectoryLockError) -> Int32 {
-        let opened = unsafe path.withPlatformString { unsafe aviary_open($0, options) }
-        guard opened >= 0 else {
-            throw DirectoryLockError.failed(FileError(.lock, path, errno: Errno(rawValue: -opened)))
+        let opened: Int32
+        do throws(FileError) {
+            opened = unsafe try fileSystem.perform(.lock, path) { unsafe aviary_open($0, options) }
+        } catch {
+            throw DirectoryLockError.failed(error)
         }
         let outcome = aviary_lock_exclusively(opened)
         if outcome == 0 { return opened }

@@ -5,14 +5,14 @@ package import SystemPackage
 /// A file of the operating system.
 package final class RealFile: File {
     package let path: FilePath
-    private let descriptor: OwnedFileDescriptor
+    let descriptor: OwnedFileDescriptor
     /// The error number of the first failed write or sync; 0 if none has failed. Never reset.
     private let firstFailure = Atomic<Int32>(0)
 
-    init(path: FilePath, options: FileOptions) throws(FileError) {
+    init(path: FilePath, systemPath: FilePath, options: FileOptions) throws(FileError) {
         self.path = path
         descriptor = try OwnedFileDescriptor(
-            path, flags: options.rawValue, for: options.contains(.create) ? .create : .open)
+            systemPath, flags: options.rawValue, for: options.contains(.create) ? .create : .open)
     }
 
     package func read(into bytes: inout MutableRawSpan, at offset: UInt64) throws(FileError) -> Int {

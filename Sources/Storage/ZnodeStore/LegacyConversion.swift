@@ -10,7 +10,9 @@ struct LegacyConversion {
         var options = options
         options.isReadOnly = true
         options.pagesCheckedByteCountMax = 0
-        do throws(StoreError) { try copy(ZnodeStore.open(directory.path, options: options), progress) } catch {
+        do throws(StoreError) {
+            try copy(ZnodeStore.open(directory.path, fileSystem: directory.fileSystem, options: options), progress)
+        } catch {
             throw directory.withLegacyAdvice(error)
         }
     }

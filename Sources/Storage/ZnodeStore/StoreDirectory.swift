@@ -1,21 +1,24 @@
-internal import PosixIO
+package import PosixIO
 package import SystemPackage
 
 /// The names in the directory `store`, and the renames that replace a store that is not open.
 package struct StoreDirectory: Sendable {
     let path: FilePath
-    private let fileSystem = RealFileSystem()
+    let fileSystem: any FileSystem
 
     /// Begins the name of every file or folder that holds rows.
     package static let prefix = "znodes"
     /// The suffix of a store that was set aside, usually because it is corrupt.
     private static let damagedSuffix = ".damaged"
 
-    package init(_ path: FilePath) { self.path = path }
+    package init(_ path: FilePath, fileSystem: any FileSystem = RealFileSystem()) {
+        self.path = path
+        self.fileSystem = fileSystem
+    }
 
-    var current: TableFolder { TableFolder(path.appending(Self.prefix)) }
+    var current: TableFolder { TableFolder(path.appending(Self.prefix), fileSystem: fileSystem) }
     /// A store that is being built.
-    var prepared: TableFolder { TableFolder(path.appending(Self.prefix + ".new")) }
+    var prepared: TableFolder { TableFolder(path.appending(Self.prefix + ".new"), fileSystem: fileSystem) }
     private var obsolete: FilePath { path.appending(Self.prefix + ".old") }
     /// Tables that are newer than the legacy file, while a server finds out whether it can start from that file.
     var overridden: FilePath { path.appending(Self.prefix + ".overridden") }

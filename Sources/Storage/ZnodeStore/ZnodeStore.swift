@@ -1,6 +1,6 @@
 package import CoreTypes
 internal import LMDB
-internal import PosixIO
+package import PosixIO
 internal import Synchronization
 package import SystemPackage
 package import ZnodeTree
@@ -41,12 +41,13 @@ package final class ZnodeStore: ZnodeBase {
     ///
     /// - Parameter conversionProgress: see `copy`.
     package static func open(
-        _ path: FilePath, options: ZnodeStoreOptions = .init(), conversionProgress: (Int) -> Bool = { _ in true }
+        _ path: FilePath, fileSystem: any FileSystem = RealFileSystem(), options: ZnodeStoreOptions = .init(),
+        conversionProgress: (Int) -> Bool = { _ in true }
     ) throws(StoreError) -> ZnodeStore {
-        let directory = StoreDirectory(path)
+        let directory = StoreDirectory(path, fileSystem: fileSystem)
         let isLegacy = LegacyFile.isCurrent(in: directory)
         if options.isReadOnly, isLegacy {
-            let store = try ZnodeStore(LegacyFile.open(directory.legacy), directory, options, notice: nil)
+            let store = try ZnodeStore(LegacyFile.open(in: directory), directory, options, notice: nil)
             guard store.usedByteCount <= options.pagesCheckedByteCountMax else { return store }
             if let finding = try store.verify().findings.first { throw finding }
             return store
@@ -102,7 +103,7 @@ package final class ZnodeStore: ZnodeBase {
 
     /// Frees the space of tables that the legacy file still overrides. The store must not be written afterwards.
     package func abandonConversion() {
-        if conversionNotice != nil, (try? RealFileSystem().exists(directory.legacy)) == true {
+        if conversionNotice != nil, (try? directory.fileSystem.exists(directory.legacy)) == true {
             LegacyConversion(directory: directory).undo()
         }
     }
@@ -111,7 +112,7 @@ package final class ZnodeStore: ZnodeBase {
     package func makeTemporary() throws(StoreError) {
         try directory.remove(directory.current.path)
         writer.withLock { writer in
-            writer.folder = TableFolder(directory.path)
+            writer.folder = TableFolder(directory.path, fileSystem: directory.fileSystem)
             writer.folder.isTemporary = true
         }
     }

@@ -46,12 +46,12 @@ package final class DataDirectory: Sendable {
     ) throws(EngineError) {
         self.path = path
         self.logPath = logDirectory ?? Self.logPath(in: path)
-        self.fileSystem = fileSystem
         self.access = access
         permissions = access == .tool ? DirectoryPermissions(path, logPath: logPath) : nil
         locks =
             access == .unlocked
-            ? nil : try DirectoryLocks(path, logPath: logPath, fileSystem, allowsReadOnly: access == .tool)
+            ? nil : try DirectoryLocks(path, logPath: logPath, fileSystem, isTool: access == .tool)
+        self.fileSystem = locks?.fileSystem ?? fileSystem
     }
 
     /// Creates and locks a directory for a replica to serve. A directory without an identity must pass the checks of

@@ -8,31 +8,30 @@ internal import SystemPackage
 /// directory, whose `LOCK` file is already held.
 struct DirectoryLocks: Sendable {
     private var locks: [any DirectoryLock] = []
+    /// For a server, it is anchored, so it reaches the locked directories whatever happens to their names.
+    private(set) var fileSystem: any FileSystem
+    /// A tool accepts a read-only file system. The lock on the log's directory needs no write, and still excludes a server
+    /// that uses a writable mount of the same files.
+    private let isTool: Bool
 
     /// Creates the missing directories, and takes both locks.
-    ///
-    /// - Parameter allowsReadOnly: whether to accept a read-only file system. The lock on the log's directory needs no
-    ///   write, and still excludes a server that uses a writable mount of the same files.
-    init(_ path: FilePath, logPath: FilePath, _ fileSystem: any FileSystem, allowsReadOnly: Bool) throws(EngineError) {
-        func create(_ directory: FilePath, purpose: String) throws(EngineError) {
-            do throws(FileError) {
-                try fileSystem.createDirectories(directory)
-                if !allowsReadOnly { try fileSystem.requireDirectorySync(directory) }
-            } catch {
-                if allowsReadOnly, error.errno == .readOnlyFileSystem { return }
-                throw EngineError(file: error, purpose: purpose)
-            }
-        }
-        try create(path, purpose: "cannot create or access the data directory")
+    init(_ path: FilePath, logPath: FilePath, _ base: any FileSystem, isTool: Bool) throws(EngineError) {
+        fileSystem = base
+        self.isTool = isTool
+        try create(path, isAnchor: true, purpose: "cannot create or access the data directory")
         do throws(DirectoryLockError) {
             locks.append(try fileSystem.lockDirectory(path))
         } catch {
-            guard allowsReadOnly, case .failed(let cause) = error, cause.errno == .readOnlyFileSystem else {
+            guard isTool, case .failed(let cause) = error, cause.errno == .readOnlyFileSystem else {
                 throw EngineError(lock: error, purpose: "cannot lock the data directory")
             }
         }
-        for directory in [logPath, path.appending(entry: .store), path.appending(entry: .snapshots)] {
-            try create(directory, purpose: "cannot create the log, store and snapshot directories")
+        let snapshots = path.appending(entry: .snapshots)
+        // An operator cannot move a mount point, and moves its contents instead. The store's anchor reveals that.
+        for directory in [logPath, path.appending(entry: .store), snapshots] {
+            try create(
+                directory, isAnchor: directory != snapshots,
+                purpose: "cannot create the log, store and snapshot directories")
         }
         do throws(DirectoryLockError) {
             locks.append(try fileSystem.lockDirectoryItself(logPath))
@@ -41,8 +40,21 @@ struct DirectoryLocks: Sendable {
         }
     }
 
+    private mutating func create(_ directory: FilePath, isAnchor: Bool, purpose: String) throws(EngineError) {
+        do throws(FileError) {
+            try fileSystem.createDirectories(directory)
+            guard !isTool else { return }
+            try fileSystem.requireDirectorySync(directory)
+            if isAnchor { fileSystem = try fileSystem.anchored(at: directory) }
+        } catch {
+            if isTool, error.errno == .readOnlyFileSystem { return }
+            throw EngineError(file: error, purpose: purpose)
+        }
+    }
+
     func release() {
         for lock in locks.reversed() { lock.release() }
+        if !isTool { fileSystem.releaseAnchors() }
     }
 }
 

@@ -53,7 +53,8 @@ package struct ClosedDiskStore: ClosedStore {
 
     package func survey(in directory: DataDirectory, of cluster: ClusterID) -> StoreFinding {
         let path = directory.storePath
-        guard StoreDirectory(path).hasStore else {
+        let files = StoreDirectory(path, fileSystem: directory.fileSystem)
+        guard files.hasStore else {
             return StoreFinding(fault: EngineError(.damagedStore, "the store was missing from \(path)"))
         }
         var finding = StoreFinding()
@@ -62,15 +63,15 @@ package struct ClosedDiskStore: ClosedStore {
             var options = ZnodeStoreOptions()
             options.isReadOnly = true
             options.pagesCheckedByteCountMax = 0
-            let store = try ZnodeStore.open(path, options: options)
+            let store = try ZnodeStore.open(path, fileSystem: directory.fileSystem, options: options)
             try store.claim(for: cluster)
             finding.checkpoint = try store.meta()?.slot ?? .none
             if checkedByteCountMax > 0 {
                 options.pagesCheckedByteCountMax = crashes.needsFullPageCheck ? .max : checkedByteCountMax
-                _ = try ZnodeStore.open(path, options: options)
+                _ = try ZnodeStore.open(path, fileSystem: directory.fileSystem, options: options)
             }
         } catch {
-            finding.fault = EngineError(store: StoreDirectory(path).withLegacyAdvice(error))
+            finding.fault = EngineError(store: files.withLegacyAdvice(error))
         }
         if crashes.isRebuildRequired, !isVerified, finding.fault?.isAccessFailure != true,
             finding.fault?.kind != .newerVersion
@@ -92,10 +93,11 @@ package struct ClosedDiskStore: ClosedStore {
             let aside: FilePath?
             if let snapshot {
                 aside = try ZnodeStore.restore(
-                    in: directory.storePath, from: snapshot, keepsOld: true, afterStep: WorkProgress.loading(snapshot)
+                    in: directory.storePath, fileSystem: directory.fileSystem, from: snapshot, keepsOld: true,
+                    afterStep: WorkProgress.loading(snapshot)
                 ).aside
             } else {
-                aside = try ZnodeStore.reset(in: directory.storePath)
+                aside = try ZnodeStore.reset(in: directory.storePath, fileSystem: directory.fileSystem)
             }
             // The recorded crashes and corruption concern the old store.
             StoreCrashCounter(in: directory.storePath, fileSystem: directory.fileSystem).pagesWereVerified()

@@ -52,7 +52,8 @@ package final class DiskStore: EngineStore {
         do throws(StoreError) {
             opened = Mutex(
                 try ZnodeStore.open(
-                    path, options: options, conversionProgress: WorkProgress.bytes("converting the store")))
+                    path, fileSystem: directory.fileSystem, options: options,
+                    conversionProgress: WorkProgress.bytes("converting the store")))
         } catch {
             deaths.runEnds()
             throw EngineError(store: error)
@@ -161,7 +162,7 @@ package final class DiskStore: EngineStore {
 
     package func beginReplacement(from reader: SnapshotReader) throws(MaintenanceFailure) -> any StoreReplacement {
         do throws(StoreError) {
-            return try StorePreparation(in: path, from: reader)
+            return try StorePreparation(in: path, fileSystem: fileSystem, from: reader)
         } catch {
             throw MaintenanceFailure(error)
         }
@@ -170,13 +171,13 @@ package final class DiskStore: EngineStore {
     package func switchToPrepared() throws(MaintenanceFailure) {
         close()
         do throws(StoreError) {
-            try StoreDirectory(path).switchToPrepared()
+            try StoreDirectory(path, fileSystem: fileSystem).switchToPrepared()
             // Reset the crash count that triggers a full page check, because those crashes happened with the store
             // that was just replaced.
             deaths.pagesWereVerified()
             deaths.runBegins()
             ioErrorCount.store(0, ordering: .relaxed)
-            let made = try ZnodeStore.open(path, options: options)
+            let made = try ZnodeStore.open(path, fileSystem: fileSystem, options: options)
             if let cluster = owner.withLock({ $0 }) { try made.claim(for: cluster) }
             opened.withLock { $0 = made }
             warmUp.withLock { $0 = WarmUp(made) }

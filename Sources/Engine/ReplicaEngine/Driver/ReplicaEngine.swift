@@ -32,7 +32,7 @@ package final class ReplicaEngine {
     package let replay: ReplayReport
     /// The tree, for readers on other threads.
     package let shared: SharedTree
-    let directory: DataDirectory
+    package let directory: DataDirectory
     package let store: any EngineStore
     let log: DurableLog
     package let journal: Journal?

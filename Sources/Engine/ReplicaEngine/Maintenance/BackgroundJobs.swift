@@ -18,6 +18,7 @@ final class BackgroundJobs {
     private let deferred: DeferredWork
     private let scheduler: MaintenanceScheduler
     private let scrubber: Scrubber
+    let place: PlaceWatcher
     let maintainer: StoreMaintainer
     let snapshotter: Snapshotter
     let history: HistoryKeeper
@@ -45,6 +46,7 @@ final class BackgroundJobs {
         directory = state.parts.directory
         log = state.parts.log
         store = state.parts.store
+        place = PlaceWatcher(state: state)
         maintainer = StoreMaintainer(state: state, scheduler: scheduler)
         snapshotter = Snapshotter(state: state, scheduler: scheduler)
         history = HistoryKeeper(state: state, scheduler: scheduler, scrubber: scrubber)
@@ -178,6 +180,7 @@ final class BackgroundJobs {
     // MARK: Starting work
 
     func tick() {
+        place.tick()
         noteWrittenLog()
         scheduler.load.noteStore(byteCount: scheduler.shape.usedByteCount)
         if let finding = store.tick(now: time.now) { faults.corruptionFound(finding) }

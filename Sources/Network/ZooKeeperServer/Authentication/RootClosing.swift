@@ -30,7 +30,7 @@ final class RootClosing {
     private unowned let engine: ReplicaEngine
     private let algorithm: Digest
     private let logger: Logger
-    private let files = RealFileSystem()
+    private let files: any FileSystem
     private let directory: FilePath
     private var attachment = AttachmentID.none
     /// A session that is open and has not been used yet.
@@ -41,7 +41,8 @@ final class RootClosing {
         self.engine = engine
         algorithm = settings.algorithm
         self.logger = logger
-        directory = FilePath(engine.status.dataDirectory)
+        files = engine.directory.fileSystem
+        directory = engine.directory.path
         engine.register(self)
     }
 

@@ -20,12 +20,13 @@ typedef struct {
     /// One bit for each page that was recently read and intact, and so is probably in the page cache. No result depends on
     /// it. The pages that hold the checksums have bits too.
     uint64_t *loaded;
-    char *path;
+    /// `path` is for messages, and `system_path` for opening the file.
+    char *path, *system_path;
 } aviary_file;
 
 /// Maps a file whose geometry the caller has filled in. Keeps no descriptor. Returns 0 or errno, which is ENODATA if the
 /// file is too short.
-int aviary_file_open(aviary_file *file, const char *path);
+int aviary_file_open(aviary_file *file, const char *path, const char *system_path);
 void aviary_file_close(aviary_file *file);
 
 /// The length of `loaded`, which the caller allocates.

@@ -15,6 +15,7 @@
 #define AVIARY_OPEN_DIRECT 8     // O_DIRECT
 #define AVIARY_OPEN_DSYNC 16     // O_DSYNC
 #define AVIARY_OPEN_DIRECTORY 32 // O_DIRECTORY
+#define AVIARY_OPEN_PATH 64      // O_PATH
 
 int aviary_open(const char *path, int options);
 int aviary_close(int descriptor);
@@ -45,6 +46,9 @@ int aviary_remove_tree(const char *path, int keeps_top);
 int aviary_remove_gradually(const char *path, const char *directory);
 // Returns 1 if the path exists and 0 if not. Does not follow a symbolic link.
 int aviary_exists(const char *path);
+// Returns 1 if the path leads to an open file, and 0 if it leads to another one or to none. A relative path starts at the
+// descriptor `origin`, or at the working directory if that is negative. Needs no free descriptor.
+int aviary_leads_to(int origin, const char *path, int descriptor);
 // Returns 1 if the path leads to a pipe, a socket or a character device, and otherwise 0.
 int aviary_is_stream(const char *path);
 // Returns the real path of a symbolic link's target, which the caller frees. NULL for any other file or a broken link.

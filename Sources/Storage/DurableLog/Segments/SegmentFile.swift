@@ -18,6 +18,8 @@ final class SegmentFile: File {
         kept = Mutex(try fileSystem.open(path, []))
     }
 
+    var openFile: (any File)? { kept.withLock { $0 } }
+
     func close() { kept.withLock { $0 = nil } }
 
     private func opened() throws(FileError) -> any File {

@@ -1,4 +1,5 @@
 package import CoreTypes
+package import PosixIO
 package import SnapshotFile
 package import SystemPackage
 internal import ZnodeTree
@@ -16,8 +17,10 @@ package final class StorePreparation {
 
     private static let stepByteCount = 2 * 1_048_576
 
-    package init(in directory: FilePath, from reader: SnapshotReader) throws(StoreError) {
-        self.directory = StoreDirectory(directory)
+    package init(in directory: FilePath, fileSystem: any FileSystem = RealFileSystem(), from reader: SnapshotReader)
+        throws(StoreError)
+    {
+        self.directory = StoreDirectory(directory, fileSystem: fileSystem)
         self.reader = reader
         builder = try StoreBuilder(in: self.directory)
     }

@@ -1,5 +1,5 @@
 package import CoreTypes
-internal import PosixIO
+package import PosixIO
 package import SnapshotFile
 package import SystemPackage
 
@@ -16,10 +16,11 @@ extension ZnodeStore {
     /// - Throws: `.damagedSnapshot` if the rows are not a complete, consistent state.
     @discardableResult
     package static func restore(
-        in directory: FilePath, from reader: SnapshotReader, keepsOld: Bool = false,
+        in directory: FilePath, fileSystem: any FileSystem = RealFileSystem(), from reader: SnapshotReader,
+        keepsOld: Bool = false,
         afterStep: ((_ byteCount: Int) -> Bool)? = nil
     ) throws(StoreError) -> (slot: Slot, nodeCount: UInt64, aside: FilePath?) {
-        let preparation = try StorePreparation(in: directory, from: reader)
+        let preparation = try StorePreparation(in: directory, fileSystem: fileSystem, from: reader)
         // An unfinished store may have filled the disk.
         defer { try? preparation.discard() }
         while true {
@@ -28,8 +29,9 @@ extension ZnodeStore {
                 if afterStep?(byteCount) == false { throw StoreError(.cancelled, reader.path.string, "restore") }
                 continue
             }
-            let aside = keepsOld ? try StoreDirectory(directory).setAside() : nil
-            try StoreDirectory(directory).switchToPrepared()
+            let store = StoreDirectory(directory, fileSystem: fileSystem)
+            let aside = keepsOld ? try store.setAside() : nil
+            try store.switchToPrepared()
             return (slot, nodeCount, aside)
         }
     }
@@ -37,8 +39,10 @@ extension ZnodeStore {
     /// Replaces a store that is not open with an empty one. An error leaves the old store in place.
     ///
     /// - Returns: the old store's new path; nil if there was none.
-    package static func reset(in path: FilePath) throws(StoreError) -> FilePath? {
-        let directory = StoreDirectory(path)
+    package static func reset(in path: FilePath, fileSystem: any FileSystem = RealFileSystem()) throws(StoreError)
+        -> FilePath?
+    {
+        let directory = StoreDirectory(path, fileSystem: fileSystem)
         defer { try? directory.remove(directory.prepared.path) }
         try StoreBuilder(in: directory).finish()
         let aside = try directory.setAside()

@@ -64,7 +64,8 @@ extension ZnodeStore {
     /// - Parameter afterStep: called with the bytes of each step. Returning false cancels the copy.
     package func copy(to directory: FilePath, afterStep: (Int) -> Bool) throws(StoreError) {
         let tables = tables
-        try StoreBuilder.build(in: StoreDirectory(directory), from: tables, options.tuning) { byteCount in
+        let target = StoreDirectory(directory, fileSystem: self.directory.fileSystem)
+        try StoreBuilder.build(in: target, from: tables, options.tuning) { byteCount in
             residency.releaseIfNeeded(tables)
             return afterStep(byteCount)
         }

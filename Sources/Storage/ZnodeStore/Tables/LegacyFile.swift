@@ -19,17 +19,20 @@ struct LegacyFile {
     static func isCurrent(in directory: StoreDirectory) -> Bool {
         guard directory.exists(directory.legacy) else { return false }
         guard directory.exists(directory.current.path) else { return true }
-        do { return try StoreView(open(directory.legacy)).meta() != nil } catch { return true }
+        do { return try StoreView(open(in: directory)).meta() != nil } catch { return true }
     }
 
-    static func open(_ path: FilePath) throws(StoreError) -> TableSet {
-        let handle = try StoreError.ofFiles { () throws(FileError) in try RealFileSystem().open(path, []) }
+    static func open(in directory: StoreDirectory) throws(StoreError) -> TableSet {
+        let path = directory.legacy
+        let handle = try StoreError.ofFiles { () throws(FileError) in try directory.fileSystem.open(path, []) }
         let byteCount = try StoreError.ofFiles { () throws(FileError) in try handle.byteCount() }
         let meta = try MetaPage.newest(in: handle)
         var geometry = meta.geometry
         // LMDB counts free pages at the end that it has never written.
         geometry.pageCount = min(geometry.pageCount, Int(byteCount) / geometry.pageByteCount)
-        let file = try StoreError.ofLMDB { () throws(LMDBError) in try MappedFile(path.string, geometry) }
+        let file = try StoreError.ofLMDB { () throws(LMDBError) in
+            try MappedFile(path, geometry, in: directory.fileSystem)
+        }
         return try LegacyFile(file: file, mainRoot: meta.mainRoot).tables()
     }
 

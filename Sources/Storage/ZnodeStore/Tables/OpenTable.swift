@@ -1,4 +1,5 @@
 internal import LMDB
+internal import PosixIO
 internal import SystemPackage
 
 /// A mapped table, with its filter in memory if it is a run.
@@ -11,10 +12,10 @@ final class OpenTable: Sendable {
         self.filter = filter
     }
 
-    convenience init(_ table: Manifest.Table, at path: FilePath) throws(StoreError) {
+    convenience init(_ table: Manifest.Table, at path: FilePath, in fileSystem: any FileSystem) throws(StoreError) {
         do throws(LMDBError) {
             let geometry = table.geometry
-            let file = try MappedFile(path.string, geometry)
+            let file = try MappedFile(path, geometry, in: fileSystem)
             var filter: RunFilter?
             if table.filterByteCount > 0 {
                 let first = geometry.pageCount - 1 - (table.filterByteCount - 1) / geometry.pageByteCount
@@ -28,5 +29,11 @@ final class OpenTable: Sendable {
             throw StoreError(
                 .damaged, path.string, "open: the table is missing, or the manifest that lists it is stale")
         }
+    }
+}
+
+extension MappedFile {
+    convenience init(_ path: FilePath, _ geometry: Geometry, in fileSystem: any FileSystem) throws(LMDBError) {
+        try self.init(path.string, systemPath: fileSystem.systemPath(of: path).string, geometry)
     }
 }

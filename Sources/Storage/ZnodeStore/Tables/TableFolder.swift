@@ -7,9 +7,12 @@ struct TableFolder {
     let path: FilePath
     /// A temporary folder has no manifest and syncs nothing, and each table loses its name once it is mapped.
     var isTemporary = false
-    private let fileSystem = RealFileSystem()
+    let fileSystem: any FileSystem
 
-    init(_ path: FilePath) { self.path = path }
+    init(_ path: FilePath, fileSystem: any FileSystem) {
+        self.path = path
+        self.fileSystem = fileSystem
+    }
 
     var manifestPath: FilePath { path.appending("manifest") }
 
@@ -24,7 +27,9 @@ struct TableFolder {
         }
         let manifest = unsafe try Manifest(bytes.span.bytes, path: manifestPath.string)
         var tables: [Int: OpenTable] = [:]
-        for table in manifest.tables { tables[table.number] = try OpenTable(table, at: path(ofTable: table.number)) }
+        for table in manifest.tables {
+            tables[table.number] = try OpenTable(table, at: path(ofTable: table.number), in: fileSystem)
+        }
         return TableSet(manifest, tables, path: path.string)
     }
 

@@ -15,7 +15,7 @@ final class StoreBuilder {
         folder = directory.prepared
         self.tuning = tuning
         try directory.remove(folder.path)
-        do throws(FileError) { try RealFileSystem().createDirectory(folder.path) } catch { throw StoreError(error) }
+        do throws(FileError) { try folder.fileSystem.createDirectory(folder.path) } catch { throw StoreError(error) }
     }
 
     func append(_ section: Section, _ key: RawSpan, _ value: RawSpan) throws(StoreError) {

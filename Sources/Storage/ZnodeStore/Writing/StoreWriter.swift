@@ -176,7 +176,7 @@ final class StoreWriter: @unchecked Sendable {
         // A snapshot or a compaction must still fit.
         let isTaken = queue.add(number: nextNumber, manifest, options.tuning) { byteCount in
             byteCount <= options.tuning.tableByteCountMin
-                || (try? RealFileSystem().freeByteCount(folder.path)) ?? 0 >= byteCount + manifest.baseByteCount
+                || (try? folder.fileSystem.freeByteCount(folder.path)) ?? 0 >= byteCount + manifest.baseByteCount
         }
         if isTaken { nextNumber += 1 }
         plan = MergePlan(manifest, queue, options.tuning)

@@ -38,12 +38,13 @@ final class TableWriter {
         self.filter = filter
         path = folder.path(ofTable: number)
         // This descriptor precedes all writes, so its sync reports every writeback error.
-        do throws(FileError) { file = try RealFileSystem().open(path, [.write, .create]) } catch {
+        do throws(FileError) { file = try folder.fileSystem.open(path, [.write, .create]) } catch {
             throw StoreError(tableFile: error)
         }
         do throws(LMDBError) {
             builder = try FileBuilder(
-                path.string, databaseCount: Section.allCases.count, byteCountMax: 4 * rowByteCountMax + 16 * 1_048_576)
+                path.string, systemPath: folder.fileSystem.systemPath(of: path).string,
+                databaseCount: Section.allCases.count, byteCountMax: 4 * rowByteCountMax + 16 * 1_048_576)
         } catch {
             throw StoreError(error).classified(in: folder)
         }
@@ -137,7 +138,7 @@ final class TableWriter {
         var geometry = unsalted
         geometry.salt = salt
         try file.resize(to: UInt64(geometry.byteCount))
-        let mapped = try MappedFile(path.string, geometry)
+        let mapped = try MappedFile(path, geometry, in: folder.fileSystem)
         let added = checksums.count..<geometry.pageCount
         checksums += repeatElement(0, count: added.count)
         let rewritten = builder.takeRewrittenPages().filter { (0..<added.lowerBound).contains($0) }
@@ -162,13 +163,14 @@ final class TableWriter {
 extension StoreError {
     /// Reports a full disk or an exhausted quota as such. LMDB turns the resulting short write into EIO.
     fileprivate func classified(in folder: TableFolder) -> StoreError {
-        guard kind == .failed || kind == .ioError, Self.isOutOfSpace(folder.path) else { return self }
+        guard kind == .failed || kind == .ioError, Self.isOutOfSpace(folder.path, folder.fileSystem) else {
+            return self
+        }
         return StoreError(.outOfSpace, path, "write: \(Errno.noSpace)")
     }
 
     /// A quota does not show in the file system's free space, so this also tries to write a small file.
-    private static func isOutOfSpace(_ directory: FilePath) -> Bool {
-        let fileSystem = RealFileSystem()
+    private static func isOutOfSpace(_ directory: FilePath, _ fileSystem: any FileSystem) -> Bool {
         if let free = try? fileSystem.freeByteCount(directory), free < 16 * 1_048_576 { return true }
         let probe = directory.appending("space-probe")
         let bytes = [UInt8](repeating: 1, count: 65_536)
