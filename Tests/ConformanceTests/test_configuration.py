@@ -20,10 +20,11 @@ def server(tmp_path):
         yield own
 
 
-def configure(server, *lines: str):
+def configure(server, *lines: str, creates: bool = True):
     """Lets the server read a zoo.cfg of these lines, its data directory and port, and nothing else."""
     path = server.folder / "zoo.cfg"
-    path.write_text("\n".join([*lines, "admin.enableServer=false"]) + "\n")
+    creation = ["datadir.autocreate=true"] if creates else []
+    path.write_text("\n".join([*lines, "admin.enableServer=false", *creation]) + "\n")
     server.command = lambda: [str(Aviary.find()), "--config", str(path)]
     return path
 

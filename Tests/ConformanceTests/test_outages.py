@@ -112,6 +112,8 @@ def test_a_peer_port_in_use_is_not_blamed_on_the_client_port(cluster):
 
 def tear(server, value):
     """Leaves the log as if power had failed in the middle of the value."""
+    for position in (*server.data.glob("durable-position"), *server.data.glob("log/durable-position.latest")):
+        position.unlink()
     for path in (server.data / "log").glob("log-*"):
         offset = path.read_bytes().find(value[:64])
         if offset >= 0:
@@ -207,6 +209,8 @@ def test_the_first_server_with_an_empty_disk_serves_no_second_tree(cluster, mode
     if mode == "leader":
         first.settings |= {"standaloneEnabled": "false", "reconfigEnabled": "true"}
     shutil.rmtree(first.data)
+    # As in a new container, which has lost the record beside its configuration too.
+    (first.folder / "zoo.cfg.cluster").unlink()
     assert "it would serve a second tree" in first.refuse(status=78)
     # With the other servers unreachable it cannot know, until one of them connects.
     for other in cluster.running:

@@ -10,6 +10,7 @@ import subprocess
 
 import pytest
 
+from support import unit
 from support.clients import kazoo
 from support.cluster import Cluster, free_ports
 from support.control import aviaryctl
@@ -281,9 +282,9 @@ def test_package_contents(package):
 def test_service(tmp_path):
     """systemd has nothing to say of the unit, its program being there."""
     need("systemd-analyze")
-    unit = tmp_path / "aviary.service"
-    unit.write_text((PACKAGE / "aviary.service").read_text().replace("/usr/bin/aviary", f"{Aviary.find().parent}/aviary"))
-    run = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True, timeout=60)
+    service = tmp_path / "aviary.service"
+    service.write_text((PACKAGE / "aviary.service").read_text().replace("/usr/bin/aviary", f"{Aviary.find().parent}/aviary"))
+    run = subprocess.run(["systemd-analyze", "verify", service], capture_output=True, text=True, timeout=60)
     assert run.returncode == 0 and "aviary.service" not in run.stderr, run.stderr
 
 
@@ -379,3 +380,18 @@ def test_installed_and_removed(package, tmp_path):
 
         assert "data stays in /var/lib/aviary" in machine.dpkg("--purge", "aviary")
         assert (machine.data / "identity").exists() and not (machine.root / "etc/aviary").exists()
+
+        # Only the first installation allowed an empty tree.
+        machine.dpkg("--install", package)
+        assert not (machine.data / "initialize").exists()
+        machine.data.rename(machine.root / "unmounted")
+        machine.dpkg("--install", package)
+        assert "db.autocreate is false" in machine.refuse(status=73)
+
+
+def test_the_unit_protects_a_configuration_without_the_key(tmp_path):
+    _, _, _, *options = unit.SERVICE["ExecStart"].split()
+    with Aviary(tmp_path) as server:
+        assert "db.autocreate is false" in server.refuse(options, status=73)
+        server.settings["db.autocreate"] = "true"
+        server.start(options)

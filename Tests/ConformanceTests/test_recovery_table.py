@@ -169,6 +169,32 @@ def test_the_plan_predicts_the_start(prepared, name):
     assert ("aside" in steps) == ("were moved to" in said)
 
 
+def test_the_last_voter_keeps_its_store_until_a_snapshot_can_replace_it(tmp_path):
+    with Cluster(tmp_path, 3) as cluster:
+        voter, observer, removed = cluster.start()
+        aviaryctl("cluster", "remove", voter.data, 3)
+        removed.kill()
+        aviaryctl("cluster", "demote", voter.data, 2)
+        write(voter)
+        cluster.wait_until_equal()
+        aviaryctl("snapshot", observer.data)
+        voter.stop()
+        corrupt_store(voter.data)
+        name = snapshots(observer.data)[-1].name
+        lose_snapshots_and_their_log(voter.data)
+        before = sorted(voter.data.rglob("*.mdb"))
+
+        summary = aviaryctl_json("inspect", voter.data, status=DAMAGED)
+        assert not summary["would_start"] and not summary["start_steps"]
+        assert "snapshot of an observer" in summary["problems"][0]
+        assert "snapshot of an observer" in voter.refuse(status=DAMAGED)
+        assert sorted(voter.data.rglob("*.mdb")) == before
+
+        shutil.copy(observer.data / "snapshots" / name, voter.data / "snapshots")
+        cluster.start(voter)
+        wait_until(lambda: has_last_write(voter), 30, "the last write is served")
+
+
 def has_last_write(server):
     with contextlib.suppress(Exception), Wire(server.port) as wire:
         wire.connect()

@@ -73,6 +73,8 @@ def test_the_super_digest_of_the_file_wins_over_a_property(server, step):
 
 
 def test_the_data_directory_is_not_created_on_request(server):
+    # Without a configuration file, the default is to create it.
+    server.settings = {}
     option = ["-Dzookeeper.datadir.autocreate=false"]
     assert "datadir.autocreate is false" in server.refuse(option, status=DIRECTORY_IS_UNUSABLE)
     server.data.mkdir()
@@ -85,6 +87,7 @@ def test_required_peer_authentication_needs_a_secret_on_loopback_too(tmp_path):
 
 
 def test_an_ipv6_address_in_brackets(server):
+    server.data.mkdir()
     configuration = server.folder / "zoo.cfg"
     configuration.write_text(
         f"dataDir={server.data}\nclientPort={server.port}\nclientPortAddress=[::1]\nadmin.enableServer=false\n"

@@ -62,6 +62,41 @@ struct RecoveryPlanTests {
         #expect(RecoveryPlan(survey, for: .repair).steps == [step])
     }
 
+    @Test("a directory without a tree begins one only with permission, and otherwise joins or is refused")
+    func firstStart() {
+        func outcome(_ survey: FirstStartSurvey, _ change: (inout FirstStartTerms) -> Void) -> String {
+            var terms = FirstStartTerms()
+            change(&terms)
+            let plan = RecoveryPlan(survey, terms: terms)
+            #expect(plan.refusal == nil || !plan.mayBeginTree)
+            return plan.refusal.map { "\($0.obstacle)" } ?? (plan.mayBeginTree ? "begins" : "joins")
+        }
+        let empty = FirstStartSurvey(path: "/data")
+        let permitted = FirstStartSurvey(path: "/data", hasInitializeFile: true)
+        let used = FirstStartSurvey(path: "/data", fault: EngineError(.damaged, "a log"), hasInitializeFile: true)
+        #expect(outcome(empty) { _ in } == "begins")
+        #expect(outcome(used) { $0.isInitializing = true } == "otherData")
+        // Each obstacle, and its outcomes for a request to initialize and for a server that has other voters.
+        let obstacles: [((inout FirstStartTerms) -> Void, String, String)] = [
+            ({ $0.autocreates = false }, "begins", "joins"),
+            ({ $0.clusterRecord = "/zoo.cfg.cluster" }, "noTree", "begins"),
+        ]
+        for (forbid, onRequest, withVoters) in obstacles {
+            #expect(outcome(empty, forbid) == "noTree")
+            #expect(outcome(permitted, forbid) == onRequest)
+            let initialized = outcome(empty) {
+                forbid(&$0)
+                $0.isInitializing = true
+            }
+            #expect(initialized == onRequest)
+            let member = outcome(empty) {
+                forbid(&$0)
+                $0.hasOtherVoters = true
+            }
+            #expect(member == withVoters)
+        }
+    }
+
     @Test("a store without a base, or one that is merely inaccessible, is left alone")
     func noRebuild() {
         var survey = corruptStore(freeByteCount: 0)

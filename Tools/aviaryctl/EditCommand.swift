@@ -80,7 +80,7 @@ struct EditCommand: AsyncParsableCommand {
     private static func requireSoleVoter(_ place: DirectoryOptions) throws -> Incarnation {
         try exitingOnEngineError {
             let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
-            if directory.hasLog, directory.state.isSoleVoter { return directory.state.identity.incarnation }
+            if directory.hasLog, directory.isSoleVoter { return directory.state.identity.incarnation }
             let reason =
                 directory.hasLog
                 ? """

@@ -221,7 +221,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             let source = try StoppedDirectory.history(
                 at: directory, logDirectory: self.logDirectory ?? logDirectory, archive: past.archive.archive,
                 scratch: FilePath("\(file).scratch"))
-            if warnsIfRunning, source.isRunning, !source.state.isSoleVoter {
+            if warnsIfRunning, source.isRunning, !source.isSoleVoter {
                 printError("warning: the backup may be stale: \(directory) is in use, but no server responds there")
             }
             written = try past.write(source, to: file, through: slot)

@@ -93,6 +93,7 @@ struct Aviaryd: AsyncParsableCommand {
                     --client-address
                     """)
             }
+            if try settings.mustJoin() { settings.cluster?.isJoining = true }
             try await runUntilSignal(
                 ServerService(settings: settings, logger: logger, reread: reread(since: settings.valueHashes)))
         } catch let failure as StartFailure {
@@ -116,6 +117,7 @@ struct Aviaryd: AsyncParsableCommand {
                 var live = LiveSettings(settings.server, secret: settings.cluster?.secret, warnings: settings.warnings)
                 let new = settings.valueHashes
                 live.changedKeys = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted()
+                live.foundsAlone = settings.foundsAlone
                 return live
             } catch {
                 throw LiveSettings.Invalid(error.text)

@@ -19,7 +19,7 @@ struct StorageOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The data directory (dataDir). It is created if it is missing.",
+            "The data directory (dataDir). Without a configuration file, it is created if it is missing.",
             valueName: "path"))
     var dataDir: String?
 
@@ -133,7 +133,8 @@ struct ClusterOptions: ParsableArguments {
 
     @Flag(
         help: ArgumentHelp(
-            "Bootstrap the cluster as soon as a majority of the servers is running, instead of waiting for all. Use it "
+            "Begin an empty tree if the data directory is empty or missing, even with db.autocreate=false. A cluster "
+                + "bootstraps as soon as a majority of the servers is running, instead of waiting for all. Use it "
                 + "only on the first start, on one server, and only if this cluster has never existed before. With a "
                 + "single configured server, it creates a cluster of one that can grow later."))
     var initialize = false

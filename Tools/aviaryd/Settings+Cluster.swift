@@ -41,13 +41,9 @@ extension Settings {
             let isUsage = error.problems.allSatisfy { $0.file.hasPrefix("--") }
             throw StartFailure(isUsage ? .usage : .configuration, error.description)
         }
-        if options.initialize, cluster == nil {
-            throw StartFailure(
-                .usage,
-                "--initialize bootstraps a cluster, but no servers are configured: add server.N lines or --server")
-        }
         let otherVoters = cluster.map { all in all.members.filter { !$0.isObserver && $0.replica != all.ownReplica } }
-        if options.join, otherVoters?.first == nil {
+        firstStart.hasOtherVoters = otherVoters?.first != nil
+        if options.join, !firstStart.hasOtherVoters {
             throw StartFailure(
                 .usage, "--join needs a cluster, but no other voter is configured: add server.N lines or --server")
         }
@@ -106,7 +102,7 @@ extension Settings {
     ///
     /// An existing data directory stays standalone or clustered, as it was, unless the operator gives `--initialize`.
     /// An empty directory is a risk: this could be the first server of a cluster that has since grown, restarted with a
-    /// new disk and its original configuration. `FormerClusterWatch` detects that case.
+    /// new disk and its original configuration. `ClusterRecord` and `FormerClusterWatch` detect that case.
     private mutating func isClusterOfOne(
         _ entry: ServerEntry, _ options: ClusterOptions, _ file: ConfigurationFile?
     ) -> Bool {

@@ -18,6 +18,7 @@ struct Settings {
     var engine: EngineOptions
     /// The cluster settings, or nil for a standalone server.
     var cluster: ClusterSettings?
+    var firstStart = FirstStartTerms()
     var warnings: [ConfigurationNote] = []
     let valueHashes: [String: Int]
     /// Whether the server listens only on loopback because no client address was configured.
@@ -86,7 +87,9 @@ struct Settings {
             server.administration?.servesOnlyProbesRemotely = true
         }
         try applyPeerSettings(file)
-        if let file { try checkDirectories(against: file) }
+        readFirstStart(place, options, file)
+        try requireDirectories(place, file)
+        if let file { try checkUnsupportedSettings(of: file) }
         do {
             protection = try Protection(server)
         } catch {
@@ -106,17 +109,9 @@ struct Settings {
         if let megabytes = file?.peerLogMegabytes { engine.logByteCountForPeers = megabytes * 1_048_576 }
     }
 
-    /// Checks that the directories exist if `datadir.autocreate` is false, and rejects unsupported settings. If a
-    /// server has already run in the data directory, unsupported settings cause only warnings, so that an upgrade does
-    /// not keep an existing server from starting.
-    private mutating func checkDirectories(against file: ConfigurationFile) throws(StartFailure) {
-        let directories: [String] = [dataDirectory, server.logDirectory]
-        let missing = directories.first { access($0, F_OK) != 0 && errno == ENOENT }
-        if let missing, !file.createsDirectories {
-            throw StartFailure(
-                .directory, "\(missing) does not exist, and datadir.autocreate is false: create it, or correct the path"
-            )
-        }
+    /// Rejects unsupported settings. If a server has already run in the data directory, they cause only warnings, so that an
+    /// upgrade does not keep an existing server from starting.
+    private mutating func checkUnsupportedSettings(of file: ConfigurationFile) throws(StartFailure) {
         guard !file.unsupported.isEmpty else { return }
         guard hasServedBefore else {
             throw StartFailure(.configuration, ConfigurationError(problems: file.unsupported).description)

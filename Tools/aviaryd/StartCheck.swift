@@ -24,6 +24,10 @@ struct StartCheck {
             settings.server.security.auditPath,
         ]
         for case let path? in written { try requireWritable(path) }
+        // Other data is no obstacle here, because a migration checks a directory that still holds ZooKeeper's.
+        if let refusal = settings.firstStartPlan?.refusal, refusal.obstacle == .noTree {
+            throw StartFailure(refusal.error)
+        }
         print("dataDir=\(settings.dataDirectory)")
         if let path = settings.engine.logDirectory { print("dataLogDir=\(path)") }
         if let cluster = settings.cluster {

@@ -425,14 +425,6 @@ package final class ClusterMember {
                 """
             )
             if engine.isLeftOut { logNotMember() } else if !engine.isDisplaced { onServers(list, engine) }
-            if terms.servers?.voters == [identity.replica], list.voters != [identity.replica], !engine.isLeftOut {
-                logger.warning(
-                    """
-                    this server was started as the only voter; list the other servers in its configuration, or \
-                    it will start a second, empty tree if its data directory is lost
-                    """
-                )
-            }
         }
         guard engine.hasReleasedLeavers else { return }
         versions.settled = list.version

@@ -43,6 +43,7 @@ package struct DirectorySummary: Sendable {
     /// False for an archive or a running server, about whose store nothing is known.
     package var hasStore: Bool
     package var state: DirectoryState
+    private let isSoleVoter: Bool
     /// The membership as of the last applied slot. Nil before bootstrap, or if it cannot be determined.
     package var membership: Membership?
     package var serverIDs: ServerIDTable
@@ -67,6 +68,7 @@ package struct DirectorySummary: Sendable {
     package init(_ directory: StoppedDirectory, scratch: FilePath = "/tmp/aviary-summary") throws(EngineError) {
         (path, hasStore) = (directory.name, directory.hasStore)
         state = directory.state
+        isSoleVoter = directory.isSoleVoter
         serverIDs = state.serverIDs
         if case .awaitingBootstrap = state { return }
         if case .restored(_, nil) = state {
@@ -140,7 +142,7 @@ package struct DirectorySummary: Sendable {
         } else if let error = survey.rebuildCause ?? failure {
             needsPeers = survey.identity.initialMembers != nil && survey.sources?.isComplete != true
             // Other voters can supply what this server lacks.
-            if state.isSoleVoter { problems.append("\(error)") } else { notices.append("\(error)") }
+            if survey.isSoleVoter { problems.append("\(error)") } else { notices.append("\(error)") }
         }
     }
 
@@ -153,7 +155,7 @@ package struct DirectorySummary: Sendable {
         // or if every slot already has another intact record.
         let isRepaired = state.policy == .cluster && found.accepted.allSatisfy { $0.state == .whole }
         for damage in found.report.damages {
-            let isNotice = !damage.preventsStart && (!state.isSoleVoter || isRepaired)
+            let isNotice = !damage.preventsStart && (!isSoleVoter || isRepaired)
             if isNotice { notices.append("\(damage)") } else { problems.append("\(damage)") }
         }
         if found.report.cut?.mayHaveBeenAcknowledged == true {

@@ -45,7 +45,7 @@ final class OwnLog: ProposalSource {
     }
 
     var lastSlot: Slot {
-        let chosen = directory.state.isSoleVoter ? recovered.highestSlot : recovered.chosenThrough
+        let chosen = directory.isSoleVoter ? recovered.highestSlot : recovered.chosenThrough
         return max(min(recovered.highestSlot, chosen), recovered.baseSlot)
     }
 
@@ -87,7 +87,7 @@ final class OwnLog: ProposalSource {
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to
             // keep it.
             let isTorn = entry?.slot == slot && entry?.isTorn == true && recovered.lostEnd == nil
-            if !directory.state.isSoleVoter || isTorn && !isLossy { return nil }
+            if !directory.isSoleVoter || isTorn && !isLossy { return nil }
             if isLossy {
                 lostSlots.append(slot)
                 proposal.removeAll()

@@ -13,6 +13,9 @@ internal import ZnodeTree
 package final class StoppedDirectory {
     package let directory: DataDirectory
     package let state: DirectoryState
+    /// Whether the server is standalone or the sole voter. The tools then treat all values in its log as chosen, and expect no
+    /// other replica to have them.
+    package let isSoleVoter: Bool
     /// This directory's folder in the archive, or nil if no archive was given.
     package let archive: FilePath?
     /// Whether the data directory is gone and only its archive exists. The archive may then lack part or all of the log
@@ -78,11 +81,12 @@ package final class StoppedDirectory {
         if archive != nil { DescriptorLimit.raise() }
         self.directory = directory
         do throws(EngineError) {
-            guard let state = try directory.readState(findsLastVoter: true) else {
+            guard let state = try directory.readState() else {
                 throw EngineError(
                     .directoryNotUsable, "\(directory.path): not a data directory: it has no file \"identity\"")
             }
             self.state = state
+            isSoleVoter = if case .founded(let identity) = state { directory.isSoleVoter(identity) } else { false }
             self.archive = try archive.map { place throws(EngineError) in
                 try Self.folder(FilePath(place), state.identity.incarnation)
             }

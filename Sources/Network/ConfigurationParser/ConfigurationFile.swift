@@ -13,8 +13,10 @@ package struct ConfigurationFile: Equatable, Sendable {
     package internal(set) var dataDirectory: String?
     /// `dataLogDir`.
     package internal(set) var logDirectory: String?
-    /// `datadir.autocreate`: whether missing directories are created.
-    package internal(set) var createsDirectories = true
+    /// `datadir.autocreate`: whether missing directories are created; nil if the key is not set.
+    package internal(set) var createsDirectories: Bool?
+    /// `db.autocreate`: whether an empty data directory may begin a tree without an operator's permission.
+    package internal(set) var createsTree = true
     /// The client-facing settings, with defaults for those that the file omits.
     package internal(set) var server = ServerConfiguration()
     /// `autopurge.snapRetainCount`: snapshots kept.

@@ -66,6 +66,7 @@ package final class RunningServer: Sendable {
                 logger: logger,
                 openEngine: openEngine)
             opening.reload = reread.map { SettingsReload($0, opening.peers, secret: cluster?.settings.secret) }
+            opening.growthGuard = cluster.flatMap { GrowthGuard($0.settings, reread: reread) }
             return NIOLoopBound(opening, eventLoop: eventLoop)
         }.get()
         // The HTTP ports open first, so that probes are answered while the server waits for its peers.

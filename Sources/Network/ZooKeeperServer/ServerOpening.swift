@@ -22,6 +22,7 @@ final class ServerOpening {
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
     var reload: SettingsReload?
+    var growthGuard: GrowthGuard?
     let snapshots = HTTPSnapshots()
     /// The number of open connections that were accepted before `server` existed.
     private var earlyCount = 0
@@ -74,8 +75,12 @@ final class ServerOpening {
         let cause = "waiting for the other servers to bootstrap the cluster"
         if missing.isEmpty, peers?.isJoining == true {
             return HealthCondition(
-                .bootstrapping, cause: "\(cause): no configured server has a cluster, and this one runs with --join",
-                remedy: "restore a backup if all data is lost; for a new cluster, start the first voter without --join")
+                .bootstrapping,
+                cause:
+                    "\(cause): no configured server has a cluster, and --join or db.autocreate=false forbids a new one",
+                remedy:
+                    "mount the data volumes, or restore a backup if all data is lost; for a new cluster, restart one "
+                    + "voter with --initialize")
         }
         return HealthCondition(
             .bootstrapping, cause: cause,
@@ -88,6 +93,7 @@ final class ServerOpening {
             engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop,
             clientLoops: clientLoops, pollSignal: pollSignal, logger: logger)
         server.reload = reload
+        server.growthGuard = growthGuard
         waker.connect(to: server.gateway)
         peers?.connect { [unowned server] in server.peerInput($0) }
         self.server = server

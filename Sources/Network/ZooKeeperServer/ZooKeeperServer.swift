@@ -39,6 +39,7 @@ package final class ZooKeeperServer {
     private let remote = RemoteAdministration()
     /// Nil for an embedded store.
     var reload: SettingsReload?
+    var growthGuard: GrowthGuard?
     let listings = ListingQueue()
     private(set) var audit: AuditLog?
     private var foreignNote = LogRateLimiter()

@@ -35,6 +35,9 @@ class Replica(Aviary):
         (self.data / "myid").write_text(f"{self.number}\n")
         lines = [f"{key}={value}" for key, value in self.settings.items()]
         lines += [f"dataDir={self.data}", f"clientPort={self.port}", "clientPortAddress=127.0.0.1"]
+        if not self.program and self.data.parent != self.folder:
+            # Only the server may see the disk that is mounted there.
+            lines.append("datadir.autocreate=true")
         servers = [replica.server_line(self) for replica in self.named or self.cluster]
         if self.dynamic and not self.dynamic.exists():
             self.dynamic.write_text("\n".join(servers) + "\n")

@@ -284,7 +284,11 @@ class Aviary(Server):
             }
         if self.settings:
             configuration = self.folder / "aviary.cfg"
-            configuration.write_text("".join(f"{key}={value}\n" for key, value in self.settings.items()))
+            settings = dict(self.settings)
+            if not self.program:
+                # Former releases create the directory by default.
+                settings.setdefault("datadir.autocreate", "true")
+            configuration.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
             options += ["--config", str(configuration)]
         return [str(self.program or self.find()), *options]
 

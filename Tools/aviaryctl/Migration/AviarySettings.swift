@@ -12,8 +12,11 @@ struct AviarySettings {
     init(_ config: String) throws {
         let sibling = FilePath(ChildProcess.ownProgram).removingLastComponent().appending("aviaryd").string
         let program = access(sibling, X_OK) == 0 ? sibling : "aviaryd"
-        // In this environment, those variables describe ZooKeeper.
-        command = ["env", "-u", "JVMFLAGS", "-u", "SERVER_JVMFLAGS", program, "--check", "--config=\(config)"]
+        // In this environment, those variables describe ZooKeeper. The data directory gets its tree from the import.
+        command = [
+            "env", "-u", "JVMFLAGS", "-u", "SERVER_JVMFLAGS", program, "--check", "--config=\(config)",
+            "-Dzookeeper.db.autocreate=true",
+        ]
         let output = try ChildProcess(command + ["--log-level=error"]).finish("aviaryd --check", within: .seconds(60))
         behavior = ClientBehavior(lines: output.split(separator: "\n").map(String.init))
     }

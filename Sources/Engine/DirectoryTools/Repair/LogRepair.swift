@@ -10,6 +10,8 @@ struct LogRepair {
     let recovery: RecoveryPlan
     /// Whether the operator has given the directories of peers.
     let hasSources: Bool
+    /// Whether the operator accepts the loss of records.
+    let isLossy: Bool
 
     private var checkpoint: Slot { survey.store.checkpoint }
     private var isStoreDamaged: Bool { survey.store.fault != nil }
@@ -18,12 +20,12 @@ struct LogRepair {
     func plan(_ plan: inout DirectoryRepair.Plan) throws(EngineError) -> String? {
         let rest = survey.sources?.log ?? survey.log
         if recovery.refusal == nil, rest.fileFaults?.front.isEmpty == false, let log = rest.recovered,
-            !directory.state.isSoleVoter || log.accepted.allSatisfy({ $0.state == .whole || $0.isTorn })
+            !directory.isSoleVoter || log.accepted.allSatisfy({ $0.state == .whole || $0.isTorn })
         {
             if log.report.damages.contains(where: \.isRepairableInPlace) { plan.add(.restoreHeaders) }
             return nil
         }
-        if directory.state.isSoleVoter { return try planForSoleVoter(&plan) }
+        if directory.isSoleVoter { return try planForSoleVoter(&plan) }
         try planForMember(&plan)
         return nil
     }
@@ -90,11 +92,12 @@ struct LogRepair {
     /// Plans for a sole voter whose log a start refuses.
     private func planWithoutLog(_ reason: String, _ plan: inout DirectoryRepair.Plan) throws(EngineError) -> String? {
         // This server is the only voter, but other members may have the missing records.
-        if survey.identity.initialMembers != nil, directory.directory.newestMembership()?.members.count != 1,
+        if !isLossy, survey.identity.initialMembers != nil, directory.directory.newestMembership()?.members.count != 1,
             (try? directory.openLog(firstSlotNeeded: checkpoint.next)) != nil
         {
             plan.notices.append(
-                "the next start asks the other servers for the missing log records; keep all their directories")
+                "the next start asks the other servers for the missing log records; keep all their directories; if none "
+                    + "has the records, repeat this command with --lossy")
             return nil
         }
         guard !isStoreDamaged, let restart = try LogRestart(directory) else { return reason }
@@ -111,7 +114,7 @@ struct LogRepair {
             dataDirectory: directory.directory.path, policy: .cluster,
             firstSlotNeeded: .none)
         // In a member's log, a later copy replaces a torn or corrupt record.
-        if !directory.state.isSoleVoter, !whole.mayMissRecords, whole.accepted.allSatisfy({ $0.state == .whole }) {
+        if !directory.isSoleVoter, !whole.mayMissRecords, whole.accepted.allSatisfy({ $0.state == .whole }) {
             return
         }
         let damaged = Set(whole.report.damages.filter { !$0.isRepairableInPlace }.map(\.path))

@@ -25,7 +25,7 @@ struct LogRestart {
             let tree = try directory.openTree()
             guard try tree.advance(), (tree.source as? OwnLog)?.isEndDoubtful == false,
                 let log = tree.log?.recovered, log.report.cut == nil,
-                directory.state.isSoleVoter || !log.isMembershipUncertain,
+                directory.isSoleVoter || !log.isMembershipUncertain,
                 // A cluster member's store may hold only slots that consensus knows to be chosen.
                 directory.state.policy == .alone || log.highestSlot <= max(log.chosenThrough, tree.checkpointSlot)
             else { return nil }

@@ -22,7 +22,7 @@ extension DataDirectory {
         -> EngineError?
     {
         let names = [path, path.appending("version-2")].flatMap { (try? fileSystem.list($0)) ?? [] }
-        guard names.contains(where: FirstStart.isZooKeeperFile) else { return nil }
+        guard names.contains(where: FirstStartSurveyor.isZooKeeperFile) else { return nil }
         return EngineError(
             .directoryNotUsable,
             "\(path) holds ZooKeeper's data; convert it with aviaryctl import-zookeeper, and use the new data directory"

@@ -1,6 +1,6 @@
 package import Consensus
 package import CoreTypes
-internal import DurableLog
+package import DurableLog
 package import PosixIO
 package import SnapshotFile
 package import SystemPackage
@@ -54,17 +54,16 @@ package final class DataDirectory: Sendable {
         self.fileSystem = locks?.fileSystem ?? fileSystem
     }
 
-    /// Creates and locks a directory for a replica to serve. A directory without an identity must pass the checks of
-    /// `FirstStart`.
+    /// Creates and locks a directory for a replica to serve, unless the plan of its first start refuses.
     ///
     /// - Parameter incarnation: the replica's incarnation, if the bootstrap agreed on it before the directory recorded
     ///   it.
     package static func toServe(
         _ path: FilePath, logDirectory: FilePath?, incarnation: Incarnation?, fileSystem: any FileSystem
     ) throws(EngineError) -> DataDirectory {
-        try FirstStart(
-            path: path, logPath: logDirectory ?? logPath(in: path), incarnation: incarnation, fileSystem: fileSystem
-        ).check()
+        let surveyor = FirstStartSurveyor(
+            path, logDirectory: logDirectory, incarnation: incarnation, fileSystem: fileSystem)
+        if let survey = surveyor.survey(), let refusal = RecoveryPlan(survey).refusal { throw refusal.error }
         return try DataDirectory(path, logDirectory: logDirectory, fileSystem: fileSystem)
     }
 
@@ -86,16 +85,7 @@ package final class DataDirectory: Sendable {
     }
 
     /// Reads the identity file, or its copy if the file is corrupt. Returns nil if the directory has no identity yet.
-    ///
-    /// - Parameter findsLastVoter: whether to search the log of any member for the voters, as the offline tools must.
-    package func readState(findsLastVoter: Bool = false) throws(EngineError) -> DirectoryState? {
-        let state = try readIdentityFile()
-        guard case .founded(var identity)? = state else { return state }
-        identity.isStillOnlyVoter = isStillOnlyVoter(identity, findsLastVoter: findsLastVoter)
-        return .founded(identity)
-    }
-
-    private func readIdentityFile() throws(EngineError) -> DirectoryState? {
+    package func readState() throws(EngineError) -> DirectoryState? {
         do throws(EngineError) {
             return try readOriginalIdentity()
         } catch {
@@ -333,21 +323,32 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    private func firstStart(of incarnation: Incarnation?) -> FirstStart {
-        FirstStart(path: path, logPath: logPath, incarnation: incarnation, fileSystem: fileSystem)
+    private func firstStart(of incarnation: Incarnation?) -> FirstStartSurveyor {
+        FirstStartSurveyor(path, logDirectory: logPath, incarnation: incarnation, fileSystem: fileSystem)
+    }
+
+    /// Removes the file `initialize` from a directory that has a tree, so that the permission counts only once. After a
+    /// failure or a crash, the next start removes it.
+    package func removeInitializeFile() {
+        let file = path.appending(entry: .initialize)
+        guard (try? fileSystem.exists(file)) == true else { return }
+        try? fileSystem.remove(file)
+        try? fileSystem.syncDirectory(path)
     }
 
     // MARK: Log ownership
 
-    /// Whether a replica that was bootstrapped as the sole voter still is. With `findsLastVoter`, also whether any
-    /// other member has become the sole voter.
+    /// Whether no other replica votes on the last slots of the log. If so, every accepted value is chosen, and no peer is
+    /// certain to have it. A member that is the sole voter still opens its log with the cluster's policy.
     ///
     /// See `RecordLog.appendMembership` for when the log records a membership.
-    private func isStillOnlyVoter(_ identity: DirectoryIdentity, findsLastVoter: Bool) -> Bool {
-        guard let initialMembers = identity.initialMembers,
-            identity.isOnlyVoter(of: initialMembers) || findsLastVoter && identity.mayHaveServers
-        else { return false }
-        return newestMembership().map(identity.isOnlyVoter) ?? false
+    ///
+    /// - Parameter log: saves a search, if the caller has recovered it.
+    package func isSoleVoter(_ identity: DirectoryIdentity, log: RecoveredLog? = nil) -> Bool {
+        guard let initialMembers = identity.initialMembers else { return true }
+        guard identity.isOnlyVoter(of: initialMembers) || identity.mayHaveServers else { return false }
+        let recovered = log.flatMap { $0.isMembershipUncertain ? nil : MembershipCodec.decode($0.membership) }
+        return (recovered ?? newestMembership()).map(identity.isOnlyVoter) ?? false
     }
 
     /// The newest membership that the log has; nil if it cannot be read.

@@ -9,6 +9,8 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
     case control
     /// The server ID, which the operator writes.
     case myid
+    /// The operator's permission for one first start to begin an empty tree, as in ZooKeeper.
+    case initialize
     case identity
     /// An archive also has this file, which identifies its source without making it look like a data directory.
     case identityCopy = "identity.copy"
@@ -43,11 +45,10 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
 
     var onRestore: OnRestore {
         switch self {
-        case .lock, .myid, .identityCopy, .migration: .ignore
+        case .lock, .myid, .initialize, .identityCopy, .migration: .ignore
         case .identity, .store, .following: .replaceIfUnfinished
         case .control, .startCount, .log, .durablePosition, .snapshots, .journal, .peers, .suspects, .addresses,
-            .outdated, .secondTree,
-            .repaired:
+            .outdated, .secondTree, .repaired:
             .refuse
         }
     }
@@ -57,8 +58,8 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
     var isReplacedByRepair: Bool {
         switch self {
         case .startCount, .durablePosition, .store, .snapshots, .journal, .peers, .suspects, .addresses: true
-        case .lock, .control, .myid, .identity, .identityCopy, .log, .outdated, .secondTree, .following, .migration,
-            .repaired:
+        case .lock, .control, .myid, .initialize, .identity, .identityCopy, .log, .outdated, .secondTree, .following,
+            .migration, .repaired:
             false
         }
     }

@@ -49,12 +49,6 @@ package enum DirectoryState: Equatable, Sendable {
     /// The recovery policy for the directory's log.
     package var policy: RecoveryPolicy { if case .founded(let identity) = self { identity.policy } else { .cluster } }
 
-    /// Whether this replica is standalone or the sole voter. The offline tools then treat all values in its log as chosen, and
-    /// expect no other replica to have them.
-    package var isSoleVoter: Bool {
-        if case .founded(let identity) = self { identity.isStandaloneOrSoleVoter } else { false }
-    }
-
     /// The file's bytes.
     var text: String {
         var version = DirectoryState.versionOfMember
@@ -236,8 +230,6 @@ package struct DirectoryIdentity: Equatable, Sendable {
     package var initialMembers: Membership?
     /// The highest command version that the log may hold. Only a binary that supports it can open the directory.
     package var commandVersion: UInt16 = 1
-    /// Whether this replica is the sole voter. It is derived from the log, and not stored in the file.
-    package var isStillOnlyVoter = false
 
     package init(
         cluster: ClusterID, incarnation: Incarnation, replica: ReplicaID, initialMembers: Membership? = nil
@@ -259,9 +251,6 @@ package struct DirectoryIdentity: Equatable, Sendable {
     /// is never truncated, even a sole voter's, because its last group may hold a slot that was acknowledged under an
     /// earlier set of voters. Consensus decides what becomes of the torn record.
     package var policy: RecoveryPolicy { isStandalone ? .alone : .cluster }
-
-    /// Whether no other replica votes on the last slots of the log. If so, every accepted value is chosen.
-    package var isStandaloneOrSoleVoter: Bool { initialMembers == nil || isStillOnlyVoter }
 
     /// Whether the tree may hold a list of the cluster's servers.
     package var mayHaveServers: Bool { commandVersion >= CommandVersion.third }

@@ -76,7 +76,7 @@ package struct DirectoryCheck: Sendable {
     }
 
     private func survey(with findings: [Finding]) -> DirectorySurvey? {
-        guard case .founded(let identity)? = try? directory.readState(findsLastVoter: true) else { return nil }
+        guard case .founded(let identity)? = try? directory.readState() else { return nil }
         var surveyor = DirectorySurveyor(directory, of: identity, store: ClosedDiskStore(isVerified: true))
         for finding in findings {
             if finding.part == "store", !finding.isWhole {

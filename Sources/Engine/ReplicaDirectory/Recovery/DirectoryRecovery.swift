@@ -73,7 +73,7 @@ package struct DirectoryRecovery {
         do throws(MaintenanceFailure) {
             let oldStore = try surveyor.store.replace(in: directory, with: reader)
             rebuild = RebuildReport(
-                cause: cause.description, base: base, completeness: completeness(sources), oldStore: oldStore)
+                cause: cause.description, base: base, completeness: completeness(survey), oldStore: oldStore)
             return true
         } catch {
             guard let path = reader?.path else {
@@ -97,8 +97,8 @@ package struct DirectoryRecovery {
         }
     }
 
-    private func completeness(_ sources: RebuildSources) -> RebuildReport.Completeness {
-        guard surveyor.identity.isStandaloneOrSoleVoter, let log = sources.log.recovered else {
+    private func completeness(_ survey: DirectorySurvey) -> RebuildReport.Completeness {
+        guard survey.isSoleVoter, let log = survey.sources?.log.recovered else {
             return .completedByPeers
         }
         return log.mayHaveLostLastGroup || log.report.wasUnsafeNoSync ? .doubtfulEnd : .complete
@@ -106,7 +106,7 @@ package struct DirectoryRecovery {
 
     /// A member can rebuild from an incomplete log, but its peers may be lost. So an intact store that they do not dispute stays.
     private func refuseToDiscardIntactStore() throws(EngineError) {
-        guard !surveyor.identity.isStandaloneOrSoleVoter,
+        guard !directory.isSoleVoter(surveyor.identity),
             !DirectoryMarker.ofStore.contains(where: { $0.isRecorded(in: directory) })
         else { return }
         let store = ClosedDiskStore(isVerified: true).survey(in: directory, of: surveyor.identity.cluster)
@@ -127,9 +127,7 @@ package struct DirectoryRecovery {
     ) throws(EngineError) -> (report: RebuildReport, notices: [String]) {
         let directory = try DataDirectory.existing(path, logDirectory: logDirectory)
         defer { directory.release() }
-        guard try directory.readIdentity() != nil,
-            case .founded(let identity)? = try directory.readState(findsLastVoter: true)
-        else {
+        guard let identity = try directory.readIdentity() else {
             throw EngineError(
                 .directoryNotUsable,
                 "\(path): the directory was restored and never started, so it has no log or snapshot to rebuild from; "

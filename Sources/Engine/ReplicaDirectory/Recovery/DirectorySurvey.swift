@@ -13,6 +13,8 @@ package struct DirectorySurvey: Sendable {
     package var store: StoreFinding
     /// The log after the store's checkpoint.
     package var log = LogFinding()
+    /// Whether the server is standalone, or the only voter of the newest membership in its log.
+    package var isSoleVoter = false
     /// Judged by file name.
     var newestSnapshot = Slot.none
     /// Nil unless the store needs a rebuild.
@@ -70,9 +72,9 @@ package struct DirectorySurveyor {
         survey.newestSnapshot = (try? directory.snapshots.slots().first) ?? .none
         let (log, analysis) = LogFinding.read(directory, of: identity, after: survey.store.checkpoint)
         survey.log = log
+        survey.isSoleVoter = directory.isSoleVoter(identity, log: log.recovered)
         if survey.rebuildCause != nil, store.isRebuildable {
-            survey.sources = findSources(
-                usesPeers: !identity.isStandaloneOrSoleVoter, checkpoint: survey.store.checkpoint)
+            survey.sources = findSources(usesPeers: !survey.isSoleVoter, checkpoint: survey.store.checkpoint)
             if keepsHistory { survey.sources?.history = [] }
         }
         return (survey, analysis)

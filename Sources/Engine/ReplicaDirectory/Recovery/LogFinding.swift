@@ -109,7 +109,7 @@ extension DataDirectory {
     fileprivate func refusal(of error: LogError, _ identity: DirectoryIdentity) -> EngineError {
         guard case .missing = error else { return EngineError(log: error) }
         let rest =
-            identity.isStandaloneOrSoleVoter
+            isSoleVoter(identity)
             ? "restore a snapshot: aviaryctl restore SNAPSHOT DIRECTORY"
             : "start with an empty data directory to copy the data from the other servers"
         return EngineError(

@@ -40,13 +40,40 @@ package struct RecoveryPlan: Sendable {
     }
 
     /// What keeps the server from starting.
-    package enum Obstacle: Sendable { case version, marker, store, log }
+    package enum Obstacle: Sendable {
+        case version, marker, store, log
+        /// The directory has no identity, but it or its log's directory has data.
+        case otherData
+        /// The directory has no tree, may not begin one, and has no voter to get one from.
+        case noTree
+    }
 
     /// In execution order. Empty if there is a refusal.
     package private(set) var steps: [RecoveryStep] = []
     package private(set) var refusal: (obstacle: Obstacle, error: EngineError)?
     /// Set if the rebuild will fail for lack of space, unless the file system compresses.
     package private(set) var shortage: String?
+    /// Whether the server may begin an empty tree, alone or in a bootstrap. Otherwise a directory without a tree only joins a cluster.
+    package private(set) var mayBeginTree = false
+
+    /// Plans a first start.
+    package init(_ survey: FirstStartSurvey, terms: FirstStartTerms = FirstStartTerms()) {
+        if let fault = survey.fault {
+            refusal = (.otherData, fault)
+        } else if !terms.hasOtherVoters, let record = terms.clusterRecord {
+            // A request to initialize may be left over from the real first start.
+            refusal = (.noTree, Self.refusal(ofSecondTreeIn: survey.path, record: record))
+        } else if terms.isInitializing || survey.hasInitializeFile {
+            mayBeginTree = true
+        } else if terms.hasOtherVoters {
+            // A bootstrap needs every voter, so any voter with a tree prevents it.
+            mayBeginTree = terms.autocreates
+        } else if terms.autocreates {
+            mayBeginTree = true
+        } else {
+            refusal = (.noTree, Self.refusal(toCreateIn: survey.path))
+        }
+    }
 
     package init(
         _ survey: DirectorySurvey, for purpose: Purpose = .start(commandVersionMax: ProposalHeader.stateMachineVersion)
@@ -69,6 +96,23 @@ package struct RecoveryPlan: Sendable {
         return survey.markers.lazy.compactMap { $0.refusal(in: survey.path) }.first.map { (.marker, $0) }
     }
 
+    private static func refusal(ofSecondTreeIn path: FilePath, record: FilePath) -> EngineError {
+        EngineError(
+            .misconfigured,
+            "\(path) has no data, and this server would serve a second tree: the configuration lists no other voter, but "
+                + "\(record) shows that its cluster has grown; mount the data volume, restore a backup, or copy the other "
+                + "voters' server.N lines from that file into the configuration; if that cluster is gone for good, delete the file"
+        )
+    }
+
+    private static func refusal(toCreateIn path: FilePath) -> EngineError {
+        EngineError(
+            .directoryNotUsable,
+            "\(path) has no data, and db.autocreate is false; mount the data volume, restore a backup, or list the other "
+                + "servers of the cluster; to begin an empty tree, create the file \(path.appending(entry: .initialize)), or "
+                + "start once with --initialize")
+    }
+
     private mutating func planStoreAndLog(_ survey: DirectorySurvey, _ purpose: Purpose) {
         guard let cause = survey.rebuildCause else {
             if let fault = survey.store.fault { return refusal = (.store, fault) }
@@ -82,6 +126,7 @@ package struct RecoveryPlan: Sendable {
             }
             let text =
                 "\(cause); the store cannot be rebuilt from this directory: \(sources.obstacles.joined(separator: "; ")); "
+                + (survey.identity.isStandalone ? "" : Self.soleVoterRemedy(in: survey.path))
                 + "restore a backup of the directory, or restore a snapshot with aviaryctl restore"
             return refusal = (.store, EngineError(.damagedStore, text))
         }
@@ -92,6 +137,11 @@ package struct RecoveryPlan: Sendable {
         guard !sources.mayFit else { return }
         shortage =
             "the new store needs about \((sources.neededByteCount >> 20) + 1) MiB, but only \(sources.freeByteCount >> 20) MiB are free; free space on the volume or enlarge it"
+    }
+
+    /// An observer may lag or be lost, so a sole voter's store is replaced only once a snapshot and the log have every write.
+    private static func soleVoterRemedy(in path: FilePath) -> String {
+        "no other voter has the data; copy the newest snapshot of an observer into \(path.appending(entry: .snapshots)), "
     }
 
     private mutating func planLog(

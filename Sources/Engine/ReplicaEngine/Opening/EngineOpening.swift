@@ -9,7 +9,7 @@ internal import ZnodeTree
 /// Opens a data directory and builds an engine from it.
 ///
 /// The steps, in order:
-/// 1. Check that a directory without an identity holds no data, then take the locks, so that no other process writes.
+/// 1. Plan the first start of a directory without a tree, then take the locks, so that no other process writes.
 /// 2. Execute the directory's `RecoveryPlan`, and open the store, which determines the first slot needed from the log.
 /// 3. Open the log. Recovery syncs the records that it reads before they are used, and may truncate a torn tail.
 /// 4. On a first start, write the identity. It becomes durable after the log and the store exist, and before anything
@@ -161,6 +161,7 @@ struct EngineOpening {
             }
             try rollback?.run(tree, log: recovered.identity, replica: options.replica, time: wallClock())
             var identity = try settleIdentity(directory, known, recovered, log, base)
+            directory.removeInitializeFile()
             try store.claim(for: identity.cluster)
             // A directory restored from a snapshot has its command version only in the store, so copy the version to
             // the identity file.
@@ -175,7 +176,7 @@ struct EngineOpening {
             let folder = JournalFolder(directory, identity.incarnation)
             let comparison = start.rebuild == nil ? nil : JournalComparison(folder, after: checkpoint.slot)
             let journal = options.journal.map { Journal(folder, at: checkpoint, $0, wallClock: wallClock) }
-            // A first start has no plan.
+            // The plan of a first start does not cover the log.
             if let error = EngineError(path, logEnd: recovered.reachedSlot, before: tree.appliedSlot) { throw error }
             try StartReplay(
                 options: options, store: store, observer: observer, comparison: comparison, journal: journal
@@ -217,7 +218,8 @@ struct EngineOpening {
         if options.cluster != nil { logOptions.retainedTailByteCount = options.logByteCountForPeers }
         return try EngineError.ofLog { () throws(LogError) in
             try DurableLog.open(
-                fileSystem: fileSystem, directory: start.directory.logPath, dataDirectory: start.directory.path,
+                fileSystem: start.directory.fileSystem, directory: start.directory.logPath,
+                dataDirectory: start.directory.path,
                 options: logOptions, identity: expected,
                 firstSlotNeeded: checkpoint.next,
                 analysis: start.analysis?.firstSlotNeeded == checkpoint.next ? start.analysis : nil,
@@ -251,7 +253,6 @@ struct EngineOpening {
         if let known {
             // A standalone server is growing into a cluster.
             identity.commandVersion = known.commandVersion
-            identity.isStillOnlyVoter = true
         }
         let membership = MembershipCodec.encode(identity.firstMembership)
         do throws(LogRefusal) {

@@ -11,7 +11,12 @@ enum GeneralSettings {
             "dataDir", .text("the directory for the store, for example /var/lib/aviary") { $0.dataDirectory = $1 },
             note: "ZooKeeper's own files must be converted with `aviaryctl import-zookeeper`."),
         .honored("dataLogDir", .text("the directory for the transaction log") { $0.logDirectory = $1 }),
-        .honored("datadir.autocreate", .flag { $0.createsDirectories = $1 }.orProperty),
+        .honored(
+            "datadir.autocreate", .flag { $0.createsDirectories = $1 }.orProperty,
+            note: "By default, a missing `dataDir` is an error."),
+        .honored(
+            "db.autocreate", .flag { $0.createsTree = $1 }.orProperty,
+            note: "It also applies to a standalone server."),
     ]
 
     private static let clients: [ConfigurationKey] = [

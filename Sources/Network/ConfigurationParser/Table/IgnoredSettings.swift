@@ -34,9 +34,6 @@ enum IgnoredSettings {
             "localSessionsEnabled localSessionsUpgradingEnabled",
             "read-only mode always uses local sessions; all other sessions are global, and can do everything that a "
                 + "local session can"),
-        .ignored(
-            "db.autocreate",
-            "a server with an empty data directory never votes in an existing cluster before it has caught up"),
         .ignored("forceSync", "writes are always synced before they are acknowledged"),
         .ignored(
             "preAllocSize txnLogSizeLimitInKb", "the transaction log preallocates and recycles its own segments"

@@ -20,6 +20,8 @@ package struct LiveSettings: Sendable {
     let warnings: [ConfigurationNote]
     /// The keys whose values differ from those at the start.
     package var changedKeys: [String] = []
+    /// See `ClusterSettings.foundsAlone`.
+    package var foundsAlone = true
 
     package init(_ server: ServerConfiguration, secret: PeerSecret?, warnings: [ConfigurationNote]) {
         (self.server, self.secret, self.warnings) = (server, secret, warnings)

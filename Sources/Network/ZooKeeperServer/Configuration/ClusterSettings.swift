@@ -14,8 +14,12 @@ package struct ClusterSettings: Equatable, Sendable {
     package var secret: PeerSecret?
     /// `--initialize`: the operator asserts that this cluster never existed before; see the article *Bootstrap*.
     package var isInitializing = false
-    /// `--join`: this server never creates a cluster.
+    /// This server never creates a cluster, because of `--join` or the plan of its first start.
     package var isJoining = false
+    /// Whether this configuration would let an empty data directory begin a tree without asking another voter.
+    package var foundsAlone = false
+    /// Where such a server records that its cluster has grown; nil if there is no place outside the data directory.
+    package var record: ClusterRecord?
     /// The members with all their ports, and the policy.
     package var servers: ServerList?
     /// `dynamicConfigFile`, to which the server writes the cluster's server list.

@@ -51,7 +51,10 @@ final class ClusterPeers {
             configured: configured, terms: terms, state: state, isInitializing: settings.isInitializing, logger: logger,
             openEngine: openEngine)
         opened = eventLoop.makePromise()
-        member.onServers = { [unowned self] in writeBack($0, through: $1) }
+        member.onServers = { [unowned self] list, engine in
+            recordGrowth(list, through: engine)
+            writeBack(list, through: engine)
+        }
     }
 
     // MARK: Starting and stopping
@@ -120,6 +123,26 @@ final class ClusterPeers {
     func stop() -> EventLoopFuture<Void> {
         giveUp()
         return transport?.stop() ?? eventLoop.makeSucceededVoidFuture()
+    }
+
+    /// Keeps the `ClusterRecord` current. It also creates the record for a cluster that grew without the `GrowthGuard`: by a
+    /// client's `reconfig`, or under an earlier release.
+    private func recordGrowth(_ list: ServerList, through engine: ReplicaEngine) {
+        guard settings.foundsAlone, list.servers.count > 1 else { return }
+        let cluster = engine.identity.cluster
+        engine.writeInBackground { [logger, record = settings.record] in
+            var reason = "there is no configuration file outside the data directory"
+            do throws(FileError) {
+                if let record { return try record.write(list, of: cluster) }
+            } catch {
+                reason = "\(error)"
+            }
+            logger.warning(
+                """
+                cannot record the cluster beside the configuration; unless that lists the other voters or sets \
+                db.autocreate=false, this server will begin a second, empty tree if its data directory is lost
+                """, metadata: ["reason": "\(reason)"])
+        }
     }
 
     /// Writes the cluster's server list to `dynamicConfigFile`. A failure is only a warning, because the file only

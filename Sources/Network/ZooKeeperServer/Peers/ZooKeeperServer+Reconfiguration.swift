@@ -178,6 +178,27 @@ extension ZooKeeperServer {
             return eventLoop.makeSucceededFuture(ControlMessage([("failure", error.reason + hint)] + retry))
         }
         if let refusalWithoutQuorum { return eventLoop.makeSucceededFuture(refusalWithoutQuorum) }
+        return refusalOfGrowth(by: plan, isDryRun: change.fromVersion == nil).assumeIsolated().flatMap {
+            [self, change] refusal in
+            refusal.map { eventLoop.makeSucceededFuture(.failure($0)) } ?? perform(change, plan)
+        }.nonisolated()
+    }
+
+    private func refusalOfGrowth(by plan: ServerChangePlan, isDryRun: Bool) -> EventLoopFuture<String?> {
+        guard let growthGuard, !plan.next.ids.allSatisfy(plan.present.ids.contains) else {
+            return eventLoop.makeSucceededFuture(nil)
+        }
+        let cluster = engine.identity.cluster
+        let check = BackgroundResult { growthGuard.refusal(toGrow: cluster, to: plan.next, isDryRun: isDryRun) }
+        return wait(nanoseconds: 10_000_000_000) { check.result != nil }.map {
+            guard case .success(let refusal)? = check.result else {
+                return "recording the cluster beside the configuration timed out; check that file system"
+            }
+            return refusal
+        }
+    }
+
+    private func perform(_ change: ServerChange, _ plan: ServerChangePlan) -> EventLoopFuture<ControlMessage> {
         guard change.fromVersion != nil else {
             return eventLoop.makeSucceededFuture(
                 ControlMessage([("version", "\(plan.present.version)")] + plan.steps.map { ("step", $0) }))

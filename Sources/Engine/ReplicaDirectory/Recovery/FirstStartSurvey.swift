@@ -1,28 +1,64 @@
 internal import Consensus
-internal import CoreTypes
+package import CoreTypes
 internal import DurableLog
-internal import PosixIO
+package import PosixIO
 internal import SnapshotFile
-internal import SystemPackage
+package import SystemPackage
 internal import ZnodeStore
 
-/// Checks whether a replica may start empty in a data directory that has no identity.
+/// The findings in a directory that has no tree: it is missing, has no identity, or awaits a bootstrap.
+package struct FirstStartSurvey: Sendable {
+    let path: FilePath
+    /// Identifies the data that an empty start would hide or overwrite, or says why the directories cannot be read.
+    var fault: EngineError?
+    var hasInitializeFile = false
+}
+
+/// Surveys a directory for its first start. Creates and changes nothing.
 ///
 /// Invariant: a replica starts empty only if neither the data directory nor the log's directory holds any data.
-/// Otherwise the start fails with an error that identifies the data, before anything is created or written.
 ///
-/// To write nothing, the check runs before the directory locks are taken. The only data that can appear between the
-/// check and the locking is a transaction log, created by another replica that is starting. So the log is checked again
+/// To write nothing, the survey runs before the directory locks are taken. The only data that can appear between the
+/// survey and the locking is a transaction log, created by another replica that is starting. So the log is checked again
 /// under its lock before it is changed (`DataDirectory.discardUnusedLog`).
-struct FirstStart {
-    let path: FilePath
-    let logPath: FilePath
-    /// The replica's incarnation, if it already has one.
-    let incarnation: Incarnation?
-    let fileSystem: any FileSystem
+package struct FirstStartSurveyor {
+    private let path: FilePath
+    private let logPath: FilePath
+    private let incarnation: Incarnation?
+    private let fileSystem: any FileSystem
 
-    func check() throws(EngineError) {
-        if try isDataDirectory(path) { return }
+    /// - Parameter incarnation: the replica's, if it already has one.
+    package init(_ path: FilePath, logDirectory: FilePath?, incarnation: Incarnation? = nil, fileSystem: any FileSystem)
+    {
+        self.path = path
+        logPath = logDirectory ?? DataDirectory.logPath(in: path)
+        self.incarnation = incarnation
+        self.fileSystem = fileSystem
+    }
+
+    /// Returns nil if the directory has a tree, which may be a restored one.
+    package func survey() -> FirstStartSurvey? {
+        var survey = FirstStartSurvey(path: path)
+        do throws(EngineError) {
+            if try isDataDirectory(path) {
+                guard case .awaitingBootstrap? = state(from: .identity) ?? state(from: .identityCopy) else {
+                    return nil
+                }
+            } else {
+                try refuseData()
+            }
+        } catch {
+            survey.fault = error
+        }
+        survey.hasInitializeFile = (try? fileSystem.exists(path.appending(entry: .initialize))) == true
+        return survey
+    }
+
+    private func state(from entry: DirectoryEntry) -> DirectoryState? {
+        try? DataDirectory.state(from: path.appending(entry: entry), fileSystem)
+    }
+
+    private func refuseData() throws(EngineError) {
         if let work = try names(in: path).first(where: NewDirectory.isWork) {
             throw EngineError(
                 .directoryNotUsable,
