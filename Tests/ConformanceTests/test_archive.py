@@ -46,7 +46,7 @@ def test_a_clean_stop_completes_the_archive(server, archive, tmp_path):
     assert list(archive.glob("*/log-*.former*")) == []
 
 
-def test_the_archive_follows_an_old_copy_that_was_put_back(server, archive, tmp_path):
+def test_an_old_copy_that_was_put_back_archives_once_the_newer_history_is_moved_away(server, archive, tmp_path):
     create(server.start(), "/first")
     assert server.stop() == 0
     shutil.copytree(server.data, tmp_path / "copy")
@@ -55,12 +55,38 @@ def test_the_archive_follows_an_old_copy_that_was_put_back(server, archive, tmp_
             client.create(f"/undone-{number}", bytes(1_000_000))
     aviaryctl("snapshot", server.data)
     assert server.stop() == 0
+    newer = znodes(server.data)
     shutil.rmtree(server.data)
     shutil.copytree(tmp_path / "copy", server.data)
     create(server.start(), "/second")
+    server.wait_for_output("archive_failing", "move that folder out of the archive", seconds=60)
+    (folder,) = archive.iterdir()
+    folder.rename(tmp_path / "undone")
     assert server.stop() == 0
     assert znodes(archive) == znodes(server.data)
-    assert list(archive.glob("*/snapshot-*.former"))
+    assert znodes(tmp_path / "undone") == newer
+
+
+@pytest.mark.smoke
+def test_a_copy_leaves_the_archive_to_its_original(server, archive, tmp_path):
+    server.settings["aviary.archiveIntervalSeconds"] = 1
+    create(server.start(), "/first")
+    assert server.stop() == 0
+    with Aviary(tmp_path / "copy") as copy:
+        copy.settings |= server.settings
+        shutil.copytree(server.data, copy.data)
+        create(server.start(), "/second")
+        wait_until_archived(server)
+        create(copy.start(), "/rehearsal")
+        copy.wait_for_output("in use by another server", seconds=60)
+        assert server.stop() == 0
+        assert copy.stop() == 74 and "holds writes that this server's log lacks" in copy.output
+    # The original moves to another directory, and crashes there.
+    server.data = server.data.rename(tmp_path / "moved")
+    create(server.start(), "/third")
+    server.kill()
+    assert server.start().stop() == 0
+    assert znodes(archive) == znodes(server.data)
 
 
 def test_a_failing_archive_is_reported_and_catches_up(server, archive):

@@ -5,11 +5,15 @@ import shutil
 import pytest
 
 from support.clients import kazoo
-from support.cluster import Cluster
+from support.cluster import SERVING_MODES, Cluster, Replica
 from support.control import aviaryctl
 from support.machines.site import Witness
-from support.server import wait_until
+from support.server import free_ports, wait_until
 from test_reconfig import change, entry, seen_by
+
+
+def copy_directory(source, target):
+    shutil.copytree(source.data, target.data, ignore=shutil.ignore_patterns("socket"))
 
 
 @pytest.fixture
@@ -22,7 +26,7 @@ def clusters(tmp_path):
         for replica in original:
             replica.kill()
         for source, copy in zip(original, clone, strict=True):
-            shutil.copytree(source.data, copy.data, ignore=shutil.ignore_patterns("socket"))
+            copy_directory(source, copy)
             copy.dynamic = copy.folder / "servers"
         aviaryctl("cluster", "health", original.start()[1].data, "--wait", 60)
         yield original, clone
@@ -59,7 +63,7 @@ def test_a_clone_runs_beside_its_original_under_load(clusters, report):
         clone[1].stop()
         clone[3].dynamic, clone[3].detours = None, {1: original[1].peer_port}
         clone[3].launch()
-        original[1].wait_for_output("server 3 belongs to another copy of this cluster", seconds=60)
+        original[1].wait_for_output("server 3 may belong to another copy of this cluster", seconds=60)
         witness.verify()
         assert len(original.running) == 3 and not witness.client.exists("/rehearsal-0")
         report(f"clone: the original had {count('leader changed') - elections} elections, {len(states)} disconnections")
@@ -97,14 +101,14 @@ def test_a_clone_of_a_cluster_without_a_stored_list_leaves_its_original_and_its_
             replica.kill()
         one, two, _ = clone
         for source, copy in zip(original, (one, two), strict=False):
-            shutil.copytree(source.data, copy.data, ignore=shutil.ignore_patterns("socket"))
+            copy_directory(source, copy)
             copy.named = [one, two, original[3]]
         original.start()
         # The second start finds the new lines unchanged.
         for _ in range(2):
             with kazoo(clone.start(one, two)[1], timeout=40) as client:
                 client.retry(client.ensure_path, "/rehearsal")
-            one.wait_for_output("server 1 has new addresses", seconds=60)
+            one.wait_for_output("server 1 may belong to another copy", seconds=60)
             one.wait_for_output("written under other server addresses", seconds=60)
             one.kill()
             two.kill()
@@ -112,6 +116,59 @@ def test_a_clone_of_a_cluster_without_a_stored_list_leaves_its_original_and_its_
         assert not any(b"rehearsal" in path.read_bytes() for path in tmp_path.glob("archive/*/log-*"))
         with kazoo(original[3]) as client:
             assert not client.exists("/rehearsal")
+
+
+@pytest.mark.parametrize("has_list", [False, True])
+def test_a_clone_of_an_image_from_before_a_rename_leaves_its_original_alone(tmp_path, has_list):
+    with Cluster(tmp_path / "original", 3) as original, Cluster(tmp_path / "clone", 2) as clone:
+        aviaryctl("cluster", "health", original.start()[1].data, "--wait", 60)
+        if has_list:
+            change(original[1], "add", *map(entry, original))
+        wait_for_records(original)
+        original.wait_until_equal()
+        for replica, port in zip(original, free_ports(3), strict=True):
+            replica.stop()
+            replica.peer_port = port
+        for copy in clone:
+            copy_directory(original[copy.number], copy)
+            copy.named = [*clone, original[3]]
+        aviaryctl("cluster", "health", original.start()[1].data, "--wait", 60)
+        # Only the generations can tell the clone's server 1 from the original's now.
+        original[1].stop()
+        with kazoo(clone.start()[1], timeout=40) as client:
+            client.retry(client.ensure_path, "/rehearsal")
+        original[3].wait_for_output("server 1 may belong to another copy", seconds=60)
+        aviaryctl("cluster", "health", original.start(original[1])[3].data, "--wait", 60)
+        with kazoo(original[3]) as client:
+            assert not client.exists("/rehearsal")
+
+
+@pytest.mark.smoke
+def test_a_copy_of_one_voter_gets_its_place_only_when_the_peers_dial_it(tmp_path):
+    ports = free_ports(2)
+    with Cluster(tmp_path, 3) as cluster, Replica(tmp_path / "copy", cluster, 3, *ports, observes=False) as copy:
+        one, two, three = cluster.start()
+        wait_for_records(cluster)
+        three.stop()
+        copy_directory(three, copy)
+        copy.named = [one, two, copy]
+        copy.launch()
+        for peer in (one, two):
+            peer.wait_for_output("server 3 may belong to another copy", seconds=60)
+        for number in range(2):
+            with kazoo(cluster.start(three)[3], timeout=40) as client:
+                client.retry(client.ensure_path, f"/write-{number}")
+            assert copy.mode not in SERVING_MODES
+            three.kill()
+
+        # The server really moves, and the peers learn its address one at a time.
+        copy.kill()
+        three.peer_port = copy.peer_port
+        three.launch()
+        one.stop()
+        cluster.start(one)
+        two.stop()
+        aviaryctl("cluster", "health", cluster.start(two)[3].data, "--wait", 60)
 
 
 def respell(cluster, reader):

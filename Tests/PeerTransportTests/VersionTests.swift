@@ -103,7 +103,28 @@ struct VersionTests {
         moving.append(to: builder)
         #expect([UInt8](copying: builder.bytes).suffix(15) == [2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 3, 0, 0, 0])
         #expect(PeerInfo(builder.bytes, lowest: moving.versions)?.rank == moving.rank)
-        #expect(moving.hasMoved(from: original) && !original.hasMoved(from: moving))
+        #expect(moving.mayBeOfOtherCopy(than: original))
+        #expect(!original.mayBeOfOtherCopy(than: moving), "release 0.6 would refuse the other direction")
+    }
+
+    @Test("server lists without a common address belong to two copies, even in one generation")
+    func disjointLists() {
+        var (original, clone) = (facts(1), facts(2))
+        original.addressHashes = [1, 2]
+        clone.addressHashes = [3, 4]
+        #expect(clone.mayBeOfOtherCopy(than: original))
+        clone.addressHashes = [2, 3]
+        #expect(!clone.mayBeOfOtherCopy(than: original))
+    }
+
+    @Test("the run ID follows the rank")
+    func runID() {
+        var running = facts(2)
+        running.runID = 0x0102
+        let builder = ByteBuilder()
+        running.append(to: builder)
+        #expect([UInt8](copying: builder.bytes).suffix(15) == [0, 0, 1, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0])
+        #expect(PeerInfo(builder.bytes, lowest: running.versions) == running)
     }
 
     @Test("an extended server ID follows the versions in the offer, and must fit the replica number")

@@ -54,7 +54,7 @@ struct AddressHistoryTests {
     @Test("a server that was only respelled returns to the generation of its peers", arguments: [nil, "a b c"])
     func respelled(stored: String?) throws {
         var history = try start("x y z", after: "a b c", stored: stored)
-        #expect(history.rank == AddressRank(generation: 1, isMoving: true) && history.moveID != 0)
+        #expect(history.rank?.isMoving == true && history.rank?.generation != 0 && history.moveID != 0)
         history.serve(with: [AddressRank()])
         #expect(history.rank == AddressRank() && history.moveID == 0)
         #expect(try start("x y z", record: history.record, stored: stored).rank == AddressRank())
@@ -63,8 +63,8 @@ struct AddressHistoryTests {
     @Test(
         "a clone keeps its higher generation, also if it crashes before it has recorded that", arguments: [false, true])
     func clone(crashes: Bool) throws {
-        let moving = AddressRank(generation: 1, isMoving: true)
         var history = try start("x y z", after: "a b c", stored: "a b c")
+        let moving = try #require(history.rank)
         history.serve(with: [moving])
         #expect(history.hasMoved)
         history.adopt(try list("x y z"), voters: [])
@@ -72,7 +72,30 @@ struct AddressHistoryTests {
         #expect(!history.hasMoved && history.rank == moving)
         history.serve(with: [moving])
         let restarted = try start("x y z", record: history.record, stored: "x y z")
-        #expect(restarted.rank == AddressRank(generation: 1) && restarted.moveID != 0)
+        #expect(restarted.rank == AddressRank(generation: moving.generation) && restarted.moveID != 0)
+    }
+
+    @Test("two moves from one state end in different generations, and neither in that of a move under release 0.6")
+    func siblings() throws {
+        let generations = try ["x y z", "u v c"].map { lines in
+            var history = try start(lines, after: "a b c", stored: nil)
+            history.serve(with: [])
+            return history.rank?.generation
+        }
+        #expect(Set(generations + [0, 1]).count == 4)
+    }
+
+    @Test("a member with a new address of its own is of another generation until it has served, and a guest of none")
+    func readdressed() throws {
+        var history = try start("x b c", after: "a b c", stored: nil)
+        #expect(history.rank?.generation != 0)
+        #expect(try start("x b c", record: history.record, stored: nil).rank == history.rank)
+        #expect(try start("x b c", after: "a b c", stored: "x b c").rank == AddressRank())
+        var guest = history
+        guest.adopt(nil, voters: [], isMember: false)
+        #expect(guest.rank == nil)
+        history.serve(with: [AddressRank()])
+        #expect(history.rank == AddressRank())
     }
 
     @Test("a server with a new address leaves the archive alone until it has served, and no two moves share one")

@@ -60,7 +60,7 @@ package final class NetworkEndpoint: PeerEndpoint {
         let loop = group.next()
         let facts = PeerInfo(
             cluster: cluster?.value, identity: identity, serverID: serverID, voters: addresses.voters,
-            versions: .own(commands: ReplicaEngine.commandVersionMax))
+            versions: .own(commands: ReplicaEngine.commandVersionMax), runID: PeerInfo.drawRunID())
         do {
             let transport = try loop.submit { NIOLoopBound(EndpointTransport(queues, facts: facts), eventLoop: loop) }
                 .wait()

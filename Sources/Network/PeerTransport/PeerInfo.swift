@@ -15,6 +15,8 @@ package struct PeerInfo: Hashable, Sendable {
     package var versions: PeerVersions
     /// See `AddressBook.knownHashes`.
     var addressHashes: [UInt64] = []
+    /// Tells two processes with one data directory apart; see `drawRunID`. Releases up to 0.6 send none, which is 0.
+    package var runID: UInt64 = 0
     /// The IP addresses of the replica's connected peers, and its own unless it listens on all.
     var hints: [ReplicaID: String] = [:]
     /// See `AddressBook.rank`. Releases up to 0.5 send none, which stands for the first generation.
@@ -22,32 +24,40 @@ package struct PeerInfo: Hashable, Sendable {
 
     package init(
         cluster: Identifier128?, identity: ReplicaIdentity, serverID: ServerID? = nil, voters: [ReplicaID],
-        versions: PeerVersions
+        versions: PeerVersions, runID: UInt64 = 0
     ) {
         self.cluster = cluster
         self.identity = identity
         self.serverID = serverID ?? ServerID(identity.replica)
         self.voters = voters
         self.versions = versions
+        self.runID = runID
+    }
+
+    /// A value for `runID`, which a replica keeps for as long as it runs.
+    package static func drawRunID() -> UInt64 {
+        var random = SystemRandomNumberGenerator()
+        return UInt64.random(in: 1...UInt64.max, using: &random)
     }
 
     package var rank: AddressRank? { cluster == nil ? nil : announcedRank }
 
-    /// Whether this replica has newer addresses than the one that it has dialled, which may therefore be its original.
-    func hasMoved(from acceptor: PeerInfo) -> Bool {
-        guard let own = rank, let other = acceptor.rank else { return false }
-        return own.generation > other.generation
+    /// Whether this replica may belong to another copy of the cluster than the one that it has dialled.
+    func mayBeOfOtherCopy(than acceptor: PeerInfo) -> Bool {
+        // Copies that release 0.6 or earlier has moved can have equal generations.
+        if cluster == acceptor.cluster, !addressHashes.isEmpty, !acceptor.addressHashes.isEmpty,
+            !addressHashes.contains(where: acceptor.addressHashes.contains)
+        {
+            return true
+        }
+        guard let own = rank?.generation, let other = acceptor.rank?.generation else { return false }
+        // Release 0.6 refuses the connections that a higher generation dials, so its own must be accepted.
+        return runID == 0 ? own > other : own != other
     }
 
     /// Whether the two replicas belong to different clusters. It is false while either replica has not bootstrapped.
     func belongsToOtherCluster(than own: PeerInfo) -> Bool {
         cluster != nil && own.cluster != nil && cluster != own.cluster
-    }
-
-    /// Whether the two replicas have the same cluster ID, but one of them belongs to a clone of the cluster.
-    func isClone(of own: PeerInfo) -> Bool {
-        cluster == own.cluster && !addressHashes.isEmpty && !own.addressHashes.isEmpty
-            && !addressHashes.contains(where: own.addressHashes.contains)
     }
 }
 
@@ -62,8 +72,8 @@ package struct PeerInfo: Hashable, Sendable {
 /// u16 offer length, then the offer                see `PeerVersions`
 /// ```
 ///
-/// The offer lists the protocol versions that the replica supports. The server ID, the address hashes, the hints and the rank follow them;
-/// see the article *PeerTransport*.
+/// The offer lists the protocol versions that the replica supports. The server ID, the address hashes, the hints,
+/// the rank and the run ID follow them; see the article *PeerTransport*.
 extension PeerInfo {
     /// The maximum size of the handshake field in which a replica lists its supported protocol versions.
     static let offerByteCountMax = 8_192
@@ -82,7 +92,7 @@ extension PeerInfo {
         builder.append(littleEndian: UInt16(0))
         let offer = versions.offer
         builder.append(offer.span.bytes)
-        let hasAddresses = !addressHashes.isEmpty || !hints.isEmpty || hasUnusualRank
+        let hasAddresses = !addressHashes.isEmpty || !hints.isEmpty || hasUnusualRank || runID != 0
         if serverID.isExtended || hasAddresses { builder.append(littleEndian: UInt64(serverID.rawValue)) }
         if hasAddresses { appendAddresses(to: builder) }
         builder.overwrite(at: start, littleEndian: UInt16(builder.count - start - 2))
@@ -96,9 +106,10 @@ extension PeerInfo {
             let bytes = [replica.rawValue, UInt8(address.utf8.count)] + address.utf8
             builder.append(bytes.span.bytes)
         }
-        guard hasUnusualRank else { return }
+        guard hasUnusualRank || runID != 0 else { return }
         builder.append(littleEndian: UInt8(rank.map { $0.isMoving ? 2 : 1 } ?? 0))
         builder.append(littleEndian: rank?.generation ?? 0)
+        if runID != 0 { builder.append(littleEndian: runID) }
     }
 
     private var hasUnusualRank: Bool { cluster != nil && rank != AddressRank() }
@@ -116,6 +127,7 @@ extension PeerInfo {
         let state = try reader.integer(UInt8.self)
         let generation = try reader.integer(UInt32.self)
         announcedRank = state == 0 ? nil : AddressRank(generation: generation, isMoving: state == 2)
+        if reader.remaining > 0 { runID = try reader.integer() }
     }
 
     /// Decodes the output of `append` from this version or a later one. Returns nil if the bytes are malformed.

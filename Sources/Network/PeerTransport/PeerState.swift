@@ -33,6 +33,16 @@ final class PeerState {
     var isBeingLookedUp = false
     /// Whether the next connection attempt is waiting for the DNS lookup.
     var awaitsLookup = false
+    /// Whether this process has yet to learn who answers at the peer's address.
+    var awaitsFirstDial = true
+    /// The `PeerInfo.runID` of the process that last answered at the peer's address.
+    var reachedRun: UInt64?
+    /// That of the last refused newcomer, until some process has answered there.
+    var newcomerRun: UInt64?
+    /// Those of the newcomers in whose stead the connected process answered, oldest first. They stay refused while it restarts.
+    private(set) var copyRuns: [UInt64] = []
+
+    private static let copyCountMax = 16
 
     init(replica: ReplicaID, address: PeerAddress?) {
         self.replica = replica
@@ -44,6 +54,11 @@ final class PeerState {
         (listed, address, places, failedCount) = (place, place, ResolvedAddresses(), 0)
         spare = place == nil || place == configured ? nil : configured.map { ($0, ResolvedAddresses()) }
     }
+
+    /// The process that is connected as this peer.
+    var holder: PeerInfo? { connection?.phase == .established ? connection?.facts : nil }
+
+    func noteCopy(_ run: UInt64) { if run != 0 { copyRuns = copyRuns.suffix(Self.copyCountMax - 1) + [run] } }
 
     var hosts: [String] { [listed, configured].compactMap { $0?.host } }
 

@@ -47,18 +47,29 @@ extension PeerTransport {
             .bind(to: address)
     }
 
-    /// Starts connecting to a peer. The replica with the higher ID dials first.
+    /// Starts connecting to a peer. After the first attempt, the replica with the higher ID dials first.
     func startDialling(_ peer: PeerState) {
-        if peer.replica < ownReplica { dial(peer) } else { redial(peer) }
+        if peer.replica < ownReplica || peer.awaitsFirstDial { dial(peer) } else { redial(peer) }
     }
 
-    /// Connects to the peer's last resolved address, and resolves its host name again in parallel. A lookup may take
-    /// longer than a connection attempt.
     private func dial(_ peer: PeerState) {
         peer.redial = nil
         // Do nothing if a connection or a connection attempt already exists. When that ends, it schedules the next
         // attempt.
         guard !isStopped, !isConnected(to: peer.replica), peer.dialled == nil, !peer.isConnecting else { return }
+        connect(peer)
+    }
+
+    /// Dials a peer at once, even if it is connected, to learn which process answers at its address.
+    func dialBack(_ peer: PeerState) {
+        guard !peer.isConnecting, !peer.awaitsLookup, peer.dialled?.phase != .handshake else { return }
+        peer.redial.take()?.cancel()
+        connect(peer)
+    }
+
+    /// Connects to the peer's last resolved address, and resolves its host name again in parallel. A lookup may take
+    /// longer than a connection attempt.
+    private func connect(_ peer: PeerState) {
         peer.turnToSpare()
         guard let place = peer.address, secret != nil || tls?.isDialled == true || place.isLoopback else {
             return redial(peer)
@@ -191,14 +202,21 @@ extension PeerTransport {
         }
         var random = SystemRandomNumberGenerator()
         let nonce = (0..<Greeting.nonceByteCount).map { _ in UInt8.random(in: 0...255, using: &random) }
-        var facts = delegate.localPeerInfo()
-        facts.addressHashes = book?.knownHashes ?? []
+        var facts = announced(delegate.localPeerInfo())
         facts.hints = hints
-        if let book { facts.announcedRank = book.rank }
         invariant(facts.identity.replica == ownReplica, "the delegate describes another replica")
         return Handshake.Terms(
             facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce,
             authenticatesOtherClusters: onOtherCluster != nil, acceptedSecret: acceptedSecret)
+    }
+
+    /// Adds what identifies this server's copy of the cluster.
+    func announced(_ local: PeerInfo) -> PeerInfo {
+        guard let book else { return local }
+        var facts = local
+        facts.addressHashes = book.knownHashes
+        facts.announcedRank = book.rank
+        return facts
     }
 
     /// See `PeerInfo.hints`. A cluster without host names needs none.
@@ -219,17 +237,18 @@ extension PeerTransport {
         guard let replica = connection.target ?? connection.facts?.identity.replica, let peer = peer(replica) else {
             return
         }
+        let lasted = connection.establishedAt == 0 ? 0 : PeerTransport.now - connection.establishedAt
+        if lasted > Int64(options.connectMillisecondsMax) * 1_000_000 { peer.failedCount = 0 }
         guard peer.dialled === connection else { return redial(peer) }
         peer.dialled = nil
         // If the connection was never established, try the host name's next IP address, because this one may now belong
         // to another host.
         if connection.establishedAt == 0 { peer.places.failed() }
-        let lasted = connection.establishedAt == 0 ? 0 : PeerTransport.now - connection.establishedAt
-        if lasted > Int64(options.connectMillisecondsMax) * 1_000_000 { peer.failedCount = 0 }
         redial(peer)
     }
 
     func redial(_ peer: PeerState) {
+        if !peer.isConnecting, !peer.awaitsLookup, peer.dialled == nil { peer.awaitsFirstDial = false }
         guard !isStopped, peer.redial == nil, peer.address != nil else { return }
         var random = SystemRandomNumberGenerator()
         let delay = peer.replica < ownReplica ? 0 : Self.lowerDelayMilliseconds

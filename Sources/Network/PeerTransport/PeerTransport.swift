@@ -354,8 +354,9 @@ package final class PeerTransport {
             return "\(Refusal.otherCluster(facts.serverID))"
         }
         let peer = peer(facts.identity.replica) ?? add(facts.identity.replica)
+        if connection.target == nil, let reason = refusal(ofDialler: facts, as: peer) { return reason }
         if let older = peer.connection {
-            if older.phase == .established, let holder = older.facts,
+            if let holder = peer.holder,
                 !facts.identity.replacesConnection(of: holder.identity, in: delegate.memberships)
             {
                 if let reason = facts.serverID.collision(with: holder.serverID) { return reason }
@@ -377,6 +378,8 @@ package final class PeerTransport {
         counters.connected += 1
         for (replica, address) in facts.hints where !isConnected(to: replica) { self.peer(replica)?.hint = address }
         peer.hint = nil
+        peer.newcomerRun = nil
+        peer.awaitsFirstDial = false
         logger.info(
             connection.certificate == nil ? "peer connected" : "peer connected over TLS",
             metadata: ["replica": "\(facts.serverID)", "address": "\(connection.endpoint)"])

@@ -89,7 +89,7 @@ package final class DurableLog: @unchecked Sendable {
         preparerThread = DedicatedThread(name: "log-preparer") { [preparer] in preparer.run() }
         positionThread = shared.recorder.map { recorder in DedicatedThread(name: "log-position") { recorder.run() } }
         archiverThread = archiver.map { archiver in
-            DedicatedThread(name: "log-archiver", niceness: 15) { archiver.run() }
+            DedicatedThread(name: "log-archiver", niceness: 5) { archiver.run() }
         }
     }
 
@@ -431,7 +431,8 @@ package final class DurableLog: @unchecked Sendable {
         shared.recorder?.sync()
         // The next run reuses any file that is left.
         if shared.options.trimsOnClose, failure == nil { try? preparer.trim() }
-        guard let archiver, let archiverThread else { return }
+        guard let archiver else { return }
+        guard let archiverThread else { return archiver.release() }
         if archiver.finish() {
             archiverThread.join()
         } else {

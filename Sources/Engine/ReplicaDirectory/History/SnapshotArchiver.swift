@@ -14,8 +14,8 @@ package final class SnapshotArchiver: ArchiveSupplement {
     package let snapshots: SnapshotDirectory
     let retentionMilliseconds: UInt64?
     let wallClock: @Sendable () -> WallClockTime
-    /// Until the first update: the last slot that the replica had at startup. Archived snapshots of later slots belong
-    /// to a history that was undone, because an old copy of the data directory was put back.
+    /// Until the first update: the last slot that the replica had at startup. Archived snapshots of later slots hold
+    /// writes that a repair has given up.
     private let lastSlotAtStart: Mutex<Slot?>
     /// The last failed verification, which is repeated only after `retryMilliseconds`.
     private let failure = Mutex<(slot: Slot, time: Int64, error: any Error)?>(nil)

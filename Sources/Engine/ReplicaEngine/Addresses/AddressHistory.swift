@@ -1,9 +1,10 @@
 internal import CoreTypes
 
-/// How new a server's addresses are, compared with those of its peers. A server accepts no connection that a server with newer
-/// addresses has dialled, because that may be a copy.
+/// Which copy of a cluster a server belongs to, judged by its addresses. A server that dials from another generation is refused
+/// until its peer has reached it.
 package struct AddressRank: Hashable, Sendable {
-    /// How often the cluster has been cloned or renamed as a whole.
+    /// 0 until the cluster is cloned or renamed. Each move adds a step that depends on the new addresses, so that two moves from
+    /// one state end in different generations.
     package var generation: UInt32
     /// Whether the server has new addresses, and does not know yet whether its peers have moved with it.
     package var isMoving: Bool
@@ -26,6 +27,8 @@ struct AddressHistory {
     /// Whether the configuration is known to describe this server's cluster. Later lists are ordinary reconfigurations.
     private var isSettled = false
     private var isStarting = true
+    /// Whether the peers have an address for this server.
+    private var isDialled = true
     private var stored: ServerList?
     private let configured: ServerList
     private let own: ReplicaID
@@ -41,10 +44,13 @@ struct AddressHistory {
 
     /// Nil for a server that has never served, or that no peer dials.
     var rank: AddressRank? {
-        guard hadData || record != nil, stored.map({ $0[own]?.member.onlyDials == false }) ?? true else { return nil }
-        let isMoving = hasMoved || record?.isMoving == true
-        return AddressRank(generation: (record?.generation ?? 0) &+ (isMoving ? 1 : 0), isMoving: isMoving)
+        guard hadData || record != nil, isDialled else { return nil }
+        let isMoving = hasMoved || isReaddressed || record?.isMoving == true
+        return AddressRank(generation: (record?.generation ?? 0) &+ (isMoving ? step : 0), isMoving: isMoving)
     }
+
+    /// Above 1, which is the step of release 0.6, and small enough for thousands of moves.
+    private var step: UInt32 { 2 + (configuredID >> 12) }
 
     /// The move whose archive this directory may write; 0 for the original's. A server with new addresses has its own until a peer
     /// has vouched for it.
@@ -53,8 +59,10 @@ struct AddressHistory {
     private var configuredID: UInt32 { UInt32(truncatingIfNeeded: configured.addressesHash) }
 
     /// Called at the start, and with each later server list.
-    mutating func adopt(_ list: ServerList?, voters: [ReplicaID]) {
+    mutating func adopt(_ list: ServerList?, voters: [ReplicaID], isMember: Bool = true) {
         stored = list
+        isDialled =
+            list.map { $0[own]?.member.onlyDials == false } ?? (isMember && configured[own]?.member.onlyDials != true)
         guard !isSettled else { return }
         hasMoved = isMoved(from: list, voters: list?.voters ?? voters)
         if exchange(&isStarting, with: false), hadData {
@@ -79,7 +87,7 @@ struct AddressHistory {
         isSettled = true
         var next = record ?? AddressRecord()
         if next.isMoving, generations.allSatisfy({ $0 > next.generation }) {
-            next.generation &+= 1
+            if generations.isEmpty { next.generation &+= step }
             next.moveID = configuredID
         }
         next.generation = generations.reduce(next.generation, max)

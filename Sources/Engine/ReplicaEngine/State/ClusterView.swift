@@ -46,7 +46,7 @@ final class ClusterView {
     /// Adopts the server list that the tree holds.
     func adopt(_ list: ServerList?) {
         listedServers = list
-        addresses.adopt(list, voters: voters)
+        addresses.adopt(list, voters: voters, isMember: isMember(own))
         isUnlisted = list.map { $0[own] == nil } ?? !isMember(own)
         if isTaken(for: identity.serverID) { isUnlisted = true }
         for id in list?.ids ?? [] { links.noteListed(id) }

@@ -188,7 +188,12 @@ final class PeerConnection: ChannelInboundHandler {
         self.handshake = handshake
         switch outcome {
         case .needsMore: return false
-        case .proceeded: writeOutput()
+        case .proceeded:
+            if target != nil, let reason = handshake.unprovedFacts.flatMap(transport.reached) {
+                end(.refused(.unwelcome(reason)))
+            } else {
+                writeOutput()
+            }
         case .proved(let facts): establish(facts)
         case .refused(let refusal): end(.refused(refusal))
         }

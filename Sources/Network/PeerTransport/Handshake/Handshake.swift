@@ -104,6 +104,9 @@ struct Handshake {
     /// The secret of both proofs, once the peer is authenticated.
     var secret: [UInt8]? { terms.secret }
 
+    /// The peer's description, from its greeting until its proof.
+    var unprovedFacts: PeerInfo? { if case .awaitingProof(let facts) = phase { facts } else { nil } }
+
     /// Whether both sides support splitting a large message into several frames.
     func agreesOnParts(with facts: PeerInfo) -> Bool {
         min(terms.facts.versions.frames.upperBound, facts.versions.frames.upperBound) >= PeerVersions.framesWithParts
@@ -149,9 +152,6 @@ struct Handshake {
             return .impossibleReplica(greeting.facts.serverID, own: terms.facts.serverID)
         }
         if greeting.facts.belongsToOtherCluster(than: terms.facts) { return .otherCluster(greeting.facts.serverID) }
-        if greeting.facts.isClone(of: terms.facts) { return .clone(greeting.facts.serverID) }
-        let (dialler, acceptor) = side == .dialler ? (terms.facts, greeting.facts) : (greeting.facts, terms.facts)
-        if dialler.hasMoved(from: acceptor) { return .moved(dialler.serverID, from: acceptor.serverID) }
         return nil
     }
 

@@ -20,11 +20,7 @@ enum Refusal: Equatable {
     /// The peer's ID is this replica's own, or is out of range.
     case impossibleReplica(ServerID, own: ServerID)
     case otherCluster(ServerID)
-    /// The two server lists have no address in common.
-    case clone(ServerID)
-    /// The dialler has newer addresses than the acceptor.
-    case moved(ServerID, from: ServerID)
-    /// The engine refused the peer.
+    /// The transport or the engine refused the peer.
     case unwelcome(String)
     /// The peer sent a `Rejection` with this text.
     case byPeer(String)
@@ -51,8 +47,6 @@ enum Refusal: Equatable {
         case .otherSender: "other sender"
         case .impossibleReplica: "impossible replica"
         case .otherCluster: "other cluster"
-        case .clone: "clone"
-        case .moved: "moved"
         case .unwelcome: "unwelcome"
         case .byPeer: "by peer"
         case .tooSlow: "too slow"
@@ -72,7 +66,7 @@ enum Refusal: Equatable {
         switch self {
         case .foreign, .tooLong, .byPeer, .cutShort, .unreachable, .crowded: false
         case .version, .malformed, .secretOnOneSide, .badProof, .otherReceiver, .otherSender, .impossibleReplica,
-            .otherCluster, .clone, .moved, .unwelcome, .tooSlow, .notLoopback, .tls:
+            .otherCluster, .unwelcome, .tooSlow, .notLoopback, .tls:
             true
         }
     }
@@ -101,16 +95,6 @@ extension Refusal: CustomStringConvertible {
             replica.collision(with: own)
                 ?? "server ID \(replica.rawValue) is invalid or used by both servers; give each server a unique ID"
         case .otherCluster(let replica): "server \(replica.rawValue) belongs to another cluster"
-        case .clone(let replica):
-            """
-            server \(replica.rawValue) belongs to another copy of this cluster: the two server lists have no address in \
-            common; correct the server.N lines
-            """
-        case .moved(let dialler, let acceptor):
-            """
-            server \(dialler) has new addresses, and may be a copy: in a clone, correct its line for server \(acceptor); \
-            otherwise let server \(acceptor) dial its new address
-            """
         case .unwelcome(let reason): reason
         case .byPeer(let reason): "refused by the peer: \(reason)"
         case .tooSlow(let milliseconds): "the handshake timed out after \(milliseconds) ms"

@@ -18,6 +18,7 @@ final class ClusterPeers {
     private let logger: Logger
     private let tls: PeerTLS?
     private let member: ClusterMember
+    private let runID = PeerInfo.drawRunID()
     private var transport: PeerTransport?
     private var observerWait: Scheduled<Void>?
     /// Called after peer messages were received, so that the server schedules its work for the end of the event-loop
@@ -128,15 +129,17 @@ final class ClusterPeers {
     /// Keeps the `ClusterRecord` current. It also creates the record for a cluster that grew without the `GrowthGuard`: by a
     /// client's `reconfig`, or under an earlier release.
     private func recordGrowth(_ list: ServerList, through engine: ReplicaEngine) {
-        guard settings.foundsAlone, list.servers.count > 1 else { return }
+        // A dynamicConfigFile can be lost with the data directory.
+        guard settings.foundsAlone || settings.listPath != nil, list.servers.count > 1 else { return }
         let cluster = engine.identity.cluster
-        engine.writeInBackground { [logger, record = settings.record] in
+        engine.writeInBackground { [logger, record = settings.record, foundsAlone = settings.foundsAlone] in
             var reason = "there is no configuration file outside the data directory"
             do throws(FileError) {
                 if let record { return try record.write(list, of: cluster) }
             } catch {
                 reason = "\(error)"
             }
+            guard foundsAlone else { return }
             logger.warning(
                 """
                 cannot record the cluster beside the configuration; unless that lists the other voters or sets \
@@ -153,10 +156,10 @@ final class ClusterPeers {
             "# The cluster's list of servers, version \(String(list.version, radix: 16)); each change replaces this file.\n"
         let lines = list.servers.map(line) + list.policy.lines
         let bytes = Array((head + lines.joined(separator: "\n") + "\n").utf8)
-        engine.writeInBackground { [logger] in
+        engine.writeInBackground { [logger, fileSystem = engine.directory.fileSystem] in
             do throws(FileError) {
                 let file = path.contains("/") ? FilePath(path) : FilePath("./" + path)
-                try RealFileSystem().replaceFile(file, with: bytes.span.bytes)
+                try fileSystem.replaceFile(file, with: bytes.span.bytes)
             } catch {
                 logger.warning(
                     "cannot write dynamicConfigFile; the new server list is in effect anyway",
@@ -202,7 +205,7 @@ extension ClusterPeers: PeerTransportDelegate {
         PeerInfo(
             cluster: member.cluster?.value, identity: member.identity, serverID: member.serverID,
             voters: member.configured.voters,
-            versions: .own(commands: ReplicaEngine.commandVersionMax))
+            versions: .own(commands: ReplicaEngine.commandVersionMax), runID: runID)
     }
 
     var memberships: [ScheduledMembership] { member.memberships }

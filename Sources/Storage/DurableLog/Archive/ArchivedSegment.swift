@@ -7,14 +7,18 @@ internal import SystemPackage
 final class ArchivedSegment: File {
     private let file: any File
     private let hidden: [Range<UInt64>]
+    private let onRead: @Sendable () -> Void
 
     /// A sector of its own, in the padding of the first header.
     private static let marker: Range<UInt64> = 512..<528
     private static let magic: UInt32 = 0x444E_4541
 
-    /// - Parameter usesMarker: false for a file in the log itself, whose writer does not update a marker.
-    init(_ file: any File, usesMarker: Bool = true) throws(FileError) {
+    /// - Parameters:
+    ///   - usesMarker: false for a file in the log itself, whose writer does not update a marker.
+    ///   - onRead: reports progress.
+    init(_ file: any File, usesMarker: Bool = true, onRead: @escaping @Sendable () -> Void = {}) throws(FileError) {
         self.file = file
+        self.onRead = onRead
         let groupsEnd = Layout.groupsEnd(segmentByteCount: max(try file.byteCount(), UInt64(Layout.blockByteCount)))
         let end = usesMarker ? Self.end(of: file) : nil
         hidden = [Self.marker, min(end ?? groupsEnd, groupsEnd)..<groupsEnd]
@@ -50,6 +54,7 @@ final class ArchivedSegment: File {
 
     func read(into bytes: inout MutableRawSpan, at offset: UInt64) throws(FileError) -> Int {
         let count = try file.read(into: &bytes, at: offset)
+        onRead()
         for range in hidden {
             let part = range.clamped(to: offset..<offset + UInt64(count))
             unsafe bytes.withUnsafeMutableBytes { buffer in

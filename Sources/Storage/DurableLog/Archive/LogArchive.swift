@@ -7,6 +7,7 @@ package import SystemPackage
 /// Many servers can share one archive. Each incarnation has its own subdirectory, because segment numbers restart with
 /// each incarnation. A file gets its final name only when it is complete and durable. After that, only the copy of the
 /// active segment changes: it receives further groups, or is replaced by a copy that contains all its groups.
+/// The writer must hold an `ArchiveClaim`.
 package struct LogArchive: Sendable {
     package let folder: FilePath
     private let fileSystem: any FileSystem
@@ -18,37 +19,57 @@ package struct LogArchive: Sendable {
 
     /// Copies an immutable file into the archive, unless an identical copy exists. Durable on return.
     ///
-    /// An archived file with the same name but different contents is renamed and kept. It belongs to a history that was
-    /// undone: either an old copy of the data directory was put back, or corruption made the log continue in a segment
-    /// that had been full.
+    /// An archived file with the same name but different contents is renamed and kept.
     ///
     /// - Parameter shouldContinue: polled often; returning false cancels the copy.
     /// - Returns: false if the copy was cancelled.
     package func keep(_ source: FilePath, while shouldContinue: () -> Bool = { true }) throws(FileError) -> Bool {
         guard let name = source.lastComponent?.string else { return true }
-        return try keep(ArchiveSource(file: try fileSystem.open(source, [])), as: name, while: shouldContinue)
+        let file = ArchiveSource(file: try fileSystem.open(source, []))
+        guard let relation = try relation(of: folder.appending(name), to: file, while: shouldContinue) else {
+            return false
+        }
+        return try replace(name, relation, with: file, while: shouldContinue)
     }
 
-    /// Copies a segment, with zeros in place of its groups from `end` on.
+    /// Copies a segment, with zeros in place of its groups from `end` on. Archived groups that the log has lost are kept.
     ///
     /// - Parameter copiedEnd: the `end` of this process's last copy of the segment. Only later groups are then written.
-    func keep(_ segment: LiveSegment, from copiedEnd: UInt64?, to end: UInt64, while shouldContinue: () -> Bool)
-        throws(FileError) -> Bool
-    {
+    /// - Throws: `ArchiveRefusal` if the archived segment belongs to another history.
+    func keep(
+        _ segment: LiveSegment, from copiedEnd: UInt64?, to end: UInt64,
+        while shouldContinue: @escaping @Sendable () -> Bool
+    ) throws -> Bool {
         // The segment may itself have come from an archive, with a marker.
         let source = ArchiveSource(
             file: try ArchivedSegment(segment.file, usesMarker: false), unused: end..<segment.groupsEnd)
         let target = path(of: segment.ordinal)
         let marker = end < segment.groupsEnd ? end : nil
-        if let copiedEnd, copiedEnd <= end, let copy = try? fileSystem.open(target, .write),
-            ArchivedSegment.end(of: copy) == copiedEnd, try copy.byteCount() == segment.header.segmentByteCount
-        {
-            if copiedEnd == end { return true }
-            guard try source.copy(copiedEnd..<end, to: copy, while: shouldContinue) else { return false }
+        func append(to copy: any File, from start: UInt64) throws(FileError) -> Bool {
+            guard try source.copy(start..<end, to: copy, while: shouldContinue) else { return false }
             try ArchivedSegment.mark(copy, end: marker)
             return true
         }
-        guard try keep(source, as: SegmentName.log(segment.ordinal).string, while: shouldContinue) else { return false }
+        if let copiedEnd, copiedEnd <= end, let copy = try? fileSystem.open(target, .write),
+            ArchivedSegment.end(of: copy) == copiedEnd, try copy.byteCount() == segment.header.segmentByteCount
+        {
+            return try copiedEnd == end || append(to: copy, from: copiedEnd)
+        }
+        guard let relation = try relation(of: target, to: source, while: shouldContinue) else { return false }
+        let onRead: @Sendable () -> Void = { _ = shouldContinue() }
+        if relation == .different, let archived = try outline(of: segment.ordinal, onRead: onRead) {
+            let own = try SegmentOutline(segment, onRead: onRead)
+            guard !own.contradicts(archived), archived.end <= end else { throw ArchiveRefusal.otherHistory(folder) }
+            if !own.covers(archived) {
+                if marker == nil, own.end <= archived.end { return shouldContinue() }
+                let copy = try fileSystem.open(target, .write)
+                try ArchivedSegment.mark(copy, end: archived.end)
+                return try append(to: copy, from: archived.end)
+            }
+        }
+        guard try replace(SegmentName.log(segment.ordinal).string, relation, with: source, while: shouldContinue) else {
+            return false
+        }
         // A file system that cannot change a file in place gets a whole copy each time.
         if let marker { try? ArchivedSegment.mark(fileSystem.open(target, .write), end: marker) }
         return true
@@ -69,28 +90,29 @@ package struct LogArchive: Sendable {
         return own == firstGroup(try? fileSystem.open(path(of: successor.ordinal), []))
     }
 
-    private func keep(_ source: ArchiveSource, as name: String, while shouldContinue: () -> Bool) throws(FileError)
-        -> Bool
+    /// A missing file counts as an earlier copy. Returns nil if cancelled.
+    private func relation(of target: FilePath, to source: ArchiveSource, while shouldContinue: () -> Bool)
+        throws(FileError)
+        -> ArchiveSource.Relation?
     {
+        guard try fileSystem.exists(target) else { return .earlier }
+        guard let copy = try? fileSystem.open(target, []) else { return .different }
+        let isSegment = source.unused != nil
+        let relation = try source.relation(of: isSegment ? ArchivedSegment(copy) : copy, while: shouldContinue)
+        // The remains of an interrupted append may follow a marker.
+        return relation == .same && isSegment && ArchivedSegment.end(of: copy) != nil ? .earlier : relation
+    }
+
+    private func replace(
+        _ name: String, _ relation: ArchiveSource.Relation, with source: ArchiveSource, while shouldContinue: () -> Bool
+    ) throws(FileError) -> Bool {
         let target = folder.appending(name)
-        if try fileSystem.exists(target) {
-            var relation: ArchiveSource.Relation? = .different
-            if let copy = try? fileSystem.open(target, []) {
-                let isSegment = source.unused != nil
-                relation = try source.relation(of: isSegment ? ArchivedSegment(copy) : copy, while: shouldContinue)
-                // The remains of an interrupted append may follow a marker.
-                if relation == .same, isSegment, ArchivedSegment.end(of: copy) != nil { relation = .earlier }
-            }
-            switch relation {
-            case nil: return false
-            case .same?: return true
-            case .earlier?: break
-            case .different?:
-                // The files differ. If the caller has cancelled the copy meanwhile, the cause may be that the source
-                // segment was recycled and overwritten, so leave the archived file alone.
-                guard shouldContinue() else { return false }
-                try fileSystem.rename(target, to: try formerName(name))
-            }
+        if relation == .same { return true }
+        if relation == .different {
+            // If the caller has cancelled the copy meanwhile, the cause may be that the source segment was recycled and
+            // overwritten, so leave the archived file alone.
+            guard shouldContinue() else { return false }
+            try fileSystem.rename(target, to: try formerName(name))
         }
         try fileSystem.createDirectories(folder)
         let unfinished = folder.appending(name + ".unfinished")
@@ -111,7 +133,7 @@ package struct LogArchive: Sendable {
         return true
     }
 
-    /// Renames archived files that belong to a history that was undone, so that no restore uses them. Durable on return.
+    /// Renames archived files whose writes a recovery has given up, so that no restore uses them. Durable on return.
     package func setAside(_ files: [FilePath]) throws(FileError) {
         for file in files { try fileSystem.rename(file, to: try formerName(file.lastComponent?.string ?? "")) }
         if !files.isEmpty { try fileSystem.syncDirectory(folder) }
@@ -151,14 +173,14 @@ package struct LogArchive: Sendable {
         return ordinals.prefix(count).map(path)
     }
 
-    /// Returns the archived segments that follow the log's active one.
-    func segments(after active: LiveSegment) throws(LogError) -> [FilePath] {
-        try ordinals().filter { $0 > active.ordinal }.map(path)
+    /// Nil if the archived segment has no intact group header.
+    func outline(of ordinal: UInt64, onRead: @escaping @Sendable () -> Void) throws -> SegmentOutline? {
+        try SegmentOutline(archived: fileSystem.open(path(of: ordinal), []), ordinal, onRead: onRead)
     }
 
-    private func path(of ordinal: UInt64) -> FilePath { folder.appending(SegmentName.log(ordinal).string) }
+    func path(of ordinal: UInt64) -> FilePath { folder.appending(SegmentName.log(ordinal).string) }
 
-    private func ordinals() throws(LogError) -> [UInt64] {
+    func ordinals() throws(LogError) -> [UInt64] {
         SegmentName.ordinals(in: try LogError.mapping { () throws(FileError) in try fileSystem.list(folder) })
     }
 

@@ -49,6 +49,8 @@ final class SegmentArchiver: Sendable {
     private let shared: LogShared
     private let archive: LogArchive
     private let state = Mutex(State())
+    /// Locked during calls of the file system, so only the archiver thread may use it.
+    private let claim: Mutex<ArchiveClaim>
     private let ended = WakeSignal()
 
     /// Returns nil if archiving is off.
@@ -56,6 +58,7 @@ final class SegmentArchiver: Sendable {
         guard let place = shared.options.archive else { return nil }
         self.shared = shared
         archive = LogArchive(place, shared.identity.incarnation, fileSystem: shared.fileSystem)
+        claim = Mutex(ArchiveClaim(archive, logDirectory: shared.directory, fileSystem: shared.fileSystem))
     }
 
     // MARK: Other threads
@@ -100,7 +103,10 @@ final class SegmentArchiver: Sendable {
 
     /// Runs until `finish` is called.
     func run() {
-        defer { ended.signal() }
+        defer {
+            release()
+            ended.signal()
+        }
         while true {
             state.withLock { $0.progressTick = MonotonicClock.tick }
             // The supplement is attached once the replica has accepted the log as its own.
@@ -114,6 +120,20 @@ final class SegmentArchiver: Sendable {
         }
     }
 
+    /// Lets another process use the archive.
+    func release() { claim.withLock { $0.release() } }
+
+    private func takeClaim() throws {
+        try state.withLock { $0.supplement }?.claim(archive)
+        try claim.withLock { claim in
+            try claim.take {
+                shared.locked { shared.catalog.retiring + shared.catalog.live }
+            } onRead: { [self] in
+                _ = proceed()
+            }
+        }
+    }
+
     /// Copies the oldest full segment that the archive lacks.
     ///
     /// - Returns: false if there is none, or if the copy failed and must be retried later.
@@ -123,7 +143,7 @@ final class SegmentArchiver: Sendable {
             return false
         }
         do {
-            try state.withLock { $0.supplement }?.claim(archive)
+            try takeClaim()
             let isCopied = isArchived(segment) ? true : try copy(segment, to: segment.groupsEnd)
             guard isCopied else { return proceed() }
         } catch {
@@ -150,9 +170,8 @@ final class SegmentArchiver: Sendable {
             return (active, unused, shared.durableGroup, shared.base?.slot ?? .none)
         }
         do {
-            try supplement?.claim(archive)
+            try takeClaim()
             if let active, try copyLog(through: active, unusedByteCount) {
-                try archive.setAside(try archive.segments(after: active))
                 let logStart = max(base, state.withLock { $0.run.start }, try archive.logStart(before: active))
                 try supplement?.update(archive, logStart: logStart, snapshot: snapshot, while: proceed)
                 return state.withLock { ($0.synchronized, $0.synchronizationFailure) = ((group, start), nil) }
@@ -164,9 +183,7 @@ final class SegmentArchiver: Sendable {
     }
 
     /// Copies the full segments before `active`, and then its durable groups. Returns false if that must be retried.
-    private func copyLog(through active: LiveSegment, _ unusedByteCount: UInt64) throws(FileError)
-        -> Bool
-    {
+    private func copyLog(through active: LiveSegment, _ unusedByteCount: UInt64) throws -> Bool {
         while let next = shared.locked({ shared.catalog.firstFull(after: shared.archivedOrdinal) }),
             next.ordinal < active.ordinal
         {
@@ -177,10 +194,17 @@ final class SegmentArchiver: Sendable {
         return true
     }
 
-    private func copy(_ segment: LiveSegment, to end: UInt64) throws(FileError) -> Bool {
+    private func copy(_ segment: LiveSegment, to end: UInt64) throws -> Bool {
         let copied = state.withLock { $0.copied.take() }
         let start = copied?.ordinal == segment.ordinal ? copied?.end : nil
-        guard try archive.keep(segment, from: start, to: end, while: { isWanted(segment) }) else { return false }
+        do {
+            guard try archive.keep(segment, from: start, to: end, while: { [self] in isWanted(segment) }) else {
+                return false
+            }
+        } catch let refusal as ArchiveRefusal {
+            release()
+            throw refusal
+        }
         state.withLock { $0.copied = (segment.ordinal, end) }
         return true
     }
