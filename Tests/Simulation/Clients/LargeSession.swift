@@ -13,6 +13,8 @@ final class LargeSession {
     private static let parent = "/zookeeper/crowd"
     /// With steps of one znode, a list waits for a clean-up of more than 128.
     private static let ephemeralCount = 130
+    /// The steps in which a server creates and deletes the ephemerals, and delivers their events.
+    static let stepCount = UInt64(4 * ephemeralCount)
 
     init(_ world: World) { self.world = world }
 

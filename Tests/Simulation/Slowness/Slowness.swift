@@ -14,6 +14,7 @@ struct Slowness: Sendable {
     /// Whether servers also crash, lose connections and transfer leadership.
     private(set) var hasFaults = false
     private let load: SustainedLoad.Condition?
+    private let hasLargeSessions: Bool
 
     /// The time that the clients' writes can spend in the queues of limited links.
     private static let queueMicroseconds: UInt64 = 4_000_000
@@ -21,6 +22,7 @@ struct Slowness: Sendable {
     init?(_ options: WorldOptions) {
         guard options.isSlow else { return nil }
         load = SustainedLoad.Condition(options)
+        hasLargeSessions = options.hasLargeSessions
         if let load {
             writeMicroseconds = Array(repeating: load == .slowDisks ? 1_400_000 : 0, count: options.replicaCount)
             return
@@ -54,6 +56,10 @@ struct Slowness: Sendable {
         plan.nemesisMicroseconds = 2_000_000 + 4 * commitMicroseconds
         // A commit can then take longer than a third of the timeout, but no client gives up on it.
         plan.sessionTimeoutMilliseconds = UInt32(2_000 + commitMicroseconds / 500)
+        // A server that lags by a third of the timeout rightly drops its clients, also while it applies a large session.
+        if hasLargeSessions {
+            plan.sessionTimeoutMilliseconds += UInt32(3 * LargeSession.stepCount * plan.iterationMicroseconds / 1_000)
+        }
         plan.clientMicroseconds = 100_000 + commitMicroseconds / 8
         plan.paddingByteCountMax = 200
         plan.segmentByteCount = 1_048_576
