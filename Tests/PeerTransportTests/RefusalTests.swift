@@ -48,6 +48,18 @@ struct RefusalTests {
         }
     }
 
+    @Test("a refusal hides none with another reason, and a flood of reasons is bounded")
+    func distinctReasons() async throws {
+        try await withPair { first in
+            try await first.run { endpoint in
+                for reason in ["starting", "starting", "duplicate"] + (0..<100).map({ "flood \($0)" }) {
+                    endpoint.transport?.note(.refused(.unwelcome(reason)), replica: number(9), endpoint: "peer")
+                }
+            }
+            #expect(["starting", "duplicate", "flood"].map { first.log.count(of: $0) } == [1, 1, 2])
+        }
+    }
+
     @Test("an oversized greeting is disconnected before the rest of it arrives")
     func oversizedGreeting() async throws {
         try await withPair { first in

@@ -109,7 +109,8 @@ struct VersionTests {
 
     @Test("server lists without a common address belong to two copies, even in one generation")
     func disjointLists() {
-        var (original, clone) = (facts(1), facts(2))
+        var original = facts(1)
+        var clone = facts(2)
         original.addressHashes = [1, 2]
         clone.addressHashes = [3, 4]
         #expect(clone.mayBeOfOtherCopy(than: original))

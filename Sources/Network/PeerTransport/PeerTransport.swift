@@ -420,7 +420,7 @@ package final class PeerTransport {
 
     static var now: Int64 { Int64(NIODeadline.now().uptimeNanoseconds) }
 
-    /// Logs the end of a connection, at most once a minute for each kind of reason and each replica.
+    /// Logs the end of a connection, at most once a minute for each reason and each replica.
     private func note(_ reason: ConnectionEnd, of connection: PeerConnection) {
         if case .stopped = reason { return }
         let replica = connection.facts?.identity.replica ?? connection.target
@@ -429,7 +429,7 @@ package final class PeerTransport {
 
     func note(_ reason: ConnectionEnd, replica: ReplicaID?, endpoint: String) {
         let key = "\(reason.kind) \(replica?.rawValue ?? 0)"
-        guard let suppressed = notes.admit(key, at: PeerTransport.now) else { return }
+        guard let suppressed = notes.admit("\(reason)", key: key, at: PeerTransport.now) else { return }
         let message =
             switch reason {
             case .refused(.unreachable): "peer unreachable"

@@ -70,7 +70,8 @@ extension ReplicaEngine {
                 .installingSnapshot, cause: "this server is receiving a snapshot from another one",
                 remedy: "wait; snapshot_receiving_done_bytes shows the progress")
         }
-        let (state, away) = (consensus.state, voters.filter { health(of: $0) == .away })
+        let state = consensus.state
+        let away = voters.filter { health(of: $0) == .away }
         let lacksSlot =
             state.isDamaged(appliedSlot.next) || consensus.isLeading && state.chosenThrough < state.announcedThrough
         if lacksSlot, !away.isEmpty {

@@ -61,28 +61,3 @@ extension ConnectionEnd: CustomStringConvertible {
         }
     }
 }
-
-/// Rate-limits the log lines about closed and refused connections to one a minute per kind, and counts the suppressed
-/// lines. Any remote host can cause these events, so they must not fill the log.
-struct DisconnectLogLimiter {
-    private struct Note {
-        var quietUntil: Int64
-        var suppressedCount: Int
-    }
-
-    private static let periodNanoseconds: Int64 = 60_000_000_000
-    /// Keyed by kind and replica ID. Both come from finite sets, so the dictionary is bounded.
-    private var notes: [String: Note] = [:]
-
-    /// - Returns: nil if this line must be suppressed. Otherwise the number of lines suppressed since the last logged
-    ///   one.
-    mutating func admit(_ key: String, at now: Int64) -> Int? {
-        if let note = notes[key], now < note.quietUntil {
-            notes[key]?.suppressedCount += 1
-            return nil
-        }
-        let suppressedCount = notes[key]?.suppressedCount ?? 0
-        notes[key] = Note(quietUntil: now + DisconnectLogLimiter.periodNanoseconds, suppressedCount: 0)
-        return suppressedCount
-    }
-}

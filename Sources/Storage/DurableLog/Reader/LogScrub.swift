@@ -106,7 +106,8 @@ package final class LogScrub {
     /// Whether a member's log has an intact record of each of these slots, or a base after it.
     private func hasCopies(of slots: GroupSummary) throws(LogError) -> Bool {
         guard shared.options.policy == .cluster, !slots.isEmpty else { return false }
-        let (reader, scratch) = (LogReader(shared), ByteBuilder())
+        let reader = LogReader(shared)
+        let scratch = ByteBuilder()
         var slot = max(slots.lowestSlot, shared.locked { shared.base?.slot ?? .none }.next)
         while slot <= slots.highestSlot {
             scratch.removeAll()
