@@ -43,7 +43,9 @@ extended_tier() {
     build debug --build-tests || return
     need_packages strace
     in_background rest_of_debug_build
-    swift_tests "slow Swift tests with timers" --filter "$slow_swift_tests" --skip "Campaign|^(?!$timed_modules)"
+    # These compute for seconds at a time, so each needs a thread.
+    SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$(nproc) \
+        swift_tests "slow Swift tests with timers" --filter "$slow_swift_tests" --skip "Campaign|^(?!$timed_modules)"
     build_programs
     status=$?
     join_background
