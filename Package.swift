@@ -23,6 +23,10 @@ let strict: [SwiftSetting] = standard + [.strictMemorySafety()]
 /// For code that runs once, such as option parsing. Optimizing it would take several times as long as compiling it.
 let cold: [SwiftSetting] = standard + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
+let strictC: [CSetting] = [
+    .enableWarning("all"), .treatAllWarnings(as: .error), .treatWarning("deprecated-declarations", as: .warning),
+]
+
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
@@ -42,7 +46,7 @@ let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-col
 let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
 
 let core: [Target] = [
-    .target(name: "CIntrinsics", path: "Sources/Core/CIntrinsics"),
+    .target(name: "CIntrinsics", path: "Sources/Core/CIntrinsics", cSettings: strictC),
     .target(
         name: "CoreTypes", dependencies: ["CIntrinsics"], path: "Sources/Core/CoreTypes", swiftSettings: strict),
     .target(
@@ -62,7 +66,7 @@ let core: [Target] = [
 ]
 
 let storage: [Target] = [
-    .target(name: "CPosix", path: "Sources/Storage/CPosix"),
+    .target(name: "CPosix", path: "Sources/Storage/CPosix", cSettings: strictC),
     .target(
         name: "PosixIO", dependencies: ["CPosix", "CoreTypes", system], path: "Sources/Storage/PosixIO",
         swiftSettings: strict),
@@ -71,12 +75,13 @@ let storage: [Target] = [
         path: "Sources/Storage/DurableLog", swiftSettings: strict),
     .systemLibrary(
         name: "CLMDB", path: "Sources/Storage/CLMDB", providers: [.apt(["liblmdb-dev"])]),
-    .target(name: "CLMDBPages", dependencies: ["CIntrinsics"], path: "Sources/Storage/CLMDBPages"),
+    .target(name: "CLMDBPages", dependencies: ["CIntrinsics"], path: "Sources/Storage/CLMDBPages", cSettings: strictC),
     .target(
         name: "LMDB", dependencies: ["CLMDB", "CLMDBPages", "CoreTypes", system], path: "Sources/Storage/LMDB",
         swiftSettings: strict),
     .systemLibrary(
         name: "CLZ4", path: "Sources/Storage/CLZ4", providers: [.apt(["liblz4-dev"])]),
+    .systemLibrary(name: "CZlib", path: "Sources/Storage/CZlib", providers: [.apt(["zlib1g-dev"])]),
     .target(
         name: "SnapshotFile", dependencies: ["CLZ4", "PosixIO", "CoreTypes", system],
         path: "Sources/Storage/SnapshotFile", swiftSettings: strict),
@@ -109,6 +114,13 @@ let engine: [Target] = [
         ],
         path: "Sources/Engine/DirectoryTools", swiftSettings: strict),
     .target(
+        name: "ZooKeeperMigration",
+        dependencies: [
+            "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ZnodeStore", "SnapshotFile",
+            "PosixIO", "CZlib", "ReplicaDirectory", "DirectoryTools", system,
+        ],
+        path: "Sources/Engine/ZooKeeperMigration", swiftSettings: strict),
+    .target(
         name: "Clustering",
         dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
         path: "Sources/Engine/Clustering", swiftSettings: strict),
@@ -119,8 +131,9 @@ let engine: [Target] = [
 ]
 
 let network: [Target] = [
+    .target(name: "TypedText", path: "Sources/Network/TypedText", swiftSettings: standard),
     .target(
-        name: "COpenSSL", path: "Sources/Network/COpenSSL",
+        name: "COpenSSL", path: "Sources/Network/COpenSSL", cSettings: strictC,
         linkerSettings: [.linkedLibrary("ssl"), .linkedLibrary("crypto")]),
     .target(
         name: "Cryptography", dependencies: ["COpenSSL"], path: "Sources/Network/Cryptography", swiftSettings: standard),
@@ -128,7 +141,7 @@ let network: [Target] = [
         name: "TLS",
         dependencies: ["COpenSSL", "Cryptography", "CoreTypes", "PosixIO", nioCore, nioPosix, asn1, logging, system],
         path: "Sources/Network/TLS", swiftSettings: standard),
-    .target(name: "CKerberos", path: "Sources/Network/CKerberos"),
+    .target(name: "CKerberos", path: "Sources/Network/CKerberos", cSettings: strictC),
     .target(
         name: "Login", dependencies: ["CKerberos", "Cryptography"], path: "Sources/Network/Login",
         swiftSettings: standard),
@@ -151,14 +164,14 @@ let network: [Target] = [
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "ReplicaEngine",
             "Gateway", "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", "Cryptography",
-            "DirectoryTools", nioCore, nioPosix, logging, system, deque,
+            "TypedText", nioCore, nioPosix, logging, system, deque,
         ],
         path: "Sources/Network/ZooKeeperServer", swiftSettings: standard),
     .target(
         name: "ConfigurationParser",
         dependencies: [
             "CoreTypes", "Consensus", "ZnodeTree", "PosixIO", "ReplicaEngine", "Gateway", "TLS", "Login",
-            "Cryptography", "ZooKeeperServer", system,
+            "Cryptography", "ZooKeeperServer", "TypedText", system,
         ],
         path: "Sources/Network/ConfigurationParser", swiftSettings: cold),
 ]
@@ -212,7 +225,8 @@ let tools: [Target] = [
         name: "aviaryd",
         dependencies: [
             "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "PeerTransport", "ZooKeeperServer",
-            "ConfigurationParser", "ServerLog", nioCore, nioPosix, logging, argumentParser, unixSignals, system,
+            "ConfigurationParser", "ServerLog", "TypedText", nioCore, nioPosix, logging, argumentParser, unixSignals,
+            system,
         ],
         path: "Tools/aviaryd", swiftSettings: cold),
     .executableTarget(
@@ -220,7 +234,8 @@ let tools: [Target] = [
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ReplicaEngine", "DirectoryTools",
             "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", "ToolOutput", argumentParser, system,
-            "ZooKeeperServer", "ConfigurationParser", "Clustering", "HTTPPort", nioCore, nioPosix,
+            "ZooKeeperServer", "ConfigurationParser", "Clustering", "HTTPPort", "ZooKeeperMigration", "TypedText",
+            nioCore, nioPosix,
         ],
         path: "Tools/aviaryctl",
         swiftSettings: standard),
@@ -230,16 +245,17 @@ let tools: [Target] = [
     .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: cold),
     .systemLibrary(name: "CSQLite", path: "Benchmarks/CSQLite", providers: [.apt(["libsqlite3-dev"])]),
     .target(
-        name: "CBenchmark", path: "Benchmarks/CBenchmark",
+        name: "CBenchmark", path: "Benchmarks/CBenchmark", cSettings: strictC,
         linkerSettings: [.linkedLibrary("ssl"), .linkedLibrary("crypto")]),
     .target(
-        name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "TLS", "ToolOutput", histogram],
+        name: "BenchmarkSupport",
+        dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "TLS", "ToolOutput", "TypedText", histogram],
         path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),
     .executableTarget(
         name: "aviary-bench",
         dependencies: [
             "BenchmarkSupport", "CSQLite", "Aviary", "AviaryClient", "CoreTypes", "DirectoryTools", "ToolOutput",
-            "ZooKeeperServer", argumentParser,
+            "ZooKeeperMigration", "TypedText", argumentParser,
         ],
         path: "Benchmarks/aviary-bench", swiftSettings: standard),
 ]
@@ -295,7 +311,11 @@ let verification: [Target] = [
         "DurableLog", "ZnodeStore", "SnapshotFile", "Simulation", system),
     tests(
         "DirectoryTools", "Aviary", "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "ZnodeTree", "ZooKeeperWire",
-        system, data: "Golden"),
+        system),
+    tests(
+        "ZooKeeperMigration", "DirectoryTools", "CoreTypes", "PosixIO", "ReplicaEngine", "ZnodeTree",
+        "ZooKeeperWire", system, data: "Golden"),
+    tests("TypedText"),
     tests(
         "PeerTransport", "CoreTypes", "Clustering", "Consensus", "PeerWire", "PosixIO", nioCore, nioPosix, logging),
     tests("ControlSocket", "PosixIO", system, nioCore, nioPosix),

@@ -51,7 +51,7 @@ need_packages() {
 }
 
 # need_build_tools: the headers of all products at once, because installing some later can cause a rebuild.
-need_build_tools() { need_swift && need_packages liblmdb-dev liblz4-dev libssl-dev libsqlite3-dev; }
+need_build_tools() { need_swift && need_packages liblmdb-dev liblz4-dev zlib1g-dev libssl-dev libsqlite3-dev; }
 
 # swift_build CONFIGURATION [option]...: all scripts use the same flags, so that they share their builds. The debug build
 # leaves out the data for debuggers, which takes time to produce.

@@ -46,7 +46,7 @@ struct AviaryBench: AsyncParsableCommand {
             CommandGroup(
                 name: "Preset",
                 subcommands: [
-                    CurvesCommand.self, ResultsCommand.self, SpeedCommand.self, GoalsCommand.self, CrowdCommand.self,
+                    CurvesCommand.self, ResultsCommand.self, CrowdCommand.self,
                 ]),
             CommandGroup(
                 name: "Baseline and cost",

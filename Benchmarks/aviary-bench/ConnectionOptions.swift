@@ -2,7 +2,7 @@ import ArgumentParser
 import AviaryClient
 import BenchmarkSupport
 import Glibc
-import ZooKeeperServer
+import TypedText
 
 /// How to connect to running servers. The options have the same meaning as aviaryctl's.
 struct ConnectionOptions: ParsableArguments {
@@ -66,7 +66,9 @@ struct ConnectionOptions: ParsableArguments {
                 "cannot read the --login file: \(String(cString: strerror(errno))); pass a file that holds user:password"
             )
         }
-        let lines = TextEncoding.characters(of: bytes).split { ["\n", "\r\n", "\r"].contains($0) }
+        let text: String
+        do { text = try String(typed: bytes) } catch { throw ValidationError("--login: \(path): \(error)") }
+        let lines = text.split { ["\n", "\r\n", "\r"].contains($0) }
         guard let line = lines.first(where: { !$0.allSatisfy(\.isWhitespace) }), line.contains(":") else {
             throw ValidationError("--login: \(path) holds no login; write user:password on its first line")
         }

@@ -1,8 +1,8 @@
 import ArgumentParser
 import BenchmarkSupport
-import DirectoryTools
 import Glibc
 import ToolOutput
+import ZooKeeperMigration
 
 /// Replays recorded writes.
 struct ReplayCommand: ParsableCommand {

@@ -70,7 +70,7 @@ public struct ClusterConfiguration: Sendable {
     /// any replica to the next.
     public enum TLSUse: Sendable {
         /// Accepts connections with TLS or the secret, and connects to peers with the secret.
-        case answered
+        case accepted
         /// Accepts connections with TLS or the secret, and connects to peers with TLS.
         case preferred
         /// Uses only TLS.

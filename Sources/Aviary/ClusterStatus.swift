@@ -31,7 +31,7 @@ public struct ClusterStatus: Hashable, Sendable {
     /// that this replica has caught up with, meaning that it has applied all writes made before the confirmation. A
     /// read may miss writes made through other replicas since then. If the value exceeds a session's timeout, the
     /// cluster may have expired that session.
-    public var unconfirmedMilliseconds: Int
+    public var stalenessMilliseconds: Int
 }
 
 extension ClusterStatus {
@@ -48,6 +48,6 @@ extension ClusterStatus {
             replica: engine.identity.serverID.rawValue, role: role,
             leader: leader == .none ? nil : engine.serverID(of: leader).rawValue,
             connectedReplicas: member.connectedReplicas.map { engine.serverID(of: $0).rawValue }.sorted(),
-            unconfirmedMilliseconds: Int(clamping: engine.unconfirmedMilliseconds ?? 0))
+            stalenessMilliseconds: Int(clamping: engine.unconfirmedMilliseconds ?? 0))
     }
 }

@@ -56,15 +56,15 @@ public final class GuestSession: CoordinationStore {
     }
 
     /// Returns the ACL of a znode. Password digests are hidden unless the session may change the ACL.
-    public func access(of path: String) throws(AviaryError) -> [AccessRule] {
-        try store.access(of: path, as: identities)
+    public func acl(of path: String) throws(AviaryError) -> [AccessRule] {
+        try store.acl(of: path, as: identities)
     }
 
     /// Waits until subsequent reads see every write that any replica acknowledged before this call.
     public func sync() async throws(AviaryError) { try await store.sync() }
 
     /// Whether reads can be stale, because other replicas also accept writes.
-    public var readsMayBeOld: Bool { session.store.readsMayBeOld }
+    public var readsMayBeStale: Bool { session.store.readsMayBeStale }
 
     /// Watches a znode. Changes to znodes that the session may not read are not reported. If such a change triggers a
     /// one-time watch, the watch ends with `notAuthorized`.
@@ -93,9 +93,8 @@ public final class GuestSession: CoordinationStore {
 
     /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
     @discardableResult
-    public func setAccess(_ path: String, _ access: [AccessRule], version: Int32?) async throws(AviaryError) -> NodeStat
-    {
-        try await store.setAccess(path, access, version: version, in: session.local)
+    public func setACL(_ path: String, _ access: [AccessRule], version: Int32?) async throws(AviaryError) -> NodeStat {
+        try await store.setACL(path, access, version: version, in: session.local)
     }
 
     /// Commits a transaction atomically.

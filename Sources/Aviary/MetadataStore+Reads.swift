@@ -80,11 +80,11 @@ extension MetadataStore {
     /// Returns the ACL of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`, `damaged`.
-    public func access(of path: String) throws(AviaryError) -> [AccessRule] {
-        try access(of: path, as: Identities.owner)
+    public func acl(of path: String) throws(AviaryError) -> [AccessRule] {
+        try acl(of: path, as: Identities.owner)
     }
 
-    func access(of path: String, as identities: [UInt8]) throws(AviaryError) -> [AccessRule] {
+    func acl(of path: String, as identities: [UInt8]) throws(AviaryError) -> [AccessRule] {
         let (list, stat) = try reading(path, .row) { bytes throws(TreeFailure) in
             let body = ByteBuilder()
             try tree.withLock { tree throws(TreeFailure) in

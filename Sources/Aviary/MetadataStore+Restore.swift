@@ -29,37 +29,6 @@ extension MetadataStore {
         }
     }
 
-    /// Imports the files of Apache ZooKeeper 3.4 to 3.9 into a new data directory, which `open` or a server can use.
-    /// Stop ZooKeeper first.
-    ///
-    /// Data, ACLs, Stats, zxids and sessions are preserved. The directory must be empty or absent.
-    ///
-    /// - Parameters:
-    ///   - dataDirectory: ZooKeeper's `dataDir`.
-    ///   - transactionLogDirectory: ZooKeeper's `dataLogDir`, if it is set.
-    ///   - directory: the data directory to create.
-    ///   - options: supplies `logDirectory`. The other options are ignored.
-    ///   - scratchDirectory: temporary space for decompressing a compressed snapshot.
-    /// - Throws: `AviaryError`: `damaged` if the files are corrupt or the imported tree does not match ZooKeeper's
-    ///   digest; `directoryNotUsable`; `directoryInUse`; `diskFull`.
-    public static func importZooKeeper(
-        _ dataDirectory: String, transactionLogDirectory: String? = nil, to directory: String,
-        options: StoreOptions = StoreOptions(), scratchDirectory: String = "/tmp"
-    ) async throws(AviaryError) {
-        for name in [dataDirectory, directory] where name.isEmpty {
-            throw AviaryError(.badArguments, "the directory paths must not be empty")
-        }
-        try await onThread { () throws(EngineError) in
-            let source = ZooKeeperImport(
-                from: dataDirectory, logSource: transactionLogDirectory, scratch: scratchDirectory)
-            let report = try source.run(into: NewDirectory(directory, logDirectory: options.logDirectory)) { _ in }
-            guard report.digest != .differs else {
-                throw EngineError(
-                    .damaged, "\(dataDirectory): the imported znodes do not match the digest that ZooKeeper recorded")
-            }
-        }
-    }
-
     /// Runs blocking disk work on a dedicated thread, with no timeout.
     static func onThread<Value: Sendable>(
         named name: String = "aviary-restore", _ body: @escaping @Sendable () throws(EngineError) -> Value

@@ -59,13 +59,13 @@ extension MetadataStore {
     ///
     /// - Throws: `AviaryError`: `noNode`, `badVersion`, `invalidAccess`, `diskFull`, `stopped`, `closed`.
     @discardableResult
-    public func setAccess(
+    public func setACL(
         _ path: String, _ access: [AccessRule], version: Int32? = nil
     ) async throws(AviaryError) -> NodeStat {
-        try await setAccess(path, access, version: version, in: own)
+        try await setACL(path, access, version: version, in: own)
     }
 
-    func setAccess(_ path: String, _ access: [AccessRule], version: Int32?, in session: LocalSession)
+    func setACL(_ path: String, _ access: [AccessRule], version: Int32?, in session: LocalSession)
         async throws(AviaryError) -> NodeStat
     {
         let body = try await write(.setACL, path, in: session) { bytes in

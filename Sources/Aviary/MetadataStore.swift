@@ -27,7 +27,7 @@ internal import ZnodeTree
 /// **In a cluster**, any replica accepts writes. A write returns after a majority of the voters has synced it and the
 /// local replica has applied it. It is applied exactly once, even across leader changes and failures. Without a quorum,
 /// a write waits. Reads are local: they see this replica's own writes, but can briefly miss writes made through other
-/// replicas, or miss them for as long as this replica is cut off (see `ClusterStatus.unconfirmedMilliseconds`). A read
+/// replicas, or miss them for as long as this replica is cut off (see `ClusterStatus.stalenessMilliseconds`). A read
 /// after `sync` sees every write acknowledged before the `sync`.
 public final class MetadataStore: Sendable {
     let directory: String
@@ -179,7 +179,7 @@ extension AviaryError {
 
 extension MetadataStore: CoordinationStore, LeaseReading {
     /// Whether reads can be stale, because other replicas also accept writes.
-    public var readsMayBeOld: Bool { isReplica }
+    public var readsMayBeStale: Bool { isReplica }
 
     /// Returns the first `limit` child names of a znode, in the order of their UTF-8 bytes.
     ///

@@ -63,7 +63,7 @@ public final class StoppedStore: Sendable {
     /// Returns the ACL of a znode.
     ///
     /// - Throws: the same errors as `get`.
-    public func access(of path: String) throws(AviaryError) -> [AccessRule] {
+    public func acl(of path: String) throws(AviaryError) -> [AccessRule] {
         try reading(path) { tree, bytes throws(EngineError) in try tree.acl(of: bytes).map { AccessRule($0) } }
     }
 

@@ -46,7 +46,7 @@ public struct StoreStatus: Sendable {
     /// The store's current problems, most important first. Empty if the store is healthy.
     public var conditions: [Condition]
     /// The storage and ACL problems among `conditions`, in one line. Empty if there are none.
-    public var trouble: String
+    public var healthWarning: String
     /// The reason why the store stopped itself, or nil if it has not.
     public var stopReason: String?
     /// The replica's view of its cluster, or nil for a standalone store.
@@ -85,7 +85,7 @@ extension StoreStatus {
             hasRuns: status.storeHasRuns,
             replayedSlotCount: status.replay.slotCount, openNanoseconds: status.replay.openNanoseconds,
             notices: status.recoveryNotices, conditions: health.conditions.map(Condition.init),
-            trouble: health.warning ?? "", stopReason: status.stopReason, cluster: cluster)
+            healthWarning: health.warning ?? "", stopReason: status.stopReason, cluster: cluster)
     }
 }
 

@@ -224,7 +224,7 @@ public final class ZooKeeperClient: Sendable {
     /// Returns the ACL of a znode.
     ///
     /// - Throws: the same errors as `get`.
-    public func access(of path: String) async throws(AviaryError) -> [AccessRule] {
+    public func acl(of path: String) async throws(AviaryError) -> [AccessRule] {
         do throws(AviaryError) {
             try await noteRead(.access, of: path)
         } catch {
@@ -306,7 +306,7 @@ public final class ZooKeeperClient: Sendable {
 
     /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
     @discardableResult
-    public func setAccess(
+    public func setACL(
         _ path: String, _ access: [AccessRule], version: Int32? = nil
     ) async throws(AviaryError) -> NodeStat {
         let body = try await write(.setACL, path) { bytes, path in
@@ -454,7 +454,7 @@ extension ResultBody {
 
 extension ZooKeeperClient: CoordinationStore {
     /// Always true, because the connected server can lag behind other clients' writes.
-    public var readsMayBeOld: Bool { true }
+    public var readsMayBeStale: Bool { true }
 
     /// Returns the first `limit` child names of a znode, in sorted order. With a limit of up to 1,000, an Aviary server
     /// usually sends only those names.

@@ -41,7 +41,7 @@ extension CoordinationStore {
     public func createIfMissing(_ path: String, _ data: [UInt8]? = []) async throws(AviaryError) -> Bool {
         // Checking for the znode first avoids a write. Do so only if reads cannot be stale, because a stale read could
         // show a znode that was already deleted through another replica.
-        if !readsMayBeOld, try await existsUnvalidated(path) { return false }
+        if !readsMayBeStale, try await existsUnvalidated(path) { return false }
         do throws(AviaryError) {
             try await create(path, data, withParents: true)
             return true
@@ -91,7 +91,7 @@ extension CoordinationStore {
     /// - Throws: the errors of `delete`; `notEmpty` if other writers create znodes faster than this call deletes them.
     @discardableResult
     public func deleteTree(_ path: String) async throws(AviaryError) -> Int {
-        if readsMayBeOld { try await sync() }
+        if readsMayBeStale { try await sync() }
         return try await deleteAll(path)
     }
 
@@ -173,7 +173,7 @@ extension CoordinationStore {
                 return data
             } catch {
                 guard error.code == .badVersion else { throw error }
-                if readsMayBeOld { try await sync() }
+                if readsMayBeStale { try await sync() }
                 // Back off with jitter, so that competing programs retry at different times.
                 try? await Task.sleep(for: .milliseconds(Int.random(in: 0...waitMilliseconds, using: &generator)))
                 if Task.isCancelled || CallLimit.isOver { throw CallLimit.error(path.short) }

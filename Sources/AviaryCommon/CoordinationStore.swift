@@ -19,11 +19,11 @@ public protocol CoordinationStore: AnyObject, Sendable {
     /// Returns the first `limit` child names of a znode, in the order of their UTF-8 bytes.
     func childNames(of path: String, limit: Int) async throws(AviaryError) -> [String]
     /// Returns the ACL of a znode.
-    func access(of path: String) async throws(AviaryError) -> [AccessRule]
+    func acl(of path: String) async throws(AviaryError) -> [AccessRule]
     /// Waits until subsequent reads see every write that any replica acknowledged before this call.
     func sync() async throws(AviaryError)
     /// Whether reads can be stale, that is, can miss a recent write made through another replica.
-    var readsMayBeOld: Bool { get }
+    var readsMayBeStale: Bool { get }
     /// Watches a znode, which does not have to exist.
     func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents
 
@@ -39,7 +39,7 @@ public protocol CoordinationStore: AnyObject, Sendable {
     func delete(_ path: String, version: Int32?) async throws(AviaryError)
     /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
     @discardableResult
-    func setAccess(_ path: String, _ access: [AccessRule], version: Int32?) async throws(AviaryError) -> NodeStat
+    func setACL(_ path: String, _ access: [AccessRule], version: Int32?) async throws(AviaryError) -> NodeStat
     /// Commits a transaction atomically.
     @discardableResult
     func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome]
@@ -86,7 +86,7 @@ extension CoordinationStore {
     ///
     /// - Throws: the errors of `get` and `sync`.
     public func get(_ path: String, _ consistency: ReadConsistency) async throws(AviaryError) -> Znode {
-        if consistency == .linearizable, readsMayBeOld { try await catchUp() }
+        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
         return try await get(path)
     }
 
@@ -94,7 +94,7 @@ extension CoordinationStore {
     ///
     /// - Throws: the errors of `exists` and `sync`.
     public func exists(_ path: String, _ consistency: ReadConsistency) async throws(AviaryError) -> NodeStat? {
-        if consistency == .linearizable, readsMayBeOld { try await catchUp() }
+        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
         return try await exists(path)
     }
 
@@ -130,7 +130,7 @@ extension CoordinationStore {
     public func childNames(
         of path: String, limit: Int, _ consistency: ReadConsistency
     ) async throws(AviaryError) -> [String] {
-        if consistency == .linearizable, readsMayBeOld { try await catchUp() }
+        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
         return try await childNames(of: path, limit: limit)
     }
 

@@ -30,7 +30,7 @@ public struct NodeStat: Hashable, Sendable {
     /// The number of creations and deletions of children (`cversion`).
     public var childrenVersion: Int32
     /// The number of changes to the ACL (`aversion`).
-    public var accessVersion: Int32
+    public var aclVersion: Int32
     /// The ID of the session that owns the znode, or 0 if the znode is not ephemeral.
     public var ephemeralOwner: Int64
     /// The size of the data, in bytes (`dataLength`).
@@ -54,7 +54,7 @@ public enum NodeMode: Hashable, Sendable {
     case container
     /// A TTL znode. It is deleted some time after it has had no writes and no children for the given time. Time
     /// during which no leader runs does not count. The maximum TTL is 1,099,511,627,775 ms.
-    case timeToLive(milliseconds: Int64)
+    case ttl(milliseconds: Int64)
     /// A TTL znode whose name ends in a sequence number.
-    case timeToLiveSequential(milliseconds: Int64)
+    case ttlSequential(milliseconds: Int64)
 }

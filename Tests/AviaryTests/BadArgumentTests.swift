@@ -64,7 +64,7 @@ struct BadArgumentTests {
                 repeating: AccessRule(.all, scheme: "world", identity: String(repeating: "x", count: 20_000)),
                 count: 1_000)
             for refused in [
-                await code { try await store.create(long) }, await code { try await store.setAccess("/large", many) },
+                await code { try await store.create(long) }, await code { try await store.setACL("/large", many) },
                 await code {
                     try await store.transaction { transaction in
                         transaction.set("/large", data)
@@ -127,11 +127,11 @@ struct BadArgumentTests {
                 (.badArguments, "\\n", { try await store.create("/a\nb") }),
                 (
                     .badArguments, "from 1 to 1099511627775",
-                    { try await store.create("/a", mode: .timeToLive(milliseconds: 0)) }
+                    { try await store.create("/a", mode: .ttl(milliseconds: 0)) }
                 ),
                 (
                     .badArguments, "-5 ms",
-                    { try await store.transaction { $0.create("/a", mode: .timeToLiveSequential(milliseconds: -5)) } }
+                    { try await store.transaction { $0.create("/a", mode: .ttlSequential(milliseconds: -5)) } }
                 ),
                 (.badArguments, "the root", { try await store.delete("/") }),
                 (.noNode, "does not begin with", { _ = try store.get("a") }),

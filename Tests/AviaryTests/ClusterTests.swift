@@ -179,7 +179,7 @@ struct ClusterTests {
             let session = try await requested
             // The store reviews its sessions at least four times a second.
             let timer = try await stores[1].watch("/timer", .subtree)
-            try await stores[1].create("/timer", mode: .timeToLive(milliseconds: 300))
+            try await stores[1].create("/timer", mode: .ttl(milliseconds: 300))
             for try await event in timer where event.kind == .deleted { break }
             #expect(session.isOpen)
         }

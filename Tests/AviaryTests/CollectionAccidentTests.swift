@@ -1,7 +1,6 @@
 import Aviary
 import Testing
 
-/// The program here uses only the calls of release 0.4.
 @Suite("Collections through deploys and outside changes", .serialized, .timeLimit(.minutes(5)))
 struct CollectionAccidentTests {
     private struct Job<State: Codable & OrderedKey, Details: Codable & Sendable>: Codable {

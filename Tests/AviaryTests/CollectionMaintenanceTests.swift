@@ -108,7 +108,7 @@ struct CollectionMaintenanceTests {
         let moved = RecordCollection("/users", key: key).indexed(by: User.byEmail).indexed(by: User.byCity)
             .indexed(by: RecordIndex("next", unique: true, key: key)).migration(to: 2, keyFrom: "next")
         try await withUsers(140, deployment) { store in
-            try await store.setAccess("/users/records/a1", [.readable], version: nil)
+            try await store.setACL("/users/records/a1", [.readable], version: nil)
             await beginMigration(of: moved, in: store)
             await expectError(.notReady) { try await moved.dropIndex(named: "next", in: store) }
             try await moved.insert(User(id: 1_135, email: "parked"), into: store)
@@ -122,7 +122,7 @@ struct CollectionMaintenanceTests {
             #expect(during.map(key) == ((0..<140).map { $0 * 2 }.filter { $0 != 274 } + [135]).sorted())
             try await moved.migrate(in: store)
             #expect(try await moved.records(in: store.openView()) == during)
-            #expect(try await store.access(of: "/users/records/a2") == [.readable])
+            #expect(try await store.acl(of: "/users/records/a2") == [.readable])
             #expect(try await moved.verify(in: store).problems == [])
         }
     }

@@ -204,7 +204,7 @@ struct CollectionTests {
             let unprotected = RecordCollection("/app/users", key: \User.id).indexed(by: User.byCity)
             await expectError(.invalidAccess) { try await unprotected.buildIndexes(in: store) }
             for try await entry in try store.openView().walk("/app") {
-                #expect(try store.access(of: entry.path) == (entry.path == "/app" ? [.open] : rules))
+                #expect(try store.acl(of: entry.path) == (entry.path == "/app" ? [.open] : rules))
             }
             #expect(try await closed.records(.prefix("a", 1), in: store.openView()).count == 1)
         }

@@ -13,8 +13,8 @@ struct GuestSessionTests {
             try await store.create("/a", [1], access: Self.own)
             let calls: [(GuestSession) async throws -> Void] = [
                 { _ = try $0.get("/a") }, { _ = try $0.exists("/a") }, { _ = try $0.childNames(of: "/a", limit: 1) },
-                { _ = try $0.access(of: "/a") }, { try await $0.set("/a", [2]) }, { try await $0.create("/a/b") },
-                { try await $0.delete("/a/b") }, { try await $0.setAccess("/a", Self.own, version: nil) },
+                { _ = try $0.acl(of: "/a") }, { try await $0.set("/a", [2]) }, { try await $0.create("/a/b") },
+                { try await $0.delete("/a/b") }, { try await $0.setACL("/a", Self.own, version: nil) },
                 { try await $0.transaction { $0.create("/a/c") } }, { try await $0.openSession().create("/a/d") },
                 { try await ZnodeLock($0, "/a/lock").withLock { _ in } },
             ]

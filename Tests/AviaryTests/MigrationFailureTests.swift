@@ -73,7 +73,7 @@ struct MigrationFailureTests {
         }
     }
 
-    @Test("a write that left no trace, as from release 0.5, leaves a conflict that the new version resolves")
+    @Test("a write that left no trace leaves a conflict that the new version resolves")
     func untracedConflict() async throws {
         try await Deployment.standalone.run { store, _ in
             try await User.all.insert(contentsOf: users, into: store)
@@ -90,7 +90,7 @@ struct MigrationFailureTests {
         }
     }
 
-    @Test("a migration that release 0.5 left halfway resumes")
+    @Test("a migration that was left halfway without stand-ins resumes")
     func formerRelease() async throws {
         try await Deployment.standalone.run { store, _ in
             try await User.all.insert(contentsOf: users + [User(id: 200, email: "u3")], into: store)

@@ -60,7 +60,7 @@ struct QueryCostTests {
     func unreadableRecord() async throws {
         try await Deployment.mixed.run { client, store in
             try await load(store)
-            _ = try await store.setAccess(
+            _ = try await store.setACL(
                 Item.all.path(of: Item(id: 502)), [AccessRule(.all, scheme: "x509", identity: "CN=a")], version: nil)
             let view = try await client.openView()
             await expectError(.notAuthorized, saying: "c502") {

@@ -27,7 +27,7 @@ struct ReadViewTests {
                 switch draw(8) {
                 case 0, 1: try await store.deleteTree(path)
                 case 2: _ = try? await store.transaction { for _ in 0..<2 { $0.create(path, data) } }
-                case 3: _ = try? await store.setAccess(path, [.open])
+                case 3: _ = try? await store.setACL(path, [.open])
                 default: try await store.put(path, data)
                 }
                 guard step.isMultiple(of: 10) else { continue }

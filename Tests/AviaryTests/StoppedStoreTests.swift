@@ -17,7 +17,7 @@ struct StoppedStoreTests {
             var stopped: StoppedStore? = try StoppedStore(directory)
             #expect(try stopped?.get("/a/b").data == [2, 3])
             #expect(stopped?.lastZxid == zxid)
-            #expect(try stopped?.access(of: "/a") == [.readable])
+            #expect(try stopped?.acl(of: "/a") == [.readable])
             #expect(try stopped?.exists("/c") == false)
             var found: [String] = []
             try stopped?.forEach(from: "/a") { path, stat in

@@ -41,7 +41,7 @@ struct TransactionMistakeTests {
                     { _ = try await store.read { try await $0.children(of: "/a") } },
                     { try await other.set("/a/b", "1") }
                 ),
-                ({ _ = try await store.access(of: "/a") }, { try await other.setAccess("/a", [.open], version: nil) }),
+                ({ _ = try await store.acl(of: "/a") }, { try await other.setACL("/a", [.open], version: nil) }),
                 ({ _ = try await store.get("/a/b") }, { try await other.delete("/a/b") }),
             ]
             for (read, change) in cases {
@@ -94,7 +94,7 @@ struct TransactionMistakeTests {
                 try await client.write { _ in
                     for number in 0..<30 { _ = try await client.exists("/\(number)") }
                     // Priority does not pause this write.
-                    try await store.setAccess("/0", [.open])
+                    try await store.setACL("/0", [.open])
                 }
             }
         }
@@ -206,7 +206,7 @@ struct TransactionMistakeTests {
         try await Deployment.remote.run { store, _ in
             let rules = [AccessRule(.admin, scheme: "world", identity: "anyone")]
             try await store.create("/a", [], mode: .persistent, access: rules)
-            let found = try await store.write { _ in try await store.access(of: "/a") }
+            let found = try await store.write { _ in try await store.acl(of: "/a") }
             #expect(found == rules)
         }
     }

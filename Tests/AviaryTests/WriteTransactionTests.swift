@@ -24,7 +24,7 @@ struct WriteTransactionTests {
                 await expectError(.noNode) { try await transaction.set("/q/old", "1") }
                 await expectError(.badArguments) { try await transaction.create("q") }
                 await expectError(.badArguments) { try await store.write { _ in } }
-                try await transaction.create("/q/ttl", mode: .timeToLive(milliseconds: 600_000))
+                try await transaction.create("/q/ttl", mode: .ttl(milliseconds: 600_000))
                 return path
             }
             await #expect(throws: Abort.self) {

@@ -30,8 +30,8 @@ struct Calls {
         let (null, missing) = (try await client.get("\(root)/null"), try await client.exists("\(root)/none"))
         try check(null.data?.isEmpty != false && missing == nil, "\(null)")
         try check(try await client.children(of: root) == ["null", "s-0000000001"], "children")
-        try await client.setAccess("\(root)/null", [.open, .readable], version: 0)
-        try check(try await client.access(of: "\(root)/null") == [.open, .readable], "access")
+        try await client.setACL("\(root)/null", [.open, .readable], version: 0)
+        try check(try await client.acl(of: "\(root)/null") == [.open, .readable], "access")
         try await client.sync()
         try await client.delete("\(root)/null", version: 0)
     }

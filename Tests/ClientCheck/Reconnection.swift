@@ -15,7 +15,7 @@ struct Reconnection {
         try await client.openSession().create("/own/lock")
         waitForTest()
         _ = try await client.get("/own")
-        for rule in try await client.access(of: "/own") { say("\(rule.scheme):\(rule.identity)") }
+        for rule in try await client.acl(of: "/own") { say("\(rule.scheme):\(rule.identity)") }
     }
 
     /// The test may copy the server's data at the first pause. At the second, it wipes the server or restores the copy.

@@ -102,7 +102,7 @@ struct ClusterMemberTests {
         for member in members { member.step() }
         let message = ByteBuilder()
         let payload = [UInt8](repeating: 1, count: 1_000_000)
-        PeerWire.append(.touches(count: 125_000), payload: payload.span.bytes, to: message)
+        PeerWire.append(.clock(count: 125_000), payload: payload.span.bytes, to: message)
         let (first, second) = (members[0], members[1])
         let peer = second.member.identity.replica
         var sentCount = 0

@@ -212,7 +212,7 @@ struct ClusterSettingsTests {
                 == "/data/myid: there is no server 4: the configured servers are 1, 2, 3")
         #expect(try problems(Self.three, myid: "one").first?.hasPrefix("/data/myid:1: \"one\" is not") == true)
         #expect(try problems(Self.three, myid: "1\n2\n").first?.contains("\"1 2\" is not a server ID") == true)
-        #expect(try problems(Self.three, myid: "\u{FEFF}1\r\n") == [])
+        #expect(try problems(Self.three, myid: "1\r\n") == [])
         #expect(try problems(Self.three, myid: "").count == 1)
         #expect(try problems(Self.three, myid: "257").count == 1)
         var option = try sources(Self.three, myid: nil)

@@ -158,7 +158,7 @@ struct ConfigurationFileTests {
         arguments: [
             "ssl.clientAuth=yes", "ssl.crl=true", "ssl.ocsp=true", "ssl.enabledProtocols=TLSv1.1",
             "ssl.ciphersuites=RC4",
-            "aviary.closedRoot=yes", "aviary.x509Identity=name", "aviary.maxStrangers=0",
+            "aviary.closedRoot=yes", "aviary.x509Identity=name", "aviary.maxUnauthenticated=0",
             "enforce.auth.enabled=true\nenforce.auth.schemes=user",
             "enforce.auth.enabled=true\nenforce.auth.schemes=x509\nssl.clientAuth=none",
         ])
@@ -288,17 +288,23 @@ struct ConfigurationFileTests {
         #expect(problems("tickTime").count == 1 && problems("the tick time").count == 1)
     }
 
-    @Test("UTF-8, UTF-16 and ISO 8859-1 files are read")
+    @Test("UTF-8 and ISO 8859-1 files are read, and others are refused with the cause")
     func encodings() throws {
         let text = "# Gr\u{F6}\u{DF}e\r\ntickTime=100\r\ndataDir=/d\u{E9}"
         let utf16 = Array(text.utf16)
         let latin = text.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
-        let files: [[UInt8]] = [
-            Array(text.utf8), [0xEF, 0xBB, 0xBF] + text.utf8, latin,
+        let refused: [[UInt8]] = [
+            [0xEF, 0xBB, 0xBF] + latin,
             [0xFF, 0xFE] + utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] },
             [0xFE, 0xFF] + utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] },
         ]
-        for bytes in files {
+        for bytes in refused {
+            let error = #expect(throws: ConfigurationError.self) {
+                try ConfigurationFile(parsing: bytes, file: "zoo.cfg")
+            }
+            #expect(error.map { "\($0)".contains("zoo.cfg: the text is not UTF-8") } == true)
+        }
+        for bytes in [Array(text.utf8), [0xEF, 0xBB, 0xBF] + text.utf8, latin] {
             let file = try ConfigurationFile(parsing: bytes, file: "zoo.cfg")
             #expect(
                 file.server.tickTimeMilliseconds == 100 && file.dataDirectory == "/d\u{E9}" && file.warnings.isEmpty)

@@ -32,7 +32,7 @@ struct ZooKeeperSettingTests {
             "Port": "1", "limit": "1", "clientAuth": "need", "schemes": "sasl", "digestAlg": "SHA1",
             "superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU=", "className": "PrometheusMetricsProvider",
             "Protocols": "TLSv1.3", "ciphersuites": "TLS_AES_128_GCM_SHA256", "crl": "false", "SASLAuth": "false",
-            "skipACL": "yes", "x509Identity": "cn", "closedRoot": "false", "Strangers": "1", "Unauthenticated": "1",
+            "skipACL": "yes", "x509Identity": "cn", "closedRoot": "false", "Unauthenticated": "1",
             "PerAddress": "1", "requests": "1", "bytes": "1", "Milliseconds": "1",
         ]
         let lines = ConfigurationKey.all.filter { $0.atEnd != nil }.flatMap(\.names).map { name in

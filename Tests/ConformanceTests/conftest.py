@@ -29,7 +29,7 @@ def pytest_addoption(parser):
     parser.addoption("--unit", action="store_true", help="servers run under the restrictions of the systemd unit")
     parser.addoption("--applications", help="the folder into which Tools/test applications has installed them")
     parser.addoption("--kubernetes", help="the folder into which Tools/test chart has installed Helm and Kubernetes")
-    parser.addoption("--former", help="an aviaryd of an earlier version, for the test of an upgrade")
+    parser.addoption("--former", help="the aviaryd of the previous release, for the test of an upgrade")
     parser.addoption("--lmdb-1", help="a folder with LMDB 1.0 as liblmdb.so.0, for the test of a change of version")
     parser.addoption("--zookeeper-jars", help="a folder with the jars of another version of ZooKeeper")
     parser.addoption(
@@ -48,8 +48,7 @@ def pytest_configure(config):
 
 def pytest_ignore_collect(collection_path, config):
     """These files need something that only a part of `Tools/test full` builds or installs."""
-    needs = {"test_upgrade.py": "--former", "test_upgrade_from_0_2.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
-    needs |= {f"test_upgrade_from_0_{minor}.py": "--former" for minor in (3, 4, 5, 6)}
+    needs = {"test_upgrade.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
     needs |= {"test_clickhouse.py": "--applications", "test_applications.py": "--applications"}
     needs["test_chart.py"] = "--kubernetes"
     option = needs.get(collection_path.name)

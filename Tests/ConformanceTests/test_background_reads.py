@@ -187,7 +187,6 @@ def test_a_few_scattered_writes_do_not_rewrite_the_store(server):
         for start in range(0, 10_000, 500):
             wire.multi(*(multi_set(path(number * 9), value(number * 9)) for number in range(start, start + 500)))
     aviaryctl("snapshot", server.data)
-    # Release 0.5 merged all runs after five idle seconds.
     time.sleep(6)
     assert server.figure("store_runs") > 0
     assert server.figure("store_written_bytes") - before < server.figure("store_live_bytes") / 3

@@ -77,11 +77,6 @@ def request_snapshot(server, line: str):
         return connection.makefile("rb")
 
 
-def back_up_as_0_3(server, path) -> str:
-    with request_snapshot(server, f"path {path}") as response:
-        return response.read().decode()
-
-
 @contextlib.contextmanager
 def scripted_server(directory, response: bytes):
     """Answers the two requests of a backup."""
@@ -110,8 +105,8 @@ def test_the_golden_responses_of_the_snapshot_command(server, tmp_path):
     head = f"aviary-control 1\nfile {name}\n{numbers}\nbody {taken['bytes']}\n\n"
     with request_snapshot(server, "stream yes") as response:
         assert response.read() == head.encode() + (server.data / name).read_bytes()
-    assert back_up_as_0_3(server, tmp_path / "old") == f"aviary-control 1\nfile {tmp_path}/old\n{numbers}\n\n"
-    assert "/kept" in znodes("old")
+    with request_snapshot(server, f"path {tmp_path}/old") as response:
+        assert b"\nfailure " in response.read()
 
 
 @pytest.mark.parametrize("is_running", [True, False])
@@ -121,7 +116,7 @@ def test_a_backup_goes_through_pipes(server, is_running):
         server.stop()
     backup = piped("snapshot", server.data, "--to", "-", "--json")
     assert json.loads(backup.stderr.splitlines()[-1])["bytes"] == len(backup.stdout)
-    for words in (["verify", "-"], ["snapshot", "verify", "/dev/stdin"], ["restore", "-", "new"]):
+    for words in (["verify", "-"], ["verify", "/dev/stdin"], ["restore", "-", "new"]):
         assert b"intact" in piped(*words, data=backup.stdout).stdout
     assert b"/kept/1" in piped("snapshot", "dump", "-", data=backup.stdout).stdout
     assert "/kept/1" in znodes("new")
@@ -171,15 +166,12 @@ def test_a_stalled_reader_delays_nothing(server):
         assert cut_off.returncode == UNAVAILABLE
 
 
-@pytest.mark.parametrize("is_old_tool", [False, True])
-def test_a_hung_target_delays_nothing(server, share, tmp_path, is_old_tool):
+def test_a_hung_target_delays_nothing(server, share):
     create(server.start(), "/kept")
     share.hang()
     path = share.folder / "today"
-    with request_snapshot(server, f"path {path}") if is_old_tool else running("snapshot", server.data, "--to", path):
+    with running("snapshot", server.data, "--to", path):
         share.wait_until_blocked()
-        os.mkfifo("pipe")
-        assert "refusing to overwrite" in back_up_as_0_3(server, tmp_path / "pipe")
         aviaryctl("snapshot", server.data, "--to", "other")
         assert server.stop() == 0
 
@@ -259,27 +251,6 @@ def test_an_embedded_store_is_backed_up_to_a_share_even_from_a_full_volume(serve
         assert len(list(disk.view.glob("data/snapshots/*"))) == 1
 
 
-def test_the_tool_of_0_2_gets_a_backup_from_a_full_volume(server, tmp_path):
-    with SmallDisk(tmp_path / "disk", 256 << 20) as disk:
-        server.data = disk.folder / "data"
-        create(server.start(wrapper=disk.wrapper), "/kept", megabytes=3)
-        disk.fill(leaving=1 << 20)
-        (tmp_path / "link").symlink_to(disk.view / "data")
-        server.data = tmp_path / "link"
-        assert f"file {tmp_path}/old\n" in back_up_as_0_3(server, tmp_path / "old")
-        assert "/kept/2" in znodes("old")
-
-
-def test_a_server_of_0_3_is_backed_up(server):
-    create(server.start(), "/kept")
-    name = os.path.relpath(aviaryctl_json("snapshot", server.data)["file"], server.data)
-    server.stop()
-    for number, response in enumerate((f"file {name}\n\n", "failure cannot write: No space left on device (28)\n\n")):
-        with scripted_server(server.data, response.encode()):
-            aviaryctl("snapshot", server.data, "--to", number)
-        assert "/kept" in znodes(number)
-
-
 def test_a_cut_off_server_gives_a_stale_backup_only_on_request(tmp_path):
     with Cluster(tmp_path, 3, observers=1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         stale, *others = cluster.start()
@@ -287,7 +258,6 @@ def test_a_cut_off_server_gives_a_stale_backup_only_on_request(tmp_path):
         assert stale.stop() == 0
         create(cluster.leader(), "/acknowledged")
         for replica in others:
-            assert "failure" not in back_up_as_0_3(replica, tmp_path / "today")
             aviaryctl("snapshot", replica.data, "--to", "today")
         for replica in others:
             replica.kill()
@@ -295,7 +265,6 @@ def test_a_cut_off_server_gives_a_stale_backup_only_on_request(tmp_path):
         wait_until(lambda: "state_age" in aviaryctl("status", stale.data, status=(0, UNAVAILABLE)), 60, "it runs")
         words = ("snapshot", stale.data, "--to", "today")
         refusals = [pool.submit(aviaryctl, *words, *more, status=UNAVAILABLE) for more in ([], ["--lossy"])]
-        refusals.append(pool.submit(back_up_as_0_3, stale, tmp_path / "today"))
         assert all("--allow-stale" in refusal.result() for refusal in refusals)
         assert "/acknowledged" in znodes("today")
         aviaryctl(*words, "--allow-stale")

@@ -172,25 +172,6 @@ def test_a_timeline_shows_its_event(bench, replicas, seconds, event):
     assert bool(figures(document, "old values")) == (replicas > 1)
 
 
-@pytest.mark.campaign
-def test_every_goal_is_printed_with_its_bound(bench, tmp_path):
-    sizes = "--znodes 20000 --connections 20 --delay-microseconds 1000 --writers 4 --wait-percents 0"
-    goals = bench(f"goals --no-tuned {sizes} {BRIEF} --report {tmp_path}/report")["findings"]["goals"]
-    assert (tmp_path / "report/index.html").read_text().count("class='missed'") == sum(not goal["holds"] for goal in goals)
-    assert [round(goal["bound"], 2) for goal in goals if "old values" not in goal["name"]] == [
-        0.85, 0.8, 0.8, 0.65, 0.5, 1.1, 1.5, 0.5, 6, 0.25, 5, 2, 0.8, 0.33, 1.1, 0.85, 0.95,
-    ]
-    bare = {round(goal["bound"], 2): goal["bare"]["median"] for goal in goals if "bare" in goal and "written" not in goal["name"]}
-    assert sorted(bare) == [0.5, 0.85, 1.1, 2] and min(bare.values()) > 0
-    for goal in goals:
-        if "measured" in goal:
-            median = goal["measured"]["median"]
-            assert goal["holds"] == (median >= goal["bound"] if goal["isMinimum"] else median <= goal["bound"])
-        else:
-            # One short round may pass without a reply, and not every disk counts its bytes.
-            assert re.search("rate|written", goal["name"]) and not goal["holds"]
-
-
 def test_embedded_has_its_ratios(bench):
     document = bench("embedded --keys 1000 --delta-keys 100 --rounds 1 --seconds 0.1 --require get-lmdb-rate<=0", status=2)
     assert len(document["ratios"]) == 7 and document["ratios"]["get-lmdb-rate"] > 0

@@ -57,7 +57,6 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
     ("timeline --replicas 2", "--replicas must be"),
     ("slow-disk --writers 0", "--writers must be"),
     ("counts --requests 0", "--requests must be"),
-    ("goals everything", "everything"),
     ("recovery --servers floor", "is not supported"),
     ("embedded --seconds nan", "--seconds must be"),
     ("disk --sizes 100", "multiples of 512"),
@@ -75,7 +74,7 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
     ("coordination --servers mine=localhost:1/x", "pass it as --path"),
     ("replay . --speed nan", "--speed must be"),
     ("replay . --root /", "--root must be"),
-    ("speed --servers zookeeper", "must start with an aviaryd"),
+    ("results --servers zookeeper", "must start with an aviaryd"),
 ])
 def test_bad_arguments(tmp_path, line, words):
     assert words in failure(tmp_path, line, status=64)
@@ -112,7 +111,7 @@ def test_a_program_that_does_not_start_ends_nobody_else(tmp_path, is_there, word
     script = 'sleep 300 & "$@"; echo "status $?"; grep -q sleeping /proc/$!/status && echo bystander lives'
     done = subprocess.run(
         ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", script, "sh",
-         Aviary.executable.parent / "aviary-bench", "goals", "snapshot", "--aviaryd", "./aviaryd", "--znodes", "10000",
+         Aviary.executable.parent / "aviary-bench", "scale", "snapshots", "--aviaryd", "./aviaryd", "--znodes", "10000",
          "--seconds", "0.2", *BRIEF.split()],
         cwd=tmp_path, capture_output=True, text=True, timeout=120)
     assert done.stdout == "status 1\nbystander lives\n", done.stderr

@@ -88,35 +88,6 @@ def test_a_round_that_is_shorter_than_a_sync_has_a_rate(tmp_path):
     assert 0 < rate <= 4
 
 
-def test_the_latency_target_has_a_baseline_with_the_same_delays(tmp_path):
-    document = run_bench(tmp_path, f"speed latency --servers aviaryd --keys 10 {BRIEF}")
-    ours, baseline = figures(document, "p50").values()
-    (goal,) = document["findings"]["goals"]
-    assert min(ours, baseline) >= 2e6
-    assert (goal["bound"], goal["measured"]["median"]) == (1.15, pytest.approx(ours / baseline))
-
-
-def test_speed_targets_name_the_best_peer(tmp_path):
-    servers = "aviaryd,zookeeper,zookeeper-tuned"
-    document = run_bench(tmp_path, f"speed operations --servers {servers} --keys 200 {BRIEF}")
-    goals = document["findings"]["goals"]
-    assert [goal["bound"] for goal in goals] == [6, 7, 8, 0.25]
-    for goal, workload in zip(goals, ["mixed", "create", "get", "set"], strict=True):
-        case = f"three servers, {workload}/16x8"
-        figure, choose = ("p99", min) if workload == "set" else ("rate", max)
-        values = figures(document, figure)
-        best = choose(values[case, peer] for peer in servers.split(",")[1:])
-        named = goal["name"].removeprefix(f"{case}: {figure} / ")
-        assert values[case, named] == best
-        assert goal["measured"]["median"] == pytest.approx(values[case, "aviaryd"] / best)
-
-
-def test_the_ycsb_targets_compare_with_etcd(tmp_path):
-    findings = run_bench(tmp_path, f"speed ycsb --servers aviaryd,etcd-tuned --keys 200 {BRIEF}")["findings"]
-    expected = [(f"three servers, ycsb-{letter}/16x8: rate / etcd-tuned", 5) for letter in "abcd"]
-    assert [(goal["name"], goal["bound"]) for goal in findings["goals"]] == expected
-
-
 @pytest.mark.parametrize("servers, bounds", [
     ("aviaryd", [1.15]),
     pytest.param("aviaryd,zookeeper-tuned,etcd-tuned", [6, 7, 8, 0.25, *[5] * 8, 1.15], marks=pytest.mark.campaign),

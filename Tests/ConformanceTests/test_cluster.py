@@ -52,7 +52,7 @@ def check_changes(replicas, bystanders):
 @pytest.mark.smoke
 def test_the_lead_moves_when_it_is_told_to(cluster):
     target = cluster.followers()[-1]
-    assert "run the command on the leader" in aviaryctl("leader", "move", target.data, status=1)
+    assert "run the command on the leader" in aviaryctl("cluster", "leader", target.data, "--to", target.number, status=1)
 
     def leads():
         if target.mode == "leader":
@@ -60,10 +60,10 @@ def test_the_lead_moves_when_it_is_told_to(cluster):
         # One that is behind at that moment lets it pass, and another one may lead then.
         leader = cluster.leader()
         if leader is not target:
-            command = [Aviary.find().with_name("aviaryctl"), "leader", "move", leader.data, "--to", str(target.number)]
+            command = [Aviary.find().with_name("aviaryctl"), "cluster", "leader", leader.data, "--to", str(target.number)]
             moved = subprocess.run(command, capture_output=True, timeout=20, text=True)
             # Who is named is who leads, at that moment.
-            assert (moved.returncode == 0) == (moved.stdout == f"server {target.number} is now the leader\n"), moved
+            assert (moved.returncode == 0) == (moved.stdout in (f"server {target.number} is now the leader\n", f"{target.number}\n")), moved
         return False
 
     wait_until(leads, 20, f"{target.name} leads", pause=0.5)

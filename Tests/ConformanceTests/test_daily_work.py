@@ -50,7 +50,7 @@ def test_acls_files_and_recursive_lists_with_settings_from_the_environment(serve
 def test_the_units_reload_names_the_keys_that_need_a_restart(server):
     server.settings |= {"dataDir": server.data, "tickTime": 2000}
     server.start()
-    server.settings |= {"maxClientCnxns": 77, "aviary.maxStrangers": 50, "tickTime": 1000}
+    server.settings |= {"maxClientCnxns": 77, "aviary.maxUnauthenticated": 50, "tickTime": 1000}
     command = server.command()
     _, *words = (
         unit.SERVICE["ExecReload"].replace("/etc/aviary/zoo.cfg", command[command.index("--config") + 1]).split()

@@ -69,7 +69,7 @@ def crc32c(data: bytes) -> int:
 def newer_identity(data: pathlib.Path):
     """identity is text; its first line has the version, its last the checksum of the lines before it."""
     lines = (data / "identity").read_text().splitlines(keepends=True)
-    assert lines[0] == "aviary-directory 1\n"
+    assert lines[0] == "aviary-directory 4\n"
     lines[0] = "aviary-directory 99\n"
     lines[-1] = f"crc32c {crc32c(''.join(lines[:-1]).encode()):08x}\n"
     (data / "identity").write_text("".join(lines))
@@ -266,14 +266,3 @@ def test_help_and_wrong_options(server):
     )
     assert text.returncode in (64, 78) and "99999" in text.stdout + text.stderr
     assert not server.data.exists()
-
-
-def test_a_former_program_can_open_it_until_something_new_was_done(server):
-    server.start()
-    with kazoo(server) as client:
-        client.create("/a/b", b"1", makepath=True)
-        assert "commands" not in (server.data / "identity").read_text()
-        client.create("/zookeeper/quota/a", b"")
-    server.stop()
-    assert "commands 2" in (server.data / "identity").read_text()
-    assert re.search(r"command version activated.* version=2\b", server.output)

@@ -1,4 +1,4 @@
-"""aviary.holdUpgrades, and where releases and versions are shown. test_upgrade_from_0_3.py uses a real older binary."""
+"""aviary.holdUpgrades, and where releases and versions are shown. test_upgrade.py uses a real older binary."""
 
 import json
 import re
@@ -8,34 +8,33 @@ from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json
 from support.expiry import open_session
 from support.server import free_port, wait_until
+from support.stored import PREVIOUS, unpack
 from test_manual import http
 
 HOLD = {"aviary.holdUpgrades": "true"}
+#: The results of `versions`.
+HELD, FINAL = [6, 1, 1], [7, 0, 0]
 
 
 def versions(server) -> list[int]:
     return [server.figure(name) for name in ("command_version", "upgrade_held", "rollback_possible")]
 
 
-def hold_at_version_5(server):
-    """A standalone server activates version 5 to skip ACL checks, and nothing else makes it go further."""
-    server.settings["skipACL"] = "yes"
-    open_session(server.start()).close()
-    assert versions(server) == [5, 0, 1] and server.stop() == 0
-    del server.settings["skipACL"]
+def hold_at_previous_version(server):
+    unpack(PREVIOUS, "clean", server.data)
     server.settings |= HOLD
     return server.start()
 
 
 def test_a_standalone_server_holds_until_it_is_finalized(server):
-    with open_session(hold_at_version_5(server)) as wire:
+    with open_session(hold_at_previous_version(server)) as wire:
         assert wire.create_ttl("/brief", 100).error == 0
         wait_until(lambda: wire.exists("/brief").error, 30, "the TTL znode expires")
     assert not aviaryctl_json("cluster", "finalize", server.data, "--dry-run")["changed"]
-    assert versions(server) == [5, 1, 1] and "commands 5" in (server.data / "identity").read_text()
+    assert versions(server) == HELD and "commands 6" in (server.data / "identity").read_text()
     server.wait_for_output("kind=upgrade_held")
     assert [aviaryctl_json("cluster", "finalize", server.data)["changed"] for _ in range(2)] == [True, False]
-    assert versions(server) == [6, 0, 0]
+    assert versions(server) == FINAL
 
 
 def test_new_trees_start_at_the_newest_version_even_if_a_member_is_absent(server, tmp_path):
@@ -43,11 +42,11 @@ def test_new_trees_start_at_the_newest_version_even_if_a_member_is_absent(server
     with Cluster(tmp_path, 3, settings=HOLD) as cluster:
         cluster[1].options = ["--initialize"]
         servers = [server.start(), *cluster.start(cluster[1], cluster[2]).running]
-        wait_until(lambda: all(versions(one) == [6, 0, 0] for one in servers), 30, "version 6 is active")
+        wait_until(lambda: all(versions(one) == FINAL for one in servers), 30, "version 7 is active")
 
 
 def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tmp_path):
-    aviaryctl("snapshot", hold_at_version_5(server).data, "--to", tmp_path / "backup")
+    aviaryctl("snapshot", hold_at_previous_version(server).data, "--to", tmp_path / "backup")
     release = aviaryctl("--version").split()[1]
     with Cluster(tmp_path, 3, observers=1) as cluster:
         cluster[4].settings |= HOLD
@@ -62,14 +61,14 @@ def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tm
         def wait_for(*members):
             def seen():
                 status = aviaryctl_json("cluster", "status", follower.data, status=(0, 69))
-                assert (status["command_version"], status["rollback_possible"]) == (5, True)
+                assert (status["command_version"], status["rollback_possible"]) == (6, True)
                 return [(one["release"], one["health"], one["lag_slots"]) for one in status["servers"]]
 
             wait_until(lambda: seen() == list(members), 30, f"the members are {members}", pause=0.2)
 
         current = (release, "current", 0)
         wait_for(current, current, current, current)
-        assert versions(follower) == [5, 1, 1]
+        assert versions(follower) == HELD
         assert f'member_release_info{{server="4",release="{release}"}} 1' in http(port, "/metrics")
         assert json.loads(http(port, "/commands/mntr"))["release"] == release
         cluster[4].kill()
@@ -82,7 +81,7 @@ def test_a_cluster_shows_its_hold_and_finalizes_only_with_all_members(server, tm
         cluster.start(cluster[4])
         wait_for(current, current, current, current)
         aviaryctl("cluster", "finalize", follower.data)
-        wait_until(lambda: all(versions(replica) == [6, 0, 0] for replica in cluster), 30, "version 6 is active")
-        assert "rollback to 0.3 or earlier is not possible" in aviaryctl(
+        wait_until(lambda: all(versions(replica) == FINAL for replica in cluster), 30, "version 7 is active")
+        assert "rollback to the previous release is not possible" in aviaryctl(
             "cluster", "status", follower.data, status=(0, 69)
         )

@@ -53,6 +53,8 @@ def test_sha1_entries_keep_matching_by_default(server):
             owner.create(f"/{algorithm}", acl=[(31, "digest", identity("app:secret", algorithm))])
             assert owner.get(f"/{algorithm}").error == root.get(f"/{algorithm}").error == 0
         assert owner.call(Op.WHO_AM_I).body == [("digest", "app"), ("ip", "127.0.0.1")]
+        owner.create("/auth", acl=CREATOR)
+        assert owner.get_acl("/auth").body[0] == [(31, "digest", identity("app:secret", "sha256"))]
     assert "aviary.acceptSha1Digests=false" in server.output
 
 

@@ -83,7 +83,7 @@ def test_the_past_comes_back(server, tmp_path):
     changes = [line for line in aviaryctl("snapshot", "diff", past, now, status=DIFFERENT).splitlines() if line[0] in "+-"]
     assert changes == ["- /config", "- /config/database", "+ /later"]
     assert aviaryctl("snapshot", "diff", now, server.data) == ""
-    assert "intact" in aviaryctl("snapshot", "verify", past)
+    assert "intact" in aviaryctl("verify", past)
 
     shutil.rmtree(server.data)
     aviaryctl("restore", past, server.data)
@@ -176,7 +176,6 @@ def test_a_running_server_tells_of_itself(server):
     server.start()
     status = aviaryctl_json("status", server.data)
     assert status["server_state"] == "standalone" and int(status["znode_count"]) > 50
-    assert "is not the leader" in aviaryctl("leader", "move", server.data, status=1)
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

@@ -100,7 +100,7 @@ def test_two_different_lines_for_one_path_are_refused(tmp_path):
         assert not client.exists("/a")
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_credentials_may_have_any_line_ends(tmp_path, encoding):
     (auth := tmp_path / "auth").write_bytes("\r\ndigest:app:secret\r\n\r\n".encode(encoding))
     (login := tmp_path / "login").write_bytes("\r\napp:secret\r\n".encode(encoding))

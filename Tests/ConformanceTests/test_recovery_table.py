@@ -37,7 +37,6 @@ def marker(name):
 
 def corrupt_store(data):
     file = max(data.glob("store/**/*.mdb"), key=os.path.getsize)
-    # The file of a release up to 0.4 also has free pages.
     for offset in range(4096 * 20, file.stat().st_size - 4096, 4096 * 100):
         overwrite(file, offset)
 
@@ -101,8 +100,7 @@ def write(server):
             for number in range(40):
                 path, data = f"/{number}", generator.randbytes(200_000)
                 assert (wire.set if round else wire.create)(path, data).error == 0
-            # Release 0.1 takes no snapshot on request.
-            if round > 0 and (server.data / "control").exists():
+            if round > 0:
                 aviaryctl("snapshot", server.data)
         assert wire.create("/last", b"kept").error == 0
 
@@ -140,11 +138,6 @@ def test_the_plan_predicts_the_start(prepared, name):
         shutil.rmtree(one.data)
         shutil.copytree(one.folder / "copy", one.data)
     damage(server.data)
-    if name == "corrupt identity" and not (server.data / "identity.copy").exists():
-        # Release 0.1 keeps no copy.
-        assert "restore the file from a backup" in aviaryctl("inspect", server.data, status=DAMAGED)
-        assert "restore the file from a backup" in server.refuse(status=DAMAGED)
-        return
     summary = aviaryctl_json("inspect", server.data, status=inspect)
     aviaryctl("verify", server.data, status=verify)
     aviaryctl("repair", server.data, "--dry-run", status=repair)

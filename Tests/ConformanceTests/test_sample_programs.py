@@ -13,7 +13,7 @@ from support.control import aviaryctl
 from support.disk import SmallDisk
 from support.server import Aviary, wait_until
 from support.wire import Wire
-from test_held_upgrade import hold_at_version_5, versions
+from test_held_upgrade import hold_at_previous_version, versions
 
 KILLS = 5
 SHORT_SESSIONS = ["--min-session-timeout", "500"]
@@ -170,42 +170,23 @@ def test_collections_match_their_model(tmp_path, seed, server, count, remote, mo
     assert programs.lines("failed") == []
 
 
-def test_collections_work_while_command_version_6_is_held(tmp_path, server):
-    with Programs("records", 1, tmp_path, hold_at_version_5(server)) as programs:
-        programs.start(1)
-        programs.wait_for_more("rebuilt", 1)
-        programs.stop()
-    assert programs.lines("failed") == [] and versions(server)[0] == 5
-
-
-def test_collections_work_in_a_standalone_store_that_holds_its_upgrade(server, tmp_path, monkeypatch):
-    monkeypatch.setenv("HOLD_UPGRADES", "1")
-    aviaryctl("snapshot", hold_at_version_5(server).data, "--to", tmp_path / "backup")
-    aviaryctl("restore", tmp_path / "backup", tmp_path / "1")
-    with Programs("records", 1, tmp_path) as programs:
-        programs.start(1)
-        programs.wait_for_more("rebuilt", 1)
-        programs.stop()
-    assert programs.lines("failed") == [] and "commands 5" in (tmp_path / "1/identity").read_text()
-
-
 def test_an_embedded_cluster_holds_its_upgrade_until_it_is_finalized(server, tmp_path, monkeypatch):
     monkeypatch.setenv("HOLD_UPGRADES", "1")
 
     def have_version(version):
         return all(f"commands {version}" in (tmp_path / f"{number}/identity").read_text() for number in (1, 2, 3))
 
-    aviaryctl("snapshot", hold_at_version_5(server).data, "--to", tmp_path / "backup")
+    aviaryctl("snapshot", hold_at_previous_version(server).data, "--to", tmp_path / "backup")
     with Programs("hold", 3, tmp_path) as programs:
         for number in (1, 2, 3):
             aviaryctl("restore", tmp_path / "backup", tmp_path / str(number))
             programs.start(number)
         wait_until(lambda: len(programs.lines("open")) == 3, 60, "all stores are open")
-        assert have_version(5)
+        assert have_version(6)
         programs.kill(3)
         programs.kind = "finalize"
         programs.start(3)
-        wait_until(lambda: have_version(6), 60, "the upgrade is finalized")
+        wait_until(lambda: have_version(7), 60, "the upgrade is finalized")
 
 
 def test_a_replica_that_cannot_catch_up_names_its_full_disk(tmp_path):

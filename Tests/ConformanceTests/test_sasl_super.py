@@ -34,11 +34,6 @@ def connect(server, user: str) -> Wire:
     return wire
 
 
-def has_version_5(server) -> bool:
-    version = re.search(r"commands (\d+)", (server.data / "identity").read_text())
-    return version is not None and int(version[1]) >= 5
-
-
 def test_permissions_are_zookeepers(settings, tmp_path):
     def answers(target):
         with connect(target, "other") as other, connect(target, "super") as user:
@@ -65,22 +60,9 @@ def test_permissions_are_zookeepers(settings, tmp_path):
         assert aviaryctl("store", "dump", server.data, "--json").count('"by super"') == 2
 
 
-def test_only_a_write_of_super_ends_a_standalone_servers_rollback(settings, tmp_path):
-    with Aviary(tmp_path / "aviary") as server:
-        server.settings |= settings
-        with connect(server.start(), "other") as other, connect(server, "super") as reader:
-            assert other.create("/all", acl=ACLS["/all"]).error == reader.get("/all").error == 0
-            reader.close_session()
-        assert not has_version_5(server)
-        with connect(server, "super") as writer:
-            assert writer.set("/all", b"by super").error == 0
-        assert has_version_5(server)
-
-
 def test_super_writes_through_a_follower(settings, tmp_path):
     with Cluster(tmp_path, 3, settings=settings) as cluster:
         follower = cluster.start().followers()[0]
-        wait_until(lambda: all(has_version_5(replica) for replica in cluster), 10, "version 5 is active")
         with connect(follower, "other") as other, connect(follower, "super") as writer:
             assert other.create("/all", acl=ACLS["/all"]).error == writer.set("/all", b"by super").error == 0
         cluster.check_no_crash()

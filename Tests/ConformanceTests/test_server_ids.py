@@ -33,9 +33,9 @@ def test_operators_see_and_give_their_own_ids(tmp_path):
             client.create("/kept")
             assert re.findall(r"server\.(\d+)=", client.get("/zookeeper/config")[0].decode()) == list(map(str, ids))
         if cluster.leader() is not zero:
-            assert "server 0 is now the leader" in aviaryctl("leader", "move", cluster.leader().data, "--to", 0)
+            assert "server 0 is now the leader" in aviaryctl("cluster", "leader", cluster.leader().data, "--to", 0)
         wait_until(lambda: aviaryctl("cluster", "leader", second.data).strip() == "0", 10, "server 0 leads")
-        assert "choose one of 0, 255" in aviaryctl("leader", "move", zero.data, "--to", 129, status=1)
+        assert "choose one of 0, 255" in aviaryctl("cluster", "leader", zero.data, "--to", 129, status=1)
         change(zero, "set", f"leaders={LONGEST}")
         wait_until(lambda: second.figure("leader_id") == LONGEST, 20, "the preferred server leads")
         for replica in (zero, cluster[3]):

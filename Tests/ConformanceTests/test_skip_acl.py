@@ -75,7 +75,7 @@ def test_it_is_reported_and_the_http_port_stays_protected(server):
     server.settings |= SKIP | {"admin.enableServer": "true", "admin.serverPort": port}
     server.start().wait_for_output("warning .*UNSAFE: ACLs are not checked")
     assert is_open(server) and metrics(server) == (1, 0)
-    assert b"zk_maintenance_trouble\tACLs are not checked" in four_letter_word(server.port, b"mntr")
+    assert b"zk_health_warning\tACLs are not checked" in four_letter_word(server.port, b"mntr")
     for path in ("/commands/snapshot", "/tree?path=/private"):
         request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", headers={"Authorization": "digest any:one"})
         with pytest.raises(urllib.error.HTTPError, match="403"):
@@ -110,7 +110,6 @@ def test_a_tree_that_started_with_checks_needs_the_opt_in(server, tmp_path):
     aviaryctl("restore", snapshot, tmp_path / "restored")
     assert not is_open(restart(server, SKIP)) and metrics(server) == (0, 1)
     server.wait_for_output("warning .*skipACL=yes is ignored.*aviary.allowSkipACL=true")
-    assert "commands" not in (server.data / "identity").read_text(), "a rollback is still possible"
     assert not is_open(restart(server, OPT_IN))
     assert is_open(restart(server, SKIP | OPT_IN))
     assert not is_open(restart(server, SKIP))

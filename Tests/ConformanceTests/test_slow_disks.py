@@ -92,7 +92,6 @@ def test_a_dead_session_expires_although_the_preferred_server_has_a_slow_disk(cl
         slow_down_gradually(cluster, 0.25, preferred)
         clients.add_kazoo("writer", leader.hosts)
         clients.wait_until_served()
-        # The timeout exceeds the ten seconds after which release 0.4 repeated a failed transfer.
         open_session(leader, timeout=13, ephemeral="/lock").close()
         aviaryctl("cluster", "set", leader.data, f"leaders={preferred.number}", "--yes", "--wait", 5)
         wait_until(lambda: leader.figure("ephemerals_count") == 0, 60, "the dead session expires", pause=0.2)

@@ -280,7 +280,7 @@ def test_many_watchers_and_a_slow_reader(server, keys):
 
 
 def test_handshakes_that_never_end_keep_nobody_out(server, keys):
-    keys.secure(server, {"aviary.maxStrangers": 12, "aviary.maxStrangersPerAddress": 8}).start()
+    keys.secure(server, {"aviary.maxUnauthenticated": 12, "aviary.maxUnauthenticatedPerAddress": 8}).start()
     with contextlib.ExitStack() as stack:
 
         def crowd(source):
@@ -291,11 +291,11 @@ def test_handshakes_that_never_end_keep_nobody_out(server, keys):
 
         crowd("127.0.0.2")
         wait_until(lambda: server.figure("connection_rejected") == 22, 10, "all but eight are refused")
-        assert server.figure("strangers") == 8 and who(server, keys.context(keys.app))
+        assert server.figure("unauthenticated_connections") == 8 and who(server, keys.context(keys.app))
         crowd("127.0.0.3")
-        wait_until(lambda: server.figure("strangers") == 12, 10, "there is no more room")
+        wait_until(lambda: server.figure("unauthenticated_connections") == 12, 10, "there is no more room")
         wait_until(lambda: who(server, keys.context(keys.app)), 8, "one of them gives way", pause=0.2)
-        wait_until(lambda: server.figure("strangers") == 0, 20, "their time is over", pause=0.2)
+        wait_until(lambda: server.figure("unauthenticated_connections") == 0, 20, "their time is over", pause=0.2)
     assert server.output.count("too many unauthenticated connections") == 1
 
 

@@ -148,7 +148,7 @@ struct PointInTimeSnapshotTests {
             }
             _ = try await store.snapshot(to: "\(scratch)/old")
             try await store.set("/a/c", [1])
-            try await store.setAccess("/a-b", [.readable])
+            try await store.setACL("/a-b", [.readable])
             try await store.deleteTree("/gone")
             try await store.create("/new")
             try await store.set("/\(long)2", [2])

@@ -27,7 +27,6 @@ struct LargeBodyTests {
     @Test("large urgent bodies overtake too, up to a limit")
     func largeUrgentBodies() {
         var output = PeerOutput()
-        output.sendsParts = true
         let urgent = [UInt8](repeating: Self.heartbeat, count: 200_000)
         for body in [largeBody(1), urgent, urgent, urgent] { output.append(body.span.bytes) }
         #expect(output.takeBatch()?.readableBytes == 2 * (FrameHeader.byteCount + urgent.count))
@@ -93,31 +92,5 @@ struct LargeBodyTests {
         _ = try await raw.closed()
         #expect(endpoint.log.count(of: "bytes is invalid") == 1)
         try await endpoint.stop()
-    }
-
-    @Test("a version 0.1 peer receives large bodies unsplit, and parts from it are refused")
-    func released() async throws {
-        let released = PeerVersions(frames: 1...1, messages: 2...2, commands: 1)
-        let first = try await RunningEndpoint(1, peers: [2: 1, 3: 1]) { $0.facts.versions = released }
-        let second = try await RunningEndpoint(2, peers: [1: first.port])
-        let bodies = [largeBody(1), [64, 1], largeBody(2)]
-        try await second.wait("the peer") { $0.isConnected(to: 1) }
-        let ways: [(RunningEndpoint, RunningEndpoint, UInt8)] = [(first, second, 2), (second, first, 1)]
-        for (from, to, receiver) in ways {
-            try await from.run { endpoint in
-                for body in bodies { endpoint.send(body, to: number(receiver)) }
-                endpoint.flush()
-            }
-            try await to.wait("the bodies") { $0.received[3 - receiver] == bodies }
-            // Partial reads of a large frame also count as progress.
-            #expect(try await to.run { $0.progress[.incoming, default: 0] } > 0)
-        }
-        let raw = try await RawPeer(port: first.port)
-        try await raw.shakeHands(as: 3, with: 1, expecting: released)
-        try await raw.send(frame([1], piece: .part, number: 0))
-        _ = try await raw.closed()
-        #expect(first.log.count(of: "bytes is invalid") == 1)
-        try await first.stop()
-        try await second.stop()
     }
 }

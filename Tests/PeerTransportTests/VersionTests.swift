@@ -6,39 +6,38 @@ import Testing
 
 @Suite("Version negotiation")
 struct VersionTests {
-    /// A greeting as version 0.1 sent it, with an empty offer.
-    private static func releasedGreeting(_ replica: UInt8, to receiver: UInt8) -> [UInt8] {
-        var bytes = greeting(replica, to: receiver)
-        bytes.removeLast(8)
-        bytes += [0, 0]
-        bytes[14] -= 6
-        return bytes
-    }
-
     private func outcome(of greeting: [UInt8], own: PeerVersions) -> Greeting.Reading {
         Greeting.read(greeting.span.bytes, own: own)
     }
 
-    @Test("greetings are compatible with version 0.1 in both directions")
-    func released() throws {
-        // Version 0.1 checks only the two versions, the flags and the length.
-        let bytes = greeting(2, to: 1)
-        #expect(Array(bytes[8..<16]) == [1, 0, 2, 0, 1, 0, UInt8(bytes.count - 16), 0])
+    @Test("release 0.6 connects in both directions")
+    func previousRelease() {
+        let previous = PeerVersions(frames: 1...2, messages: 2...6, commands: 6)
+        for (dialling, accepting) in [(previous, PeerVersions.own(commands: 7)), (.own(commands: 7), previous)] {
+            var dialler = Handshake(dialling: number(1), terms(2, versions: dialling))
+            var acceptor = Handshake(accepting: terms(1, versions: accepting))
+            _ = acceptor.take(all: dialler.takeOutput())
+            _ = dialler.take(all: acceptor.takeOutput())
+            #expect(acceptor.take(all: dialler.takeOutput()).outcome == .proved(facts(2, versions: dialling)))
+        }
+    }
+
+    @Test("an older peer is refused with the way through 0.6", arguments: 2...5 as ClosedRange<UInt16>)
+    func olderRelease(messages: UInt16) {
+        let older = PeerVersions(frames: 1...2, messages: 2...messages, commands: 6)
+        var dialler = Handshake(dialling: number(1), terms(2, versions: older))
         var acceptor = Handshake(accepting: terms(1))
-        let taken = acceptor.take(all: Self.releasedGreeting(2, to: 1)).outcome
-        #expect(taken == .needsMore)
-        guard case .whole(let read, _) = outcome(of: Self.releasedGreeting(2, to: 1), own: .own(commands: 1)) else {
-            Issue.record("a released greeting is not understood")
+        guard case .refused(let refusal) = acceptor.take(all: dialler.takeOutput()).outcome else {
+            Issue.record("the peer is not refused")
             return
         }
-        #expect(read.facts.versions == PeerVersions(frames: 1...1, messages: 2...2, commands: 1))
-        #expect(!acceptor.agreesOnParts(with: read.facts))
+        #expect("\(refusal)".contains("upgrade all servers to 0.6 first"))
     }
 
     @Test("peers with a common version connect, and a refusal lists the versions of both")
     func ranges() {
-        let next = PeerVersions(frames: 1...3, messages: 2...3, commands: 2)
-        let later = PeerVersions(frames: 3...4, messages: 3...5, commands: 3)
+        let next = PeerVersions(frames: 2...3, messages: 6...7, commands: 2)
+        let later = PeerVersions(frames: 3...4, messages: 7...9, commands: 3)
         for (dialling, accepting, isRefused) in [
             (PeerVersions.own(commands: 1), next, false), (next, .own(commands: 1), false), (next, later, false),
             (later, next, false), (later, .own(commands: 1), true), (.own(commands: 1), later, true),

@@ -134,7 +134,7 @@ struct PeerWireTests {
         #expect(reason(of: []) == .tooShort)
         #expect(reason(of: [0]) == .unknownKind(0))
         #expect(reason(of: [200]) == .unknownKind(200))
-        #expect(reason(of: try body("touches").dropLast()) == .payloadByteCount(expected: 16, actual: 15))
+        #expect(reason(of: try body("clock").dropLast()) == .payloadByteCount(expected: 16, actual: 15))
     }
 
     @Test("counts are checked against their limits and the remaining bytes")
@@ -153,9 +153,9 @@ struct PeerWireTests {
         var forward = try body("forward")
         forward.replaceSubrange(1..<5, with: [1, 0x20, 0, 0])
         #expect(reason(of: forward) == .countTooLarge(8_193))
-        var touches = try body("touches")
-        touches.replaceSubrange(1..<5, with: [1, 0, 0x10, 0])
-        #expect(reason(of: touches) == .countTooLarge(1_048_577))
+        var clock = try body("clock")
+        clock.replaceSubrange(1..<5, with: [1, 0, 0x10, 0])
+        #expect(reason(of: clock) == .countTooLarge(1_048_577))
     }
 
     @Test("the largest value fits in a frame body, and a larger one is rejected")

@@ -56,9 +56,9 @@ struct RandomSample {
             let commandCount = UInt32.random(in: 0...8_192, using: &random)
             let byteCount = UInt32.random(in: 0...500, using: &random)
             return Sample(.forward(commandCount: commandCount), bytes(byteCount))
-        case .touches:
+        case .clock:
             let count = UInt32.random(in: 0...40, using: &random)
-            return Sample(.touches(count: count), bytes(8 * count))
+            return Sample(.clock(count: count), bytes(8 * count))
         case .activity: return Sample(.sessions(.activity(number: number(), count: 3)), bytes(36))
         case .confirmation: return Sample(.sessions(.confirmation(number: number(), count: 3)), bytes(24))
         case .succession: return Sample(.sessions(.succession(ballot: ballot(), previous: ballot())))
@@ -134,7 +134,7 @@ struct RandomSample {
         case .readIndex: return .readIndex(token: ReadToken(rawValue: number()), ballot: ballot())
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
-        case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
+        case .readIndexReply, .forward, .clock, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
             .lowSpace, .spaceAllowance, .links, .stopVerdict, .diskState, .profile, .finalize, .rebalance,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,
             .probe, .probeReply, .probeRequest:

@@ -130,8 +130,8 @@ extension Sample {
 
     private static let engines: [(name: String, sample: Sample)] = [
         ("forward", Sample(.forward(commandCount: 3), bytes)),
-        ("touches", Sample(.touches(count: 2), [1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 18])),
-        ("touchesOfNone", Sample(.touches(count: 0))),
+        ("clock", Sample(.clock(count: 2), [1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 18])),
+        ("clockOfNone", Sample(.clock(count: 0))),
         ("activity", Sample(.sessions(.activity(number: 0x91, count: 1)), Array(1...12))),
         ("confirmation", Sample(.sessions(.confirmation(number: 0x91, count: 1)), Array(1...8))),
         ("succession", Sample(.sessions(.succession(ballot: ballot, previous: .none)))),

@@ -58,7 +58,7 @@ struct RecipeTests {
                     group.addTask {
                         let lock = ZnodeLock(stores[worker % count], "/deep/in/the/tree")
                         try await lock.withLock { holding in
-                            await section.enter(holding.fencingNumber)
+                            await section.enter(holding.fencingToken)
                             await Task.yield()
                             await section.leave()
                         }
@@ -113,7 +113,7 @@ struct RecipeTests {
             network.isolate(follower + 1)
             // The old holder's task may run late, but `isHeld` must already be false.
             try await ZnodeLock(stores[(follower + 1) % 3], "/lock").withLock { holding in
-                #expect(!lost.isHeld && holding.fencingNumber > lost.fencingNumber)
+                #expect(!lost.isHeld && holding.fencingToken > lost.fencingToken)
             }
             do {
                 try await work.value
@@ -203,7 +203,7 @@ struct RecipeTests {
                     while true {
                         do {
                             try await jobs.withNext { job in
-                                if job.fencingNumber % 5 == 0 { throw Oops() }
+                                if job.fencingToken % 5 == 0 { throw Oops() }
                                 await done.enter(Int64(job.data[0]))
                             }
                         } catch is Oops {}

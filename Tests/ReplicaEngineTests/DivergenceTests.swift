@@ -17,10 +17,10 @@ struct DivergenceTests {
         let leader = try #require(cluster.leader)
         let reverted = try #require(cluster.replicas.first { $0 !== leader })
         let (image, base) = (reverted.disk.image.crashed { _ in .lost }, reverted.base.copy())
-        func reconnect(messageVersion: UInt16 = PeerWire.version) throws {
+        func reconnect() throws {
             try reverted.start(now: cluster.now)
             leader.outbox.removeAll()
-            leader.engine?.peerConnected(reverted.identity.replica, messageVersion: messageVersion)
+            leader.engine?.peerConnected(reverted.identity.replica)
         }
         leader.create("/later")
         cluster.pass(milliseconds: 100)
@@ -28,11 +28,6 @@ struct DivergenceTests {
         try reconnect()
         cluster.pass(milliseconds: 100)
         #expect(reverted.stopReason == nil, "an ordinary restart")
-
-        reverted.revert(to: image, base)
-        try reconnect(messageVersion: 2)
-        let messages = try leader.outbox.map { try PeerWire.decode($0.body.span.bytes).message }
-        #expect(!messages.contains { if case .synced = $0 { true } else { false } }, "0.2 cannot decode it")
 
         reverted.revert(to: image, base)
         try reconnect()

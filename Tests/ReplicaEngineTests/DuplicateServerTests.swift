@@ -63,14 +63,6 @@ struct DuplicateServerTests {
         cluster.wait("the readmission", milliseconds: 10_000) { votesEverywhere }
     }
 
-    @Test("a peer that runs an older release is not sent the new messages")
-    func olderPeer() {
-        leader.engine?.peerConnected(other.replica, messageVersion: PeerWire.versionWithIdentityReports - 1)
-        cluster.settle()
-        leader.engine?.peerRefused(asDuplicate: other)
-        #expect(leader.outbox.isEmpty)
-    }
-
     @Test("displaced directories vote again, although they were refused while their successor ran")
     func displaced() throws {
         var shelf: [TestReplica.Directory] = []

@@ -16,14 +16,13 @@ struct ExpiryTests {
         let lease: SessionLease
         var host: TestReplica { cluster[3] }
 
-        init(commandVersion: UInt16 = ReplicaEngine.commandVersionMax, messageVersion: UInt16 = PeerWire.version) throws
-        {
+        init(commandVersion: UInt16 = ReplicaEngine.commandVersionMax) throws {
             let cluster = try TestCluster(count: 3) { $0.commandVersionMax = commandVersion }
             cluster[1].engine?.campaign()
             cluster.wait("a leader") { cluster[1].isServing }
             for replica in cluster.replicas {
                 for other in cluster.replicas where other !== replica {
-                    replica.engine?.peerConnected(other.identity.replica, messageVersion: messageVersion)
+                    replica.engine?.peerConnected(other.identity.replica)
                 }
             }
             let requestedAt = cluster.now
@@ -58,9 +57,9 @@ struct ExpiryTests {
         }
     }
 
-    @Test("an idle client's pings are answered at once, and cause no proposals", arguments: [3, PeerWire.version])
-    func idle(messageVersion: UInt16) throws {
-        let scene = try Scene(messageVersion: messageVersion)
+    @Test("an idle client's pings are answered at once, and cause no proposals")
+    func idle() throws {
+        let scene = try Scene()
         let slot = scene.host.engine?.appliedSlot
         for _ in 0..<5 {
             scene.pingIdly(count: 1)
@@ -152,7 +151,7 @@ struct ExpiryTests {
 
     @Test(
         "a leader that resumes from a pause expires no session",
-        arguments: [CommandVersion.fifth, CommandVersion.sixth])
+        arguments: [CommandVersion.aclSettings, CommandVersion.terms])
     func pausedLeader(commandVersion: UInt16) throws {
         let scene = try Scene(commandVersion: commandVersion)
         let (cluster, paused) = (scene.cluster, scene.cluster[1])

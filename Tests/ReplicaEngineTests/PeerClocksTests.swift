@@ -70,7 +70,7 @@ struct PeerClocksTests {
         #expect(try error("/right", by: leader, cluster) == 0)
         let other = try #require(cluster.replicas.first { $0 !== leader })
         cluster.loses = { _, receiver, body in
-            guard receiver == other.identity.replica, case .touches? = try? PeerWire.decode(body.span.bytes).message
+            guard receiver == other.identity.replica, case .clock? = try? PeerWire.decode(body.span.bytes).message
             else { return false }
             return true
         }

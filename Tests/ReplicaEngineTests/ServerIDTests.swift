@@ -86,18 +86,14 @@ struct ServerIDTests {
         #expect(try DirectoryState(DirectoryState.founded(identity).text, file: "f") == .founded(identity))
     }
 
-    /// Servers 1 to 3, of which the last supports commands up to `version`.
-    private func cluster(version: UInt16) throws -> TestCluster {
+    /// Servers 1 to 3.
+    private func cluster() throws -> TestCluster {
         let servers = try ServerList([]).changed(by: ServerChange(joining: ["1=h:1", "2=h:2", "3=h:3"]))
-        let versions = [ReplicaEngine.commandVersionMax, ReplicaEngine.commandVersionMax, version]
-        let cluster = try TestCluster.serving { options in
-            options.cluster?.servers = servers
-            options.commandVersionMax = versions[Int(options.replica.rawValue) - 1]
-        }
+        let cluster = try TestCluster.serving { $0.cluster?.servers = servers }
         cluster.loses = { _, receiver, _ in receiver.rawValue > 3 }
         for replica in cluster.replicas {
             for other in cluster.replicas.map(\.identity.replica) where other != replica.identity.replica {
-                replica.engine?.peerConnected(other, commandVersion: versions[Int(other.rawValue) - 1])
+                replica.engine?.peerConnected(other)
             }
         }
         cluster.pass(milliseconds: 500)
@@ -113,19 +109,9 @@ struct ServerIDTests {
         }
     }
 
-    @Test(
-        "an extended ID waits until all members are upgraded", arguments: ["0=h:4:observer", "aviary.neverLead=1001"])
-    func upgrade(line: String) throws {
-        let (mixed, upgraded) = (try cluster(version: 4), try cluster(version: ServerID.commandVersion))
-        let (before, after) = (try #require(mixed[1].engine), try #require(upgraded[1].engine))
-        #expect(refusal(of: ServerChange(joining: [line]), by: before).contains("needs a release after 0.2"))
-        #expect(refusal(of: ServerChange(joining: ["4=h:4:observer"]), by: before) == "none")
-        #expect(refusal(of: ServerChange(joining: [line]), by: after) == "none")
-    }
-
     @Test("a replica number passes to another ID only after the first server has left")
     func reuse() throws {
-        let cluster = try cluster(version: ServerID.commandVersion)
+        let cluster = try cluster()
         let leader = try #require(cluster.leader?.engine)
         let (zero, joining) = (try id(0), ["128=h:5:observer"])
         leader.submit(try leader.plan(ServerChange(joining: ["0=h:4:observer"])))

@@ -12,11 +12,11 @@ struct SharedSlotTests {
     /// Submits one write per iteration on a follower while no log syncs, each after a `sync`.
     ///
     /// - Returns: the follower, and the number of slots that its writes took.
-    private func writeDuringOneSync(messageVersion: UInt16) throws -> (TestReplica, UInt64) {
+    private func writeDuringOneSync() throws -> (TestReplica, UInt64) {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
         let follower = try #require(cluster.replicas.first { $0 !== leader })
-        leader.engine?.peerConnected(follower.identity.replica, messageVersion: messageVersion)
+        leader.engine?.peerConnected(follower.identity.replica)
         follower.create("/a")
         cluster.pass(milliseconds: 100)
         follower.forgetReplies()
@@ -35,14 +35,8 @@ struct SharedSlotTests {
 
     @Test("the writes of one long sync fit into the window, and keep their order with the reads between them")
     func shared() throws {
-        let (follower, slotCount) = try writeDuringOneSync(messageVersion: PeerWire.version)
+        let (follower, slotCount) = try writeDuringOneSync()
         #expect(slotCount < Limits.windowSlotCountMax)
         #expect(follower.replies == (0..<Self.writeCount).flatMap { ["sync \($0)", "executed 0"] })
-    }
-
-    @Test("batches of one connection stay apart if their origin reads only between slots")
-    func formerOrigin() throws {
-        let (_, slotCount) = try writeDuringOneSync(messageVersion: PeerWire.versionWithSharedSlots - 1)
-        #expect(slotCount >= Self.writeCount)
     }
 }

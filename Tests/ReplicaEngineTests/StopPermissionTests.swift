@@ -6,11 +6,11 @@ import Testing
 @testable import ReplicaEngine
 
 struct StopPermissionTests {
-    private func connected(count: Int = 3, observers: Int = 0, messageVersion: UInt16 = 5) throws -> TestCluster {
+    private func connected(count: Int = 3, observers: Int = 0) throws -> TestCluster {
         let cluster = try TestCluster.serving(count: count, observers: observers)
         for replica in cluster.replicas {
             for other in cluster.replicas where other !== replica {
-                replica.engine?.peerConnected(other.identity.replica, messageVersion: messageVersion)
+                replica.engine?.peerConnected(other.identity.replica)
             }
         }
         cluster.pass(milliseconds: 500)
@@ -95,7 +95,7 @@ struct StopPermissionTests {
 
     @Test("the leader may not stop while the disks of both followers hang, although no slot is chosen")
     func hungQuorum() throws {
-        let cluster = try connected(messageVersion: 6)
+        let cluster = try connected()
         let leader = try #require(cluster.leader)
         leader.create("/before")
         cluster.pass(milliseconds: 500)
@@ -110,9 +110,9 @@ struct StopPermissionTests {
         #expect(ask(leader, in: cluster) == .granted)
     }
 
-    @Test("a missing voter is noticed, also among peers of release 0.4", arguments: [4, 5] as [UInt16])
-    func missingVoter(version: UInt16) throws {
-        let cluster = try connected(messageVersion: version)
+    @Test("a missing voter is noticed")
+    func missingVoter() throws {
+        let cluster = try connected()
         let followers = cluster.replicas.filter { $0 !== cluster.leader }
         #expect(ask(followers[0], in: cluster) == .granted)
         cluster.isolated = [followers[1].identity.replica]

@@ -9,11 +9,11 @@ import ZnodeTree
 
 @testable import ReplicaEngine
 
-/// Upgrades the servers of a cluster one by one, from command version 1 to version 2.
+/// Upgrades the servers of a cluster one by one, from the previous command version to the newest.
 @Suite("Upgrades, one server at a time")
 struct UpgradeTests {
-    private let released: UInt16 = 1
-    private let next: UInt16 = 2
+    private let released = CommandVersion.proposedMin
+    private let next = CommandVersion.newest
 
     /// A cluster in which each server supports commands up to its own version.
     private final class Programs {
@@ -101,12 +101,12 @@ struct UpgradeTests {
         let full = try #require(programs.cluster.replicas.prefix(2).first { $0 !== programs.cluster.leader })
         try programs.exchange(3, for: next) { full.limitDisk(toByteCount: 1) }
         #expect(full.stopReason == nil)
-        #expect(try identity(of: full).hasPrefix("aviary-directory 2\n"))
+        #expect(try identity(of: full).contains("commands 6\n"))
         full.limitDisk(toByteCount: .max)
         programs.cluster.pass(milliseconds: 2_000)
         programs.write("freed")
         programs.check(inForce: next)
-        #expect(try identity(of: full).hasPrefix("aviary-directory 4\n"))
+        #expect(try identity(of: full).contains("commands 7\n"))
     }
 
     @Test("a server that cannot record a snapshot's version for lack of space keeps running, and records it later")
@@ -156,7 +156,7 @@ struct UpgradeTests {
         for number in [2, 1] as [UInt8] { try programs.exchange(number, for: released) }
         programs.check(inForce: released)
         for replica in programs.cluster.replicas {
-            #expect(try identity(of: replica).hasPrefix("aviary-directory 2\n"), "a released program opens it")
+            #expect(try identity(of: replica).contains("commands 6\n"), "a released program opens it")
         }
         for number in [3, 1, 2] as [UInt8] {
             programs.check(inForce: released)
@@ -164,7 +164,7 @@ struct UpgradeTests {
         }
         programs.check(inForce: next)
         for replica in programs.cluster.replicas {
-            #expect(try identity(of: replica).hasPrefix("aviary-directory 4\n"), "a released program refuses it")
+            #expect(try identity(of: replica).contains("commands 7\n"), "a released program refuses it")
         }
         // Restarts still work once the new version is active.
         try programs.exchange(1, for: next)
@@ -173,11 +173,11 @@ struct UpgradeTests {
 
     @Test("any one member holds an upgrade, and finalizing covers one release", arguments: [1, 2, 3] as [UInt8])
     func hold(holder: UInt8) throws {
-        let programs = try Programs([4, 4, 4])
+        let programs = try Programs([released, released, released])
         let cluster = programs.cluster
         programs.write("before")
         programs.holders = [holder]
-        for version in [5, 6] as [UInt16] {
+        for version in [next, next + 1] {
             for binary in [version, version - 1, version] {
                 for number in [1, 2, 3] as [UInt8] { try programs.exchange(number, for: binary) }
                 programs.check(inForce: version - 1)
@@ -193,16 +193,35 @@ struct UpgradeTests {
 
     @Test("a leader waits until each member has said whether it holds, and forgets a premature request to finalize")
     func unknownHold() throws {
-        let programs = try Programs([5, 5, 5])
+        let programs = try Programs([released, released, released])
         let cluster = programs.cluster
         programs.write("before")
-        for number in [1, 2] as [UInt8] { try programs.exchange(number, for: 6) }
+        for number in [1, 2] as [UInt8] { try programs.exchange(number, for: next) }
         cluster.pass(milliseconds: 100)
         #expect(cluster[1].engine?.finalizeRefusal?.contains("server 3 runs another release") == true)
         programs.holders = [3]
         cluster.loses = { sender, _, body in sender.rawValue == 3 && body.first == 86 }
-        try programs.exchange(3, for: 6) { cluster.leader?.engine?.requestFinalize() }
-        programs.check(inForce: 5)
+        try programs.exchange(3, for: next) { cluster.leader?.engine?.requestFinalize() }
+        programs.check(inForce: released)
+    }
+
+    @Test("a standalone server activates the newest version at its start, unless it holds", arguments: [true, false])
+    func standalone(holds: Bool) throws {
+        let disk = MemoryFileSystem()
+        let base = ModelZnodeBase()
+        var options = EngineDriver.options()
+        options.commandVersionMax = CommandVersion.quotas
+        let first = try EngineDriver(fileSystem: disk, base: base, options: options)
+        first.open()
+        try first.engine.close()
+        options.commandVersionMax = next
+        options.holdsUpgrades = holds
+        let second = try EngineDriver(fileSystem: disk, base: base, options: options)
+        second.engine.tick(now: options.clock().adding(milliseconds: 100))
+        second.settle()
+        #expect(second.engine.commandVersion == (holds ? released : next))
+        #expect(second.engine.isRollbackPossible == holds)
+        try second.engine.close()
     }
 
     @Test("a disconnected member delays the activation of a new version")
@@ -229,13 +248,13 @@ struct UpgradeTests {
         programs.check(inForce: next)
         let replica = programs.cluster[3]
         let refusal = programs.cluster[1].engine?.peerConnected(replica.identity.replica, commandVersion: released)
-        #expect(refusal?.contains("up to version 1") == true && refusal?.contains("version 2 is active") == true)
+        #expect(refusal?.contains("up to version 6") == true && refusal?.contains("version 7 is active") == true)
         replica.crash()
-        replica.adjust = { $0.commandVersionMax = 1 }
+        replica.adjust = { $0.commandVersionMax = CommandVersion.proposedMin }
         let error = #expect(throws: EngineError.self) { try replica.start(now: programs.cluster.now) }
         #expect(error?.kind == .newerVersion)
-        #expect(error.map { "\($0)".contains("the directory holds commands of version 2") } == true)
-        #expect(error.map { "\($0)".contains("up to version 1") } == true)
+        #expect(error.map { "\($0)".contains("the directory holds commands of version 7") } == true)
+        #expect(error.map { "\($0)".contains("up to version 6") } == true)
         // As if the identity had been put back from an old backup.
         let text = try identity(of: replica)
         var lines = text.split(separator: "\n").dropFirst().dropLast(2).map(String.init)
@@ -246,7 +265,7 @@ struct UpgradeTests {
         // The replica may learn only from its peers that the last slot is chosen, and stops when it applies that slot.
         try replica.start(now: programs.cluster.now)
         programs.cluster.wait("the end") { replica.stopReason != nil }
-        #expect(replica.stopReason?.contains("commands of version 2") == true)
+        #expect(replica.stopReason?.contains("commands of version 7") == true)
     }
 
     @Test("a replica that receives commands of an unknown version stops, and applies none of them")

@@ -39,7 +39,7 @@ struct JobQueue: Sendable {
             do throws(any Error) {
                 let job = try await queue.withNext { job in
                     let text = String(decoding: job.data, as: UTF8.self)
-                    journal.write("begun \(text) \(job.fencingNumber)")
+                    journal.write("begun \(text) \(job.fencingToken)")
                     return text
                 }
                 journal.write("finished \(job)")

@@ -42,21 +42,15 @@ struct LegacyFileTests {
         #expect(try directory.fileSystem.list(directory.path) == ["znodes"])
     }
 
-    @Test("overrides leftover tables, until it is removed")
+    @Test("overrides leftover tables, which are set aside if they are newer")
     func overrides() throws {
         let directory = try ScratchDirectory("legacy-overrides")
         let newer = try makeStoreWithRuns(directory.path).store.tables.manifest
         try directory.write(try golden("lmdb-0.9"), to: Self.name)
-        var options = ZnodeStoreOptions()
-        options.keepsLegacyFile = true
-        try ZnodeStore.open(directory.path, options: options).abandonConversion()
-        #expect(
-            try StoreDirectory(directory.path).current.open().manifest == newer, "a failed start keeps newer tables")
-        let store = try ZnodeStore.open(directory.path, options: options)
-        #expect(try store.allRows() == expectedRows("lmdb-0.9") && store.hasLegacyFile)
-        try store.removeLegacyFile()
-        store.abandonConversion()
-        #expect(try directory.fileSystem.list(directory.path) == ["znodes"])
+        #expect(try ZnodeStore.open(directory.path).allRows() == expectedRows("lmdb-0.9"))
+        #expect(try directory.fileSystem.list(directory.path).sorted() == ["znodes", "znodes.damaged"])
+        try StoreDirectory(directory.path).reinstate("znodes.damaged") {}
+        #expect(try StoreDirectory(directory.path).current.open().manifest == newer)
     }
 
     @Test("does not override tables if it has no checkpoint")

@@ -14,7 +14,7 @@ final class PipelineTests {
         .openSession, session: SessionID(rawValue: 1), attachment: AttachmentID(rawValue: 4))
     private let (first, second) = (Array("/a".utf8), Array("/b".utf8))
 
-    private var version = CommandVersion.fifth
+    private var version = CommandVersion.aclSettings
 
     init() throws {
         tree = SharedTree(try ZnodeTree.open(ModelZnodeBase()))
@@ -63,7 +63,8 @@ final class PipelineTests {
     func olderVersion() throws {
         var draft = TransactionDraft(view)
         _ = try draft.create(first, [], mode: .persistent)
-        #expect(try apply(version: CommandVersion.fourth, draft.request.encode).results[0].error == .marshallingError)
+        #expect(
+            try apply(version: CommandVersion.userSchemes, draft.request.encode).results[0].error == .marshallingError)
         #expect(try commit(draft) == .committed)
     }
 
@@ -97,7 +98,7 @@ final class PipelineTests {
 
     @Test("draining children one by one reads a constant number of rows for each", arguments: [false, true])
     func draining(isDescending: Bool) throws {
-        version = CommandVersion.sixth
+        version = CommandVersion.terms
         try fill(0..<1_000)
         let source = CountingView(view)
         var draft = TransactionDraft(source)
@@ -111,7 +112,7 @@ final class PipelineTests {
 
     @Test("a range is charged for the deleted rows inside it, and visits none beyond it")
     func deletedRows() throws {
-        version = CommandVersion.sixth
+        version = CommandVersion.terms
         try fill(100..<400)
         var remover = TransactionDraft(view)
         for number in 100..<399 { try remover.perform(.delete, at: child("\(number)".utf8)) }
@@ -125,7 +126,7 @@ final class PipelineTests {
 
     @Test("a listing conflicts exactly if its result has changed")
     func rangeConflicts() throws {
-        version = CommandVersion.sixth
+        version = CommandVersion.terms
         try fill(stride(from: 10, to: 40, by: 2))
         var random = SplitMix64(seed: 1)
         func draw(_ count: UInt64) -> Int { Int(random.next() % count) }
@@ -169,7 +170,7 @@ final class PipelineTests {
         }
         for ranges in [tooMany, request.ranges + request.ranges] {
             request.ranges = ranges
-            let output = try apply(version: CommandVersion.sixth, request.encode)
+            let output = try apply(version: CommandVersion.terms, request.encode)
             #expect(try request.outcome(output.body(of: output.results[0])) == .failed(.badArguments, path: first))
         }
     }

@@ -6,7 +6,9 @@ import ZooKeeperWire
 
 @Suite("Command version 5: skipped ACL checks and the SASL user super")
 struct ACLStateTests {
-    private func propose(_ setting: ACLSetting?, version: UInt16 = CommandVersion.fifth, to driver: TreeDriver) throws {
+    private func propose(_ setting: ACLSetting?, version: UInt16 = CommandVersion.aclSettings, to driver: TreeDriver)
+        throws
+    {
         let bytes = ByteBuilder()
         ProposalHeader(commandCount: 0, time: .zero, version: version, aclSetting: setting).append(to: bytes)
         try driver.tree.apply(slot: driver.tree.appliedSlot.next, proposal: bytes.bytes, into: driver.output)
@@ -31,7 +33,7 @@ struct ACLStateTests {
     @Test("a proposal of an earlier version has no ACL setting")
     func earlierVersion() throws {
         let driver = try TreeDriver()
-        try propose(.skip, version: CommandVersion.fourth, to: driver)
+        try propose(.skip, version: CommandVersion.userSchemes, to: driver)
         try propose(.skipIfStartedSo, to: driver)
         let state = driver.tree.aclState
         #expect(state == ACLState())
@@ -48,7 +50,7 @@ struct ACLStateTests {
         }
         for (isNewTree, flags) in [(false, 2), (true, 6)] {
             var meta = MetaRow()
-            meta.commandVersion = CommandVersion.fifth
+            meta.commandVersion = CommandVersion.aclSettings
             meta.aclState = ACLState().applying(.skip, isNewTree: isNewTree)
             let encoded = bytes { meta.encode(into: $0) }
             #expect(Array(encoded[..<8]) == [1, 0, 0, 0, UInt8(flags), 0, 4, 0])

@@ -54,7 +54,7 @@ struct MembershipTests {
         let body = ByteBuilder()
         SetServersBody(wantedVersion: -1, formerVersion: 0, text: [65]).append(to: body)
         #expect([UInt8](copying: body.bytes) == [255, 255, 255, 255, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 0, 65])
-        driver.tree.meta.commandVersion = CommandVersion.third
+        driver.tree.meta.commandVersion = CommandVersion.serverList
         for _ in 0..<2 { try driver.apply(CommandHeader(.setServers), body: body) }
         let list = try driver.tree.servers()
         #expect(list?.text == Array("A\nversion=1".utf8) && driver.tree.lastZxid.rawValue == 1)

@@ -9,7 +9,7 @@ import ZooKeeperWire
 struct ScanCostTests {
     private func makeTree(_ paths: [String]) throws -> TreeDriver {
         let driver = try TreeDriver()
-        driver.version = CommandVersion.second
+        driver.version = CommandVersion.quotas
         try driver.open()
         for path in paths { #expect(try driver.create(path)?.error == .ok) }
         return driver

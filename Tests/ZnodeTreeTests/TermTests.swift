@@ -14,13 +14,13 @@ struct TermTests {
         var term = TermTests.term(1)
         var tick: UInt64 = 500
         var wall: Int64 = 1_000_000
-        var version = CommandVersion.sixth
+        var version = CommandVersion.terms
         private var sequence: UInt64 = 0
 
         static let session = SessionID(rawValue: 1 << 56 | 1)
         static let attachment = AttachmentID(rawValue: 1 << 56 | 4)
 
-        init(version: UInt16 = CommandVersion.sixth) throws {
+        init(version: UInt16 = CommandVersion.terms) throws {
             self.version = version
             tree = try ZnodeTree.open(base)
             try apply(CommandHeader(.openSession, session: Self.session, attachment: Self.attachment)) {
@@ -35,7 +35,7 @@ struct TermTests {
             let (proposal, body, time) = (ByteBuilder(), ByteBuilder(), WallClockTime(rawValue: wall))
             let trailer = ProposalTrailer(term: term, tick: Tick(rawValue: tick), wallClock: time)
             let header = ProposalHeader(
-                commandCount: 1, time: time, version: version, trailer: version >= CommandVersion.sixth ? trailer : nil)
+                commandCount: 1, time: time, version: version, trailer: version >= CommandVersion.terms ? trailer : nil)
             fill(body)
             header.append(to: proposal)
             CommandWriter.append(command, identities: RawSpan(), body: body.bytes, to: proposal)
@@ -118,11 +118,11 @@ struct TermTests {
 
     @Test("a TTL znode from before version 6 keeps the age that it had")
     func upgrade() throws {
-        let driver = try Driver(version: CommandVersion.fifth)
+        let driver = try Driver(version: CommandVersion.aclSettings)
         try driver.createLease()
         driver.wall += 600
         #expect(try driver.reaps(after: 0) == false)
-        (driver.version, driver.wall) = (CommandVersion.sixth, 1 << 40)
+        (driver.version, driver.wall) = (CommandVersion.terms, 1 << 40)
         #expect(try driver.reaps(after: 0) == false)
         #expect(try driver.reaps(after: 400) == false)
         #expect(try driver.reaps(after: 1))

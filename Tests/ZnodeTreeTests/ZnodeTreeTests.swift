@@ -108,38 +108,38 @@ struct ZnodeTreeTests {
         #expect(try driver.children("/zookeeper") == ["config", "quota"])
     }
 
-    @Test("setData needs command version 2 only if it is well formed and targets a quota")
-    func versionOfSets() {
-        for (path, wanted) in [
-            ("/zookeeper/quota/a", 2), ("/zookeeper/quota/", 1), ("/zookeeper/quotas/a", 1), ("/", 1),
-        ] {
-            let body = ByteBuilder()
-            body.append(setDataRequest: path, data: [1], version: -1)
-            for count in 0...body.count {
-                let needed = CommandVersion.needed(by: OpCode.setData.rawValue, body.bytes.extracting(first: count))
-                #expect(Int(needed) == (count == body.count ? wanted : 1), "\(count) bytes for \(path)")
-            }
-        }
-    }
-
-    @Test(
-        "the x509, sasl and user ACL schemes require command version 4, also inside a multi",
-        arguments: ["x509", "sasl", "user"])
+    @Test("the x509, sasl and user ACL schemes require command version 4", arguments: ["x509", "sasl", "user"])
     func loginSchemes(scheme: String) throws {
         let (driver, list) = (try TreeDriver(), ACL([ACLEntry(permissions: .all, scheme: scheme, id: "a")]))
         try driver.open()
-        for (version, error) in [(CommandVersion.third, ErrorCode.invalidACL), (CommandVersion.fourth, .ok)] {
+        for (version, error) in [(CommandVersion.serverList, ErrorCode.invalidACL), (CommandVersion.userSchemes, .ok)] {
             driver.version = version
             let result = try driver.run(.create) { $0.append(createRequest: "/a", data: [], acl: list) }
             #expect(result?.error == error)
         }
-        let body = ByteBuilder()
-        MultiHeader(operation: .tryRemove, error: .ok).encode(into: body)
-        body.append(deleteRequest: "/a", version: -1)
-        MultiHeader(operation: .create, error: .ok).encode(into: body)
-        body.append(createRequest: "/a", data: [], acl: list)
-        let needed = CommandVersion.needed(by: OpCode.multi.rawValue, body.bytes)
-        #expect(needed == CommandVersion.fourth)
+    }
+
+    @Test("from command version 7 on, auth stores no SHA-1 digest beside another one of the same user")
+    func singleDigests() throws {
+        let weak = "ann:" + String(repeating: "w", count: 28)
+        let strong = "ann:" + String(repeating: "s", count: 44)
+        let other = "bob:" + String(repeating: "w", count: 28)
+        let identities = ByteBuilder()
+        Identities.begin(address: [], into: identities)
+        for id in [strong, weak, other] {
+            #expect(
+                Identities.add(scheme: Array("digest".utf8), id: Array(id.utf8), addressByteCount: 0, to: identities))
+        }
+        let list = ByteBuilder()
+        ACL([ACLEntry(permissions: .all, scheme: "auth", id: "")]).encode(into: list)
+        for (version, ids) in [
+            (CommandVersion.terms, [strong, weak, other]), (CommandVersion.singleDigests, [strong, other]),
+        ] {
+            let stored = try ACLFixup.fixed(list.bytes, identities: identities.bytes, version: version)
+            let expected = ByteBuilder()
+            ACL(ids.map { ACLEntry(permissions: .all, scheme: "digest", id: $0) }).encode(into: expected)
+            #expect(stored == [UInt8](copying: expected.bytes))
+        }
     }
 
     @Test("a long ACL is copied once, however many events carry it")

@@ -85,11 +85,4 @@ struct AuthenticatorTests {
         #expect(identities.proven.count == Identities.countMax)
         #expect(!prove("one:more"))
     }
-
-    @Test(
-        "base64",
-        arguments: [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")])
-    func base64(text: String, expected: String) {
-        #expect(String(decoding: Base64.encode(text.utf8), as: UTF8.self) == expected)
-    }
 }

@@ -22,8 +22,8 @@ struct ACLCommand: AsyncParsableCommand {
         func run() async throws {
             try await server.ask { client in
                 // Read first, so that a concurrent change makes the version too old, not too new.
-                let version = json ? try? await client.exists(path)?.accessVersion : nil
-                let rules = try await client.access(of: path)
+                let version = json ? try? await client.exists(path)?.aclVersion : nil
+                let rules = try await client.acl(of: path)
                 if rules.contains(where: { $0.scheme == "digest" && $0.identity.hasSuffix(":x") }) {
                     printError("aviaryctl: the digests are hidden, because this client lacks the permission a")
                 }
@@ -65,7 +65,7 @@ struct ACLCommand: AsyncParsableCommand {
                 )
             }
             try await server.ask { client in
-                print("ACL version \(try await client.setAccess(path, rules, version: version).accessVersion)")
+                print("ACL version \(try await client.setACL(path, rules, version: version).aclVersion)")
             }
         }
     }

@@ -62,7 +62,7 @@ struct AviaryControl: AsyncParsableCommand {
             CommandGroup(
                 name: "Server",
                 subcommands: [
-                    StatusCommand.self, ClusterCommand.self, LeaderCommand.self, CompactCommand.self, ScrubCommand.self,
+                    StatusCommand.self, ClusterCommand.self, CompactCommand.self, ScrubCommand.self,
                     JobsCommand.self, ReloadCommand.self, PodCommand.self,
                 ]),
             CommandGroup(

@@ -141,19 +141,39 @@ struct ClusterCommand: AsyncParsableCommand {
 
     struct Leader: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print the leader's ID, or transfer leadership with --to.")
+            abstract: "Print the leader's ID, or transfer leadership with --to.",
+            discussion: """
+                A transfer loses no write. Clients stay connected unless the election takes a third of their session \
+                timeout.
+                """)
         @OptionGroup var target: ServerTarget
         @Option(help: "The ID of the new leader. Run the command on the current leader.") var to: UInt64?
 
         func run() async throws {
             let link = try await target.connect(anyOfList: to == nil)
             let leader = try await ClusterView(link).leader
-            if let to, to != leader { return try await LeaderCommand.Move.move(link, to: to) }
+            if let to, to != leader { return try await transfer(link, to: to) }
             guard let leader else {
                 printError("aviaryctl: this server knows of no leader")
                 throw ExitCode.unavailable
             }
             print(leader)
+        }
+
+        private func transfer(_ link: ServerLink, to: UInt64) async throws {
+            let request = ControlMessage(("command", "move-lead"), ("to", "\(to)"))
+            guard let leader = try await link.ask(request)["leader"] else {
+                return print("the server has stepped down; no new leader is elected yet")
+            }
+            guard leader == "\(to)" else {
+                printError(
+                    """
+                    aviaryctl: server \(leader) is now the leader, because server \(to) was behind; repeat the \
+                    command on the new leader
+                    """)
+                throw ExitCode(1)
+            }
+            print("server \(leader) is now the leader")
         }
     }
 }

@@ -122,9 +122,9 @@ struct EditCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await EditCommand.run(place, past.archive) { store in
-                let old = try store.access(of: path).map { AccessText($0).text }.joined(separator: " ")
+                let old = try store.acl(of: path).map { AccessText($0).text }.joined(separator: " ")
                 print("\(shown(path.utf8)): \(shown(old.utf8))")
-                try await store.setAccess(path, rules.map(\.rule))
+                try await store.setACL(path, rules.map(\.rule))
                 print("is now \(shown(rules.map(\.text).joined(separator: " ").utf8))")
             }
         }

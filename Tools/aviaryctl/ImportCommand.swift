@@ -1,10 +1,10 @@
 import ArgumentParser
 import CoreTypes
-import DirectoryTools
 import FoundationEssentials
 import ReplicaEngine
 import ToolOutput
 import ZnodeTree
+import ZooKeeperMigration
 import ZooKeeperWire
 
 /// Creates a data directory from JSON lines.

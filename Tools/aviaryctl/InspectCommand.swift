@@ -30,7 +30,7 @@ struct InspectCommand: ParsableCommand {
     var json = false
 
     func run() throws {
-        if place.isFile { return try VerifySnapshot.parse([place.directory] + (json ? ["--json"] : [])).run() }
+        if place.isFile { return try SnapshotCheck(file: place.directory, json: json).run() }
         let summary: DirectorySummary
         do throws(EngineError) {
             let directory =

@@ -1,5 +1,6 @@
 import Glibc
 import ReplicaEngine
+import TypedText
 
 /// Reads UTF-8 line by line, with no limit on line length. A read error throws, and is never mistaken for the end of
 /// the file.
@@ -10,6 +11,10 @@ struct LineReader {
     private var position = 0
     private var isAtEnd = false
     private var number = 0
+    private var followsCarriageReturn = false
+
+    private static let lineFeed = UInt8(ascii: "\n")
+    private static let carriageReturn = UInt8(ascii: "\r")
 
     /// The file and the number of the last line, for messages.
     var place: String { "\(file), line \(number)" }
@@ -29,8 +34,12 @@ struct LineReader {
     mutating func next() throws(EngineError) -> String? {
         var searched = position
         while true {
-            if let end = bytes[searched...].firstIndex(of: UInt8(ascii: "\n")) {
+            if let end = bytes[searched...].firstIndex(where: { $0 == Self.lineFeed || $0 == Self.carriageReturn }) {
+                let endsPreviousLine = followsCarriageReturn && end == position && bytes[end] == Self.lineFeed
+                followsCarriageReturn = bytes[end] == Self.carriageReturn
                 defer { position = end + 1 }
+                searched = end + 1
+                if endsPreviousLine { continue }
                 return try text(bytes[position..<end])
             }
             if isAtEnd {
@@ -46,9 +55,7 @@ struct LineReader {
     /// Any line may have a byte order mark, because files can be concatenated.
     private mutating func text(_ line: ArraySlice<UInt8>) throws(EngineError) -> String {
         number += 1
-        let content = line.starts(with: "\u{FEFF}".utf8) ? line.dropFirst(3) : line
-        if let text = String(validating: content, as: UTF8.self) { return text }
-        throw EngineError(.damaged, "\(place): the text is not UTF-8; convert the file, for example with iconv")
+        do { return try String(typed: Array(line)) } catch { throw EngineError(.damaged, "\(place): \(error)") }
     }
 
     private mutating func fill() throws(EngineError) {

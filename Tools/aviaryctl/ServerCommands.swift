@@ -83,7 +83,7 @@ struct ReloadCommand: AsyncParsableCommand {
         if let config {
             guard target.directory == nil else { throw ValidationError("give either a data directory or --config") }
             guard let bytes = try? InputFile.bytes(of: config),
-                let directory = ConfigurationFile(unvalidated: bytes, file: config, properties: []).dataDirectory
+                let directory = try ConfigurationFile(unvalidated: bytes, file: config, properties: []).dataDirectory
             else { throw ValidationError("--config: \(config) cannot be read, or has no dataDir") }
             target.directory = directory
         }
@@ -101,46 +101,5 @@ struct ReloadCommand: AsyncParsableCommand {
             changed.isEmpty ? "no limit or peer secret has changed" : "applied \(changed.joined(separator: ", "))"
         print(summary)
         if !pending.isEmpty { print("these changes need a restart: \(pending.joined(separator: ", "))") }
-    }
-}
-
-/// An earlier form of `cluster leader --to`.
-struct LeaderCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "leader", abstract: "Transfer the leadership of a cluster.", shouldDisplay: false,
-        subcommands: [Move.self])
-
-    struct Move: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "move",
-            abstract: "Transfer leadership from a server, for example before maintenance.",
-            discussion: """
-                No write is lost, and clients stay connected unless the election takes a third of their session \
-                timeout. Run this on the leader; other servers refuse it.
-
-                Example:
-                  aviaryctl leader move /var/lib/aviary --to 3
-                """)
-        @OptionGroup var target: ServerTarget
-        @Option(help: "The ID of the new leader. (default: the most up-to-date voter)") var to: UInt64?
-
-        func run() async throws { try await Self.move(target.connect(), to: to) }
-
-        static func move(_ link: ServerLink, to: UInt64?) async throws {
-            var request = ControlMessage(("command", "move-lead"))
-            if let to { request = ControlMessage(("command", "move-lead"), ("to", "\(to)")) }
-            guard let leader = try await link.ask(request)["leader"] else {
-                return print("the server has stepped down; no new leader is elected yet")
-            }
-            guard to == nil || leader == "\(to ?? 0)" else {
-                printError(
-                    """
-                    aviaryctl: server \(leader) is now the leader, because server \(to ?? 0) was behind; repeat the \
-                    command on the new leader
-                    """)
-                throw ExitCode(1)
-            }
-            print("server \(leader) is now the leader")
-        }
     }
 }

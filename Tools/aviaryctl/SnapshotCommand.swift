@@ -13,20 +13,8 @@ struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
         abstract: "Take, print and compare snapshots. A snapshot is one file with the whole tree.",
-        subcommands: [
-            CreateSnapshot.self, VerifySnapshot.self, DumpSnapshot.self, DiffSnapshots.self, RestoreSnapshot.self,
-        ],
+        subcommands: [CreateSnapshot.self, DumpSnapshot.self, DiffSnapshots.self],
         defaultSubcommand: CreateSnapshot.self)
-}
-
-/// An earlier form of `restore`.
-struct RestoreSnapshot: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: RestoreCommand.configuration.abstract, shouldDisplay: false)
-
-    @OptionGroup var restore: RestoreCommand
-
-    func run() throws { try restore.run() }
 }
 
 /// Takes a snapshot, by sending a request to a running server or by reading a stopped server's directory.
@@ -119,27 +107,24 @@ struct CreateSnapshot: AsyncParsableCommand {
 
     private func backUp(_ link: ServerLink, to target: BackupTarget) async throws {
         guard let directory else {
-            if !allowStale { _ = try await waitUntilCurrent(link) }
+            if !allowStale { try await waitUntilCurrent(link) }
             return report(absolute(target.name), try await download(link, to: target))
         }
         guard past.moment.point == .end else { return try await build(target, from: directory) }
-        var status: ControlMessage
+        let status: ControlMessage
         do {
             status = try await readStatus(link)
         } catch {
             guard past.isGiven || access(directory, F_OK) == 0 else { throw error }
             return try await build(target, from: directory, warnsIfRunning: !allowStale)
         }
-        if !allowStale, status["server_state"] != "standalone" { status = try await waitUntilCurrent(link) }
+        if !allowStale, status["server_state"] != "standalone" { try await waitUntilCurrent(link) }
         if past.isGiven { return try await build(target, from: directory) }
         do {
             report(absolute(target.name), try await download(link, to: target))
         } catch let refusal as Refusal {
+            guard let slot = refusal.response["slot"].flatMap({ UInt64($0) }) else { throw refusal }
             let failure = refusal.response["failure"] ?? ""
-            // A server of 0.3 or earlier gives no slot if only the snapshot lacks space.
-            let isFull = [Errno.noSpace, .diskQuotaExceeded].contains { failure.contains("\($0)") }
-            let slot = refusal.response["slot"] ?? (isFull ? status["applied_slot"] : nil)
-            guard let slot = slot.flatMap({ UInt64($0) }) else { throw refusal }
             printError("the server reports: \(failure)\nbuilding the snapshot from its transaction log instead")
             try await build(
                 target, from: directory, through: Slot(rawValue: slot), logDirectory: refusal.response["log"])
@@ -152,8 +137,8 @@ struct CreateSnapshot: AsyncParsableCommand {
         return status
     }
 
-    /// Returns the server's status once it has every write that the cluster acknowledged before this call.
-    private func waitUntilCurrent(_ link: ServerLink) async throws -> ControlMessage {
+    /// Returns once the server has every write that the cluster acknowledged before this call.
+    private func waitUntilCurrent(_ link: ServerLink) async throws {
         let start = ContinuousClock.now
         while true {
             // The server measures the age at its last tick, which this pause allows for.
@@ -161,7 +146,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             try await Task.sleep(for: .milliseconds(50))
             let status = try await readStatus(link)
             let age = status["state_age_ms"].flatMap { Int($0) } ?? 0
-            if .milliseconds(age) < elapsed { return status }
+            if .milliseconds(age) < elapsed { return }
             guard elapsed > Self.confirmationTimeout else { continue }
             printError(
                 """
@@ -175,12 +160,8 @@ struct CreateSnapshot: AsyncParsableCommand {
     private func download(_ link: ServerLink, to target: BackupTarget) async throws -> Members {
         try await target.write { append in
             let request = ControlMessage(("command", "snapshot"), ("stream", "yes"))
-            let (file, response) = try await requestSnapshot(request, link) { try append($0) }
-            // A server of 0.3 or earlier sends only the name of its file.
-            if response.bodyByteCount == nil {
-                guard directory != nil else { throw Refusal(response: response) }
-                try Backup.read(RealFileSystem().open(FilePath(file), []), into: append)
-            }
+            let response = try await requestSnapshot(request, link) { try append($0) }.response
+            guard response.bodyByteCount != nil else { throw Refusal(response: response) }
             return members(of: response)
         }
     }

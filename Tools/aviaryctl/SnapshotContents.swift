@@ -19,14 +19,11 @@ struct ScratchOptions: ParsableArguments {
     static var defaultPath: String { getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp" }
 }
 
-struct VerifySnapshot: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Read a whole snapshot and verify its checksums.", shouldDisplay: false)
-
-    @Argument(help: "The snapshot file, or - for standard input, which is first saved in TMPDIR.")
-    var file: String
-    @Flag(help: "Print one JSON object.")
-    var json = false
+/// Reads a whole snapshot and verifies its checksums, for `verify` and `inspect`.
+struct SnapshotCheck {
+    /// The snapshot file, or - for standard input, which is first saved in TMPDIR.
+    let file: String
+    let json: Bool
 
     func run() throws {
         do throws(EngineError) {

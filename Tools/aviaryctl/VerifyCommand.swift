@@ -37,7 +37,7 @@ struct VerifyCommand: ParsableCommand {
 
     func run() throws {
         if place.isFile {
-            return try VerifySnapshot.parse([place.directory] + (json ? ["--json"] : [])).run()
+            return try SnapshotCheck(file: place.directory, json: json).run()
         }
         let findings: [DirectoryCheck.Finding]
         let stopped: DirectoryCheck?

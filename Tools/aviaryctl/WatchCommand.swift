@@ -98,7 +98,7 @@ struct WatchCommand: AsyncParsableCommand {
             members.append(ZnodeRecord.member(data: change.data))
         }
         if let stat = change.stat {
-            members += [("version", .signed(Int64(stat.version))), ("aversion", .signed(Int64(stat.accessVersion)))]
+            members += [("version", .signed(Int64(stat.version))), ("aversion", .signed(Int64(stat.aclVersion)))]
             if stat.ephemeralOwner != 0 {
                 members.append(("session", .text(hexadecimal(UInt64(bitPattern: stat.ephemeralOwner)))))
             }

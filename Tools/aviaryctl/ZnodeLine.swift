@@ -1,8 +1,8 @@
 import CoreTypes
-import DirectoryTools
 import FoundationEssentials
 import ReplicaEngine
 import ZnodeTree
+import ZooKeeperMigration
 import ZooKeeperWire
 
 /// One line in the format that `ZnodeRecord` writes. Only the path is required.

@@ -161,7 +161,7 @@ extension Settings {
     private static func myid(_ path: String) throws(StartFailure) -> String? {
         guard access(path, F_OK) == 0 else { return nil }
         do throws(TextFileError) {
-            return TextEncoding.characters(of: try TextFile.bytes(path))
+            return try TextFile.read(path)
         } catch {
             throw StartFailure(.configuration, "\(path): cannot read the file: \(error.reason)")
         }

@@ -168,7 +168,9 @@ struct Settings {
         let (path, properties) = (place.config, place.systemProperties)
         guard path != nil || !properties.isEmpty else { return nil }
         let text = try path.map { path throws(StartFailure) in try bytes(path) } ?? []
-        var file = ConfigurationFile(unvalidated: text, file: path ?? "configuration", properties: properties)
+        var file = try StartFailure.ofConfiguration { () throws(ConfigurationError) in
+            try ConfigurationFile(unvalidated: text, file: path ?? "configuration", properties: properties)
+        }
         if let servers = file.dynamicConfigurationFile, !file.hasProblems {
             let text = try bytes(servers)
             try StartFailure.ofConfiguration { () throws(ConfigurationError) in

@@ -1,4 +1,5 @@
 import Glibc
+import TypedText
 
 /// Why a text file could not be read.
 struct TextFileError: Error {
@@ -9,10 +10,8 @@ struct TextFileError: Error {
 enum TextFile {
     /// - Throws: the errors of `bytes`, or if the file is not UTF-8.
     static func read(_ path: String) throws(TextFileError) -> String {
-        guard let text = String(validating: try bytes(path), as: UTF8.self) else {
-            throw TextFileError(reason: "it is not UTF-8")
-        }
-        return text
+        let bytes = try bytes(path)
+        do { return try String(typed: bytes) } catch { throw TextFileError(reason: "\(error)") }
     }
 
     /// - Throws: if it cannot be opened, is not a file, or is larger than a megabyte.

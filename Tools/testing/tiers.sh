@@ -2,7 +2,7 @@
 # Sourced by Tools/test: which tests each tier runs. pytest.ini describes the markers.
 
 # Suites that take more than about five CPU seconds. Tools/test unit with a suite's name gives its time.
-slow_swift_tests='^(DirectoryTools|Program)Tests\.|Crash|Explorer'
+slow_swift_tests='^(DirectoryTools|ZooKeeperMigration|Program)Tests\.|Crash|Explorer'
 slow_swift_tests+='|\.(Simulation|Children|Installation|LargeWrite|SimulatedRuns|Run|StoreDamage|ZnodeRow)Tests/'
 slow_swift_tests+='|\.(TransactionMistake|ReadView|ClusterChange|TombstonePage|AimedFault|LegacyFile|Shortage)Tests/'
 slow_swift_tests+='|^ReplicaEngineTests\.(Restore|Expiry|TornLog|StoreRebuild|Upgrade|SnapshotGiving|Readmission)Tests/'
@@ -36,6 +36,8 @@ first_tier() {
 rest_of_debug_build() {
     swift_tests "slow Swift tests" --filter "$slow_swift_tests" --skip "Campaign|^$timed_modules"
     documentation
+    phase "the library without the trait Network"
+    check "$phase_name" swift_build debug --disable-default-traits --scratch-path .build/without-network --target Aviary
 }
 
 extended_tier() {
@@ -87,8 +89,6 @@ campaigns() {
     blackbox "black-box campaigns" .build/release "$conformance" --numprocesses 2 -m "campaign and not benchmark"
     blackbox "a change feed consumer, killed 1,000 times" .build/release --feed-kills 1000 \
         "$conformance"/test_change_feed.py -k killed_consumer
-    phase "the library without the trait Network"
-    check "$phase_name" swift_build debug --disable-default-traits --scratch-path .build/without-network --target Aviary
 }
 
 # Includes the compiler, and the variables that can shorten a part.
@@ -122,15 +122,13 @@ full_tier() {
     --restart) rm -f $passed_parts ;;
     *) refuse "unexpected argument $1" ;;
     esac
-    for part in quick extended campaigns variants benchmarks applications chart explore "${releases[@]/#/upgrade }" lmdb \
-        sanitizers; do
+    for part in quick extended campaigns variants benchmarks applications chart explore upgrade lmdb sanitizers; do
         entry="$(source_checksum) $part"
         if grep -qsxF "$entry" $passed_parts; then
             phase "$part: skipped, because it has passed on these sources (--restart runs it)"
             continue
         fi
         touch "$logs/ok-part"
-        # shellcheck disable=SC2086 # A part can have an argument.
         run_part $part
         if [ -e "$logs/ok-part" ] && [ "$entry" = "$(source_checksum) $part" ]; then echo "$entry" >>$passed_parts; fi
     done

@@ -1,10 +1,9 @@
 # shellcheck shell=bash disable=SC2154
-# Sourced by Tools/test: tests that need another build, of an earlier release, of LMDB, of the explorers, or with
+# Sourced by Tools/test: tests that need another build, of the previous release, of LMDB, of the explorers, or with
 # sanitizers.
 
-releases=(0.1 0.2 0.3 0.4 0.5 0.6)
-declare -A release_commits=([0.1]=37eb02b [0.2]=f7d590d [0.3]=ce55ac6a [0.4]=c6d3bb1e [0.5]=746013d5
-    [0.6]=0bf3dd73)
+# Release 0.6. The stored data of all releases is in Tests/ConformanceTests/stored.
+previous_release=0bf3dd73
 
 # build_commit COMMIT FOLDER PRODUCT...: all commits share one build folder, so that their dependencies are compiled once.
 build_commit() (
@@ -19,61 +18,19 @@ build_commit() (
     done
 )
 
-# build_former COMMIT FOLDER
-build_former() {
-    local products=(aviaryd aviaryctl)
-    # Only the tests of the upgrades from 0.4 on run the former sample programs.
-    if git merge-base --is-ancestor "${release_commits[0.4]}" "$1"; then
-        products+=(sample-programs)
-    fi
-    [ -x "$2/${products[-1]}" ] && return 0
-    phase "build ${products[*]} of $1"
-    build_commit "$1" "$2" "${products[@]}"
-}
-
-# upgrade RELEASE|COMMIT: a commit gets the tests of the last release that it contains.
+# upgrade [COMMIT]
 upgrade() {
-    local commit former release base=0.1 tests=("$conformance/test_upgrade.py")
-    local with_tls=$conformance/test_upgrade_from_0_2.py::test_upgrade_and_rollback_with_tls_and_a_secret
-    commit=$(git rev-parse -q --verify --short=8 "${release_commits[$1]:-$1}^{commit}") ||
-        { fail "upgrade: this clone lacks $1; name a commit or one of ${releases[*]}, or run git fetch --unshallow"; return; }
+    local commit former
+    commit=$(git rev-parse -q --verify --short=8 "${1:-$previous_release}^{commit}") ||
+        { fail "upgrade: this clone lacks ${1:-$previous_release}; name another commit, or run git fetch --unshallow"; return; }
     former=$PWD/.build/former/$commit
     build_programs || return
-    build_former "$commit" "$former" || { fail "build of $1"; return; }
-    for release in "${releases[@]}"; do
-        if git merge-base --is-ancestor "${release_commits[$release]}" "$commit"; then base=$release; fi
-    done
-    case $base in
-    0.1) ;;
-    0.2) tests+=("$conformance/test_upgrade_from_0_2.py") ;;
-    0.3) tests+=("$conformance/test_upgrade_from_0_3.py" "$with_tls") ;;
-    0.4)
-        # No command version is activated, so the tests of that step do not apply.
-        tests=("$conformance"/test_upgrade{_from_0_4.py,.py::test_a_snapshot_of_an_older_release_restores} "$with_tls"
-            "$conformance/test_upgrade.py::test_a_standalone_server_is_upgraded_rolled_back_and_upgraded_again"
-            "$conformance/test_upgrade_from_0_3.py::test_an_upgrade_and_a_rollback_expire_only_silent_sessions")
-        ;;
-    *)
-        # The store is not converted either.
-        tests=("$conformance/test_upgrade_from_0_5.py" "$conformance/test_upgrade_from_0_6.py" "$with_tls"
-            "$conformance"/test_upgrade.py::test_a_{snapshot_of_an_older_release_restores,killed_server_rolls_back}
-            "$conformance/test_upgrade_from_0_4.py::test_a_complete_upgrade_is_rolled_back_under_load"
-            "$conformance/test_upgrade_from_0_4.py::test_ttl_znodes_and_runs_survive_a_crash_and_a_change_of_release"
-            "$conformance/test_upgrade_from_0_3.py::test_an_upgrade_and_a_rollback_expire_only_silent_sessions")
-        ;;
-    esac
-    tests+=("$conformance/test_recovery_table.py::test_the_plan_predicts_the_start")
-    # Releases before 0.5 keep no history, and 0.1 takes no snapshot on request.
-    case $base in
-    0.1) tests+=(-k "not (predicts and (history or base or snapshot))") ;;
-    0.2 | 0.3 | 0.4) tests+=(-k "not (predicts and (history or base))") ;;
-    esac
-    blackbox "upgrade from $1" .build/release --former "$former/aviaryd" "${tests[@]}"
-}
-
-upgrade_from_releases() {
-    local release
-    for release in "${releases[@]}"; do upgrade "$release"; done
+    if [ ! -x "$former/sample-programs" ]; then
+        phase "build $commit"
+        build_commit "$commit" "$former" aviaryd aviaryctl sample-programs || { fail "build of $commit"; return; }
+    fi
+    blackbox "upgrade from $commit" .build/release --former "$former/aviaryd" "$conformance/test_upgrade.py" \
+        "$conformance/test_recovery_table.py::test_the_plan_predicts_the_start"
 }
 
 # Copies the package with only the targets that the explorers need: an optimized build of all tests is slow.

@@ -126,10 +126,12 @@ package struct Soak {
     /// Returns the index of the leader, after transferring leadership away from server 1.
     private func killableLeader(of server: MeasuredServer) throws -> Int {
         var failure: any Error = BenchmarkError("it was elected again")
-        for _ in 0..<10 {
+        for attempt in 0..<10 {
             let leader = try server.leaderIndex()
             if leader != 0 { return leader }
-            do { try server.runControlTool(["leader", "move", server.dataDirectory()]) } catch { failure = error }
+            do {
+                try server.runControlTool(["cluster", "leader", server.dataDirectory(), "--to", "\(2 + attempt % 2)"])
+            } catch { failure = error }
         }
         throw BenchmarkError("server 1 did not transfer its leadership", failure)
     }

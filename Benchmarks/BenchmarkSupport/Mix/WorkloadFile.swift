@@ -1,4 +1,5 @@
 import Glibc
+import TypedText
 
 /// The contents of a workload file: a tree, weighted operations, and the sessions that send them.
 package struct WorkloadFile: Sendable, Equatable {
@@ -32,7 +33,9 @@ package struct WorkloadFile: Sendable, Equatable {
         if stat(name, &status) == 0, status.st_mode & S_IFMT != S_IFREG || status.st_size > byteCountMax {
             throw BenchmarkError("\(name) is not a workload file: it must be a regular file of at most 64 KiB")
         }
-        guard let text = TextFile.read(name) else { throw BenchmarkError.system("read", name) }
+        guard let bytes = TextFile.bytes(name) else { throw BenchmarkError.system("read", name) }
+        let text: String
+        do { text = try String(typed: bytes) } catch { throw BenchmarkError("\(name): \(error)") }
         return try WorkloadFile(name: name, text: text)
     }
 

@@ -1,28 +1,5 @@
-/// The comparisons of `goals`, `speed` and `results`.
+/// The comparisons of `results`.
 extension Preset {
-    /// The single writer runs last, when the transaction log has reached its full size, because the baseline server's log
-    /// is preallocated.
-    package static let serverGoals = Preset(
-        title: "one server", peers: [.zooKeeper, .floor],
-        targets: [
-            ("set/16x8", "rate", .floor, .atLeast(0.85)),
-            ("get/16x8", "rate", .floor, .atLeast(0.8)),
-            ("mixed/16x8", "rate", .floor, .atLeast(0.8)),
-            ("set/64x32", "rate", .floor, .atLeast(0.65)),
-            ("set/64x32", "written each", .zooKeeper, .atMost(0.5)),
-            ("set/1x1", "p50", .floor, .atMost(1.1)),
-            ("set/1x1", "p99", .floor, .atMost(1.5)),
-        ], keyCount: 16)
-
-    package static let clusterGoals = Preset(
-        title: "three servers", replicaCount: 3, peers: [.zooKeeper],
-        targets: [
-            ("set/1x1", "p50", .zooKeeper, .atMost(0.5)),
-            ("set/16x8", "rate", .zooKeeper, .atLeast(6)),
-            ("set/16x8", "p99", .zooKeeper, .atMost(0.25)),
-            ("mixed/16x8", "rate", .zooKeeper, .atLeast(5)),
-        ], keyCount: 16, measuresFreshness: true)
-
     package static let operations = Preset(
         title: "three servers", replicaCount: 3, peers: [.zooKeeper, .floor],
         targets: [

@@ -68,3 +68,20 @@ package struct Preset: Sendable {
         return findings
     }
 }
+
+extension Experiment {
+    /// Adds a goal for the ratio to the best-performing reference.
+    fileprivate func evaluate(
+        _ findings: inout Findings, _ subject: String, _ figure: String, _ references: [ServerRecipe],
+        _ limit: Goal.Limit
+    ) {
+        let rising = references.map { (name: $0.name, rounds: findings.rounds(subject, $0.name, figure)) }.sorted {
+            Spread($0.rounds).median < Spread($1.rounds).median
+        }
+        let best = if case .atLeast = limit { rising[rising.count - 1] } else { rising[0] }
+        let bare = best.name == "floor" ? [] : findings.rounds(subject, "floor", figure)
+        findings.evaluate(
+            "\(subject): \(figure) / \(best.name)", of: findings.rounds(subject, recipes[0].name, figure),
+            to: best.rounds, limit, bare: Spread.knownRatio(of: bare, to: best.rounds))
+    }
+}

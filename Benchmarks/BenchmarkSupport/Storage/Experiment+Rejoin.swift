@@ -65,8 +65,8 @@ extension LoadedTree {
             } catch {
                 let counters = (try? server.counters(at: address)) ?? [:]
                 progress.note(
-                    "catching up", UInt64(counters["zk_snapshot_taking_done_bytes"] ?? 0),
-                    of: counters["zk_snapshot_taking_total_bytes"].map { UInt64($0) })
+                    "catching up", UInt64(counters["zk_snapshot_receiving_done_bytes"] ?? 0),
+                    of: counters["zk_snapshot_receiving_total_bytes"].map { UInt64($0) })
                 throw error
             }
         }

@@ -53,11 +53,7 @@ final class LoadedTree {
         return plan
     }
 
-    /// The store in a replica's data directory: one file up to release 0.4, and a directory of files since.
-    static func storePath(in dataDirectory: String) -> String {
-        let file = "\(dataDirectory)/store/znodes.mdb"
-        return access(file, F_OK) == 0 ? file : "\(dataDirectory)/store/znodes"
-    }
+    static func storePath(in dataDirectory: String) -> String { "\(dataDirectory)/store/znodes" }
 
     var storePath: String { Self.storePath(in: server.dataDirectory()) }
 

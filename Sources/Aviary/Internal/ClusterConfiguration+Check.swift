@@ -87,7 +87,7 @@ extension ClusterConfiguration {
         return made
     }
 
-    var dialsWithTLS: Bool { tls != nil && tlsUse != .answered }
+    var dialsWithTLS: Bool { tls != nil && tlsUse != .accepted }
 
     var terms: ClusterMember.Terms {
         let isInProcess = if case .network = transport { false } else { true }

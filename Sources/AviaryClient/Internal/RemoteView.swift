@@ -28,8 +28,8 @@ final class RemoteView: ViewBackend {
             throw AviaryError(
                 .unsupported,
                 """
-                read, write and observe are unavailable: the server is Apache ZooKeeper, or aviaryd 0.2 or older; \
-                upgrade it, or use transaction, update and watch
+                read, write and observe are unavailable: the server is not Aviary; \
+                use transaction, update and watch
                 """)
         }
         if case .reply(.throttledOperation, _, _) = outcome {
@@ -77,10 +77,9 @@ final class RemoteView: ViewBackend {
         return page.children.map(\.znode)
     }
 
-    /// Returns nil if the server lacks `viewValues`. Also for `noAuth`, so that separate reads name the child.
+    /// Returns nil for `noAuth`, so that separate reads name the child.
     private func page(of path: String, _ selection: ChildSelection) async throws(AviaryError) -> ViewedPage? {
         let outcome = try await call(.viewValues, path, selection.encode)
-        if outcome.isUnsupported { return nil }
         if case .reply(.noAuth, _, _) = outcome { return nil }
         return try outcome.body(path).decode(path) { reader throws(JuteError) in try ViewedPage(from: &reader) }
     }
@@ -96,7 +95,7 @@ final class RemoteView: ViewBackend {
         fill(bytes)
         let outcome = await session.call(operation, isRead: true, [UInt8](copying: bytes.bytes))
         // The client has failed over to a server without views.
-        if outcome.isUnsupported, operation != .viewValues {
+        if outcome.isUnsupported {
             throw AviaryError(ViewFailure.expired(.connectionLost), path: path)
         }
         if case .reply(.viewExpired, _, _) = outcome, let ending = await ending() {
@@ -105,7 +104,7 @@ final class RemoteView: ViewBackend {
         return outcome
     }
 
-    /// Asks the server why the view has ended. Release 0.3 does not say.
+    /// Asks the server why the view has ended.
     private func ending() async -> ViewEnding? {
         if isClosed.load(ordering: .relaxed) { return .closed }
         let bytes = ByteBuilder()

@@ -7,7 +7,7 @@ extension NodeStat {
             createdZxid: stat.czxid, modifiedZxid: stat.mzxid, childrenZxid: stat.pzxid,
             createdMilliseconds: stat.ctime,
             modifiedMilliseconds: stat.mtime, version: stat.version, childrenVersion: stat.cversion,
-            accessVersion: stat.aversion, ephemeralOwner: stat.ephemeralOwner, dataByteCount: Int(stat.dataLength),
+            aclVersion: stat.aversion, ephemeralOwner: stat.ephemeralOwner, dataByteCount: Int(stat.dataLength),
             childCount: Int(stat.numChildren))
     }
 }
@@ -46,14 +46,14 @@ extension NodeMode {
         case .ephemeral: .ephemeral
         case .ephemeralSequential: .ephemeralSequential
         case .container: .container
-        case .timeToLive: .persistentWithTTL
-        case .timeToLiveSequential: .persistentSequentialWithTTL
+        case .ttl: .persistentWithTTL
+        case .ttlSequential: .persistentSequentialWithTTL
         }
     }
 
     package var timeToLiveMilliseconds: Int64? {
         switch self {
-        case .timeToLive(let milliseconds), .timeToLiveSequential(let milliseconds): milliseconds
+        case .ttl(let milliseconds), .ttlSequential(let milliseconds): milliseconds
         case .persistent, .persistentSequential, .ephemeral, .ephemeralSequential, .container: nil
         }
     }

@@ -38,7 +38,7 @@ public struct LeaderElection: Sendable {
 
     /// Like `lead`, but the closure receives only the term's fencing token, which increases with each leader.
     public func run(_ body: @escaping @Sendable (_ term: Int64) async throws -> Void) async throws {
-        try await lead { try await body($0.fencingNumber) }
+        try await lead { try await body($0.fencingToken) }
     }
 
     /// Returns the name of the current leader according to a local read, or nil if there is no leader.

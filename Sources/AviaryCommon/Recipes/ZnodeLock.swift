@@ -105,7 +105,7 @@ public struct ZnodeLock: Sendable {
                 contender.proceed()
             case .list(let syncsFirst):
                 if syncsFirst { try await store.sync() }
-                contender.listed(try await names(), isSessionOpen: session.isOpen, mayBeStale: store.readsMayBeOld)
+                contender.listed(try await names(), isSessionOpen: session.isOpen, mayBeStale: store.readsMayBeStale)
             case .watch(let name):
                 try await waitForChange(of: path.appendingName(name), in: session)
                 contender.proceed()
@@ -125,7 +125,7 @@ public struct ZnodeLock: Sendable {
     {
         do throws(AviaryError) {
             let znode = try await session.create(prefix, Array(text.utf8), mode: .ephemeralSequential, access: [.open])
-            return Holding(session, of: store, path: znode.path, fencingNumber: znode.stat.createdZxid)
+            return Holding(session, of: store, path: znode.path, fencingToken: znode.stat.createdZxid)
         } catch {
             if error.code == .noNode { return nil }
             throw error
@@ -172,13 +172,13 @@ public struct ZnodeLock: Sendable {
         private let isReleased = Atomic<Bool>(false)
 
         /// The fencing token, which is higher than that of every earlier holder. The same as `fencingToken`.
-        public let fencingNumber: Int64
+        public let fencingToken: Int64
 
-        init(_ session: any CoordinationSession, of store: any CoordinationStore, path: String, fencingNumber: Int64) {
+        init(_ session: any CoordinationSession, of store: any CoordinationStore, path: String, fencingToken: Int64) {
             self.store = store
             self.session = session
             self.path = path
-            self.fencingNumber = fencingNumber
+            self.fencingToken = fencingToken
         }
 
         deinit { session.closeSoon() }

@@ -20,7 +20,7 @@ public struct ZnodeQueue: Sendable {
         /// The data that was passed to `add`.
         public let data: [UInt8]
         /// The fencing token, which is higher than that of every earlier claim of this job. The same as `fencingToken`.
-        public let fencingNumber: Int64
+        public let fencingToken: Int64
     }
 
     private let store: any CoordinationStore
@@ -144,7 +144,7 @@ public struct ZnodeQueue: Sendable {
         do throws(AviaryError) {
             guard case .created(_, let stat) = try await session.commit(transaction).last else { return nil }
             let data = try await store.get(entries.appendingName(name)).data ?? []
-            return Job(name: name, data: data, fencingNumber: stat.createdZxid)
+            return Job(name: name, data: data, fencingToken: stat.createdZxid)
         } catch {
             if error.code == .nodeExists || error.code == .noNode { return nil }
             throw error

@@ -124,7 +124,7 @@ package final class OpenAttempt: Sendable {
     private func willFail(_ write: OutsideWrite, in store: any TransactionHost) async -> Bool {
         do throws(AviaryError) {
             let stat = try await store.statUnvalidated(scheduler.clientPath(write.path))
-            return write.fails(on: stat.map { ($0.version, $0.accessVersion) })
+            return write.fails(on: stat.map { ($0.version, $0.aclVersion) })
         } catch {
             return false
         }
@@ -167,7 +167,7 @@ extension Stat {
         czxid = stat.createdZxid
         mzxid = aspect == .all ? stat.modifiedZxid : -1
         pzxid = aspect == .access ? -1 : stat.childrenZxid
-        aversion = aspect == .children ? -1 : stat.accessVersion
+        aversion = aspect == .children ? -1 : stat.aclVersion
     }
 }
 

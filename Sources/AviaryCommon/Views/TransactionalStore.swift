@@ -51,7 +51,7 @@ extension TransactionalStore {
     public nonisolated(nonsending) func read<Value>(
         _ consistency: ReadConsistency = .local, _ body: nonisolated(nonsending) (ReadView) async throws -> Value
     ) async throws -> Value {
-        if consistency == .linearizable, readsMayBeOld { try await catchUp() }
+        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
         let view = try await openView()
         defer { view.close() }
         return try await body(view)

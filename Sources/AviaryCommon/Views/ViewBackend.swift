@@ -21,7 +21,7 @@ package protocol ViewBackend: Sendable {
     func close()
 }
 
-/// The reads of a server that lacks `viewValues`, and the count of any server.
+/// Reads that take one request for each child, and the count.
 extension ViewBackend {
     package nonisolated(nonsending) func separateValues(of path: String, in range: ChildRange) async throws(AviaryError)
         -> ViewedPage

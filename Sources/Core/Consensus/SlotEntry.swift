@@ -64,7 +64,7 @@ package struct ValueDescriptor: Hashable, Sendable {
 
     /// Stands for the unknown value of a record that was unreadable at the end of the log after a crash.
     ///
-    /// No real value has this descriptor. Version 0.2 treats it like that of any other lost value.
+    /// No real value has this descriptor.
     package static var torn: ValueDescriptor { ValueDescriptor(byteCount: 0, checksum: 1 << 63, commandCount: 0) }
 
     /// The no-op that a leader proposes to fill a slot for which it has no value.

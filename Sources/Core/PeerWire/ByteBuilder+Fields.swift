@@ -65,7 +65,7 @@ extension ByteBuilder {
         case .consensus(let message): append(fieldsOf: message)
         case .formation, .admission, .lowSpace: break
         case .spaceAllowance(let takesLargeWrites): append(takesLargeWrites)
-        case .forward(let count), .touches(let count): append(littleEndian: count)
+        case .forward(let count), .clock(let count): append(littleEndian: count)
         case .diskState(let milliseconds, let isLogStalled):
             append(littleEndian: milliseconds)
             append(isLogStalled)

@@ -100,7 +100,7 @@ extension PeerFieldReader {
         case .forward:
             return .forward(
                 commandCount: try count(max: Limits.proposalCommandCountMax))
-        case .touches: return .touches(count: try count(max: Limits.sessionCountMax))
+        case .clock: return .clock(count: try count(max: Limits.sessionCountMax))
         case .activity:
             return .sessions(.activity(number: try integer(), count: try count(max: Limits.sessionCountMax)))
         case .confirmation:
@@ -194,7 +194,7 @@ extension PeerFieldReader {
                 token: ReadToken(rawValue: try integer()), ballot: try ballot(), slot: try optionalSlot())
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
-        case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
+        case .forward, .clock, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
             .spaceAllowance, .synced, .links, .stopVerdict, .diskState,
             .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,
             .probeRequest, .profile, .finalize, .rebalance:

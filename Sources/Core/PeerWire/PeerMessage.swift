@@ -10,9 +10,8 @@ package enum PeerMessage: Hashable, Sendable {
     /// Client commands that a replica forwards to the leader. The payload is the concatenated commands, as in a
     /// proposal.
     case forward(commandCount: UInt32)
-    /// The payload is numbers of 8 bytes. One below 2^56 is a reading of the sender's wall clock in milliseconds. Any other
-    /// is the ID of a recently active session, which is how activity is reported to and by releases before 0.4.
-    case touches(count: UInt32)
+    /// The payload is `count` numbers of 8 bytes. The first is the sender's wall clock in milliseconds.
+    case clock(count: UInt32)
     case sessions(SessionMessage)
     case probes(ProbeMessage)
     case admin(AdminMessage)
@@ -85,7 +84,7 @@ extension PeerMessage {
     var payloadLength: (byteCount: Int, isExact: Bool) {
         switch self {
         case .consensus(let message): (Int(message.carriedValue?.value.byteCount ?? 0), true)
-        case .touches(let count), .sessions(.confirmation(_, let count)): (Int(count) * 8, true)
+        case .clock(let count), .sessions(.confirmation(_, let count)): (Int(count) * 8, true)
         case .sessions(.activity(_, let count)): (Int(count) * 12, true)
         case .sessions(.deadlines(_, _, let count)): (Int(count) * 20, true)
         case .probes(.probe(_, let byteCount)): (Int(byteCount), true)

@@ -28,7 +28,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case lease = 51
 
     case forward = 64
-    case touches = 65
+    case clock = 65
     case digest = 66
     case formation = 67
     case fetchSnapshot = 68
@@ -62,7 +62,7 @@ extension PeerMessageKind {
         switch message {
         case .consensus(let message): self.init(message)
         case .forward: self = .forward
-        case .touches: self = .touches
+        case .clock: self = .clock
         case .digest: self = .digest
         case .formation: self = .formation
         case .fetchSnapshot: self = .fetchSnapshot

@@ -9,25 +9,8 @@ package import CoreTypes
 ///
 /// The article of this module gives the layout of every message.
 package enum PeerWire {
-    /// The newest version of the message format that this binary supports; `versionMin` is the oldest. Two replicas use
-    /// the newest version that both support.
+    /// The version of the message format.
     package static let version: UInt16 = 6
-    package static let versionMin: UInt16 = 2
-    /// The version that added `PeerMessage.directory`, `PeerMessage.removed`, `PeerMessage.probes`,
-    /// `PeerMessage.lowSpace` and `PeerMessage.admin`.
-    package static let versionWithIdentityReports: UInt16 = 4
-    /// The version that added `PeerMessage.synced` and `PeerMessage.history`.
-    package static let versionWithHistoryChecks: UInt16 = 3
-    /// The version that added `PeerMessage.sessions`.
-    package static let versionWithConfirmations: UInt16 = 4
-    /// The version that added `PeerMessage.spaceAllowance`.
-    package static let versionWithSpaceAllowances: UInt16 = 5
-    /// The version that added `PeerMessage.links` and `PeerMessage.stopVerdict`.
-    package static let versionWithLinkReports: UInt16 = 5
-    /// The version that added `PeerMessage.diskState`.
-    package static let versionWithDiskState: UInt16 = 6
-    /// From this version on, a replica executes reads within a slot, so any of its forwarded batches may share one.
-    package static let versionWithSharedSlots: UInt16 = 6
 
     /// Appends one frame body.
     ///
@@ -80,7 +63,7 @@ package enum PeerWire {
         }
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
-            .readIndexReply, .askLease, .lease, .touches, .standing, .lowSpace, .synced, .activity, .confirmation,
+            .readIndexReply, .askLease, .lease, .clock, .standing, .lowSpace, .synced, .activity, .confirmation,
             .succession, .spaceAllowance, .links, .stopVerdict, .diskState,
             .probeReply, .probeRequest, .profile, .finalize, .rebalance:
             return true

@@ -51,7 +51,7 @@ package struct ChangePage: Equatable, Sendable {
     package var newestZxid: Int64
     /// Encoded `ChangeRecord`s.
     package var records: [UInt8] = []
-    /// See `ClusterID.history`. Release 0.3 does not send it.
+    /// See `ClusterID.history`. A page without it has 0.
     package var history: Int64 = 0
 
     package init(_ status: Status, position: FeedPosition = FeedPosition(zxid: 0), newestZxid: Int64 = 0) {

@@ -37,10 +37,10 @@ package enum ViewEnding: UInt8, Sendable {
 package struct OpenedView: Equatable, Sendable {
     package var id: Int64
     package var zxid: Int64
-    /// See `ClusterID.history`. Release 0.3 sends neither this nor the next field.
-    package var history: Int64 = 0
+    /// See `ClusterID.history`.
+    package var history: Int64
     /// Whether a commit can use `checkRange`.
-    package var checksRanges = false
+    package var checksRanges: Bool
 
     package init(id: Int64, zxid: Int64, history: Int64, checksRanges: Bool) {
         (self.id, self.zxid, self.history, self.checksRanges) = (id, zxid, history, checksRanges)
@@ -49,7 +49,6 @@ package struct OpenedView: Equatable, Sendable {
     package init(from reader: inout JuteReader) throws(JuteError) {
         id = try reader.int64()
         zxid = try reader.int64()
-        guard reader.remaining > 0 else { return }
         history = try reader.int64()
         checksRanges = try reader.boolean()
     }

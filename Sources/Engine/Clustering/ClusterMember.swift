@@ -58,7 +58,7 @@ package final class ClusterMember {
     /// The connected peers, in ascending order of ID.
     private var connected: [ReplicaIdentity] = []
     /// The highest command and message versions that each connected peer supports, and the rank of its addresses.
-    private var peerVersions: [ReplicaID: (commands: UInt16, messages: UInt16, rank: AddressRank?)] = [:]
+    private var peerVersions: [ReplicaID: (commands: UInt16, rank: AddressRank?)] = [:]
     /// The engine's `isDisplaced` when the addresses were last adopted.
     private var wasDisplaced = false
     /// Called once with the engine; nil afterwards.
@@ -188,19 +188,18 @@ package final class ClusterMember {
     /// - Parameters:
     ///   - id: the peer's server ID; nil if it equals the replica number.
     ///   - version: the highest command version that the peer supports.
-    ///   - messageVersion: the highest version of `PeerWire` that it supports.
     /// - Returns: the reason to close the connection; nil if the peer is accepted.
     package func peerConnected(
         _ peer: ReplicaIdentity, serverID id: ServerID? = nil, commandVersion version: UInt16,
-        messageVersion: UInt16 = PeerWire.version, rank: AddressRank? = nil
+        rank: AddressRank? = nil
     ) -> String? {
         let id = id ?? ServerID(peer.replica)
-        if let refusal = refusal(of: peer, as: id, commandVersion: version) {
+        if let refusal = refusal(of: peer, as: id) {
             lastError = refusal
             return refusal
         }
         (peerIDs[peer.replica], checkedVersion) = (id, nil)
-        peerVersions[peer.replica] = (version, messageVersion, rank)
+        peerVersions[peer.replica] = (version, rank)
         connected.removeAll { $0.replica == peer.replica }
         connected.append(peer)
         connected.sort { $0.replica < $1.replica }
@@ -212,7 +211,7 @@ package final class ClusterMember {
         }
         perform { formation, effects in formation.connected(peer, into: &effects) }
         return engine?.peerConnected(
-            peer.replica, serverID: id, commandVersion: version, messageVersion: messageVersion, rank: rank)
+            peer.replica, serverID: id, commandVersion: version, rank: rank)
     }
 
     /// Called when the transport has refused a peer, because another one is connected with the same server ID.
@@ -247,13 +246,7 @@ package final class ClusterMember {
 
     // MARK: Server IDs
 
-    private func refusal(of peer: ReplicaIdentity, as id: ServerID, commandVersion: UInt16) -> String? {
-        // Release 0.2 does not know extended server IDs (0, or above 254), and would mistake their one-byte replica
-        // numbers for the IDs. So refuse such a peer if an extended ID is in use.
-        let needed = engine == nil ? configuredIDs.extended : [serverID].filter(\.isExtended)
-        if commandVersion < ServerID.commandVersion, let extended = needed.first {
-            return "server ID \(extended) needs a release after 0.2 on every server: upgrade server \(id) first"
-        }
+    private func refusal(of peer: ReplicaIdentity, as id: ServerID) -> String? {
         if let engine { return engine.refusal(of: peer, as: id) }
         return terms.servers?[peer.replica].flatMap { id.collision(with: $0.member.id) }
     }
@@ -343,10 +336,9 @@ package final class ClusterMember {
             if !engine.isVoting, !record.contains(identity) { logReadmissionNeeded(record) }
             if let network { engine.connect(network) }
             for peer in connected {
-                let (commands, messages, rank) = peerVersions[peer.replica] ?? (1, PeerWire.versionMin, nil)
+                guard let (commands, rank) = peerVersions[peer.replica] else { continue }
                 let refusal = engine.peerConnected(
-                    peer.replica, serverID: peerIDs[peer.replica], commandVersion: commands, messageVersion: messages,
-                    rank: rank)
+                    peer.replica, serverID: peerIDs[peer.replica], commandVersion: commands, rank: rank)
                 if let refusal { network?.disconnect(peer.replica, reason: refusal) }
             }
             self.engine = engine

@@ -47,10 +47,10 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         inbox.withLock { swap(&$0, &messages) }
         for item in messages.items {
             switch item {
-            case .connected(let peer, let id, let connection, let version, let messageVersion, let rank):
+            case .connected(let peer, let id, let connection, let version, let rank):
                 connections[Int(peer.replica.rawValue)] = connection
                 if let refusal = member.peerConnected(
-                    peer, serverID: id, commandVersion: version, messageVersion: messageVersion, rank: rank)
+                    peer, serverID: id, commandVersion: version, rank: rank)
                 {
                     disconnect(peer.replica, reason: refusal)
                     connections[Int(peer.replica.rawValue)] = 0
@@ -123,13 +123,12 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     package func connected(
         _ peer: ReplicaIdentity, serverID: ServerID, connection: UInt64,
         commandVersion version: UInt16 = ReplicaEngine.commandVersionMax,
-        messageVersion: UInt16 = PeerWire.version, rank: AddressRank? = nil
+        rank: AddressRank? = nil
     ) {
         inbox.withLock {
             $0.append(
                 .connected(
-                    peer, serverID, connection: connection, commandVersion: version, messageVersion: messageVersion,
-                    rank: rank))
+                    peer, serverID, connection: connection, commandVersion: version, rank: rank))
         }
     }
 
@@ -167,8 +166,7 @@ struct IncomingMessages: Sendable {
         /// A peer has connected. The connection number is at least 1, and higher than that of any earlier connection to
         /// the peer.
         case connected(
-            ReplicaIdentity, ServerID, connection: UInt64, commandVersion: UInt16, messageVersion: UInt16,
-            rank: AddressRank?)
+            ReplicaIdentity, ServerID, connection: UInt64, commandVersion: UInt16, rank: AddressRank?)
         case disconnected(ReplicaID)
         /// A peer was refused, because another one is connected with the same server ID.
         case refused(ReplicaIdentity)

@@ -1,4 +1,4 @@
-internal import CoreTypes
+package import CoreTypes
 internal import DurableLog
 internal import PosixIO
 package import ReplicaDirectory
@@ -223,5 +223,5 @@ package struct PointInTimeTree {
 
 extension DirectoryState {
     /// The cluster ID, or nil before bootstrap.
-    var cluster: ClusterID? { if case .founded(let identity) = self { identity.cluster } else { nil } }
+    package var cluster: ClusterID? { if case .founded(let identity) = self { identity.cluster } else { nil } }
 }

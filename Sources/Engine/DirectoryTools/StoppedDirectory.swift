@@ -29,10 +29,10 @@ package final class StoppedDirectory {
     /// Whether the directory's own store can be read.
     package var hasStore: Bool { !isRunning && !isArchiveOnly }
     /// The source's path, for messages.
-    var name: FilePath { isArchiveOnly ? archive ?? directory.path : directory.path }
+    package var name: FilePath { isArchiveOnly ? archive ?? directory.path : directory.path }
 
     /// The snapshots in the directory and in its archive.
-    var snapshots: [(slot: Slot, path: FilePath)] {
+    package var snapshots: [(slot: Slot, path: FilePath)] {
         [directory.snapshotPath, archive].compactMap(\.self).flatMap { place in
             let snapshots = SnapshotDirectory(place, fileSystem: directory.fileSystem)
             return ((try? snapshots.slots()) ?? []).map { ($0, snapshots.path(of: $0)) }

@@ -5,7 +5,7 @@ internal import PosixIO
 package import ReplicaDirectory
 internal import SnapshotFile
 package import SystemPackage
-internal import ZnodeStore
+package import ZnodeStore
 package import ZnodeTree
 
 /// The tree of a stopped server: its checkpoint, with the later log applied in memory.
@@ -25,11 +25,11 @@ package final class StoppedTree {
     /// The data directory whose log is applied to this tree. Nil for a tree that was read from a snapshot alone.
     private let directory: StoppedDirectory?
     private let scratchDirectory: ScratchDirectory?
-    let store: ZnodeStore
+    package let store: ZnodeStore
     /// Whether the store is a temporary copy that may be written.
     private let isScratch: Bool
     /// The free space that every checkpoint requires.
-    var reserve: SpaceReserve?
+    package var reserve: SpaceReserve?
     private let replay: LogReplay
     /// Supplies the proposals that are applied after the checkpoint. Nil if there is no log.
     var source: (any ProposalSource)? { replay.source }
@@ -41,7 +41,7 @@ package final class StoppedTree {
     private(set) var hasOwnSlots = false
     /// Whether replay stopped before the end of the log, at a slot that is missing or corrupt here but that other
     /// replicas have.
-    var isStuck: Bool { slotToRead <= lastSlot }
+    package var isStuck: Bool { slotToRead <= lastSlot }
     /// The next log slot to read.
     package var slotToRead: Slot { replay.nextSlot }
     /// The time of the slot before which `advance` stopped because it was too late.
@@ -54,7 +54,7 @@ package final class StoppedTree {
     /// Set before later slots are read, whose damage does not affect the tree.
     private var lossAtPointInTime: (slots: [Slot], isEndDoubtful: Bool)?
     /// The last zxid and its time, for messages.
-    var position: String { "zxid 0x\(String(tree.lastZxid.rawValue, radix: 16)), \(tree.lastTime.utcText)" }
+    package var position: String { "zxid 0x\(String(tree.lastZxid.rawValue, radix: 16)), \(tree.lastTime.utcText)" }
     /// The value of the last slot that was read.
     var proposal: ByteBuilder { replay.proposal }
 
@@ -65,7 +65,7 @@ package final class StoppedTree {
     }
 
     /// Restores a snapshot into a scratch store, to be continued with the directory's log.
-    convenience init(
+    package convenience init(
         _ directory: StoppedDirectory, from snapshot: FilePath, in scratch: ScratchDirectory
     ) throws(EngineError) {
         let reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
@@ -92,7 +92,7 @@ package final class StoppedTree {
 
     /// - Parameter checksPages: whether to check all pages of the store before using it. Otherwise the intact pages
     ///   of a corrupt store stay readable.
-    static func openStore(
+    package static func openStore(
         in directory: FilePath, isReadOnly: Bool, checksPages: Bool = false
     ) throws(EngineError) -> ZnodeStore {
         if isReadOnly, !StoreDirectory(directory).hasStore {
@@ -109,7 +109,7 @@ package final class StoppedTree {
     ///   - isScratch: whether to checkpoint into the store when many changes have accumulated.
     ///   - survivors: the replicas whose logs are merged. If empty, only the directory's own log is read.
     ///   - isLossy: whether to skip corrupt records that no peer has.
-    init(
+    package init(
         _ directory: StoppedDirectory?, _ store: ZnodeStore, isScratch: Bool,
         in scratchDirectory: ScratchDirectory? = nil, survivors: [StoppedDirectory] = [], isLossy: Bool = false
     ) throws(EngineError) {
@@ -261,12 +261,12 @@ package final class StoppedTree {
     }
 
     /// Writes a checkpoint when one is due, which bounds the memory for the delta.
-    func writeCheckpointIfLarge() throws(EngineError) {
+    package func writeCheckpointIfLarge() throws(EngineError) {
         if isScratch, tree.activeByteCount >= Limits.deltaByteCountCheckpoint { try writeCheckpoint() }
     }
 
     /// Writes the changes since the last checkpoint to the scratch store.
-    func writeCheckpoint() throws(EngineError) {
+    package func writeCheckpoint() throws(EngineError) {
         guard isScratch else { return }
         try reserve?.require(treeByteCount: UInt64(store.usedByteCount))
         let delta = tree.freeze()

@@ -1,6 +1,7 @@
 import CoreTypes
 import Gateway
 package import ReplicaEngine
+import TypedText
 package import ZooKeeperServer
 
 /// A parsed ZooKeeper configuration file: its settings, warnings and errors.
@@ -91,10 +92,11 @@ package struct ConfigurationFile: Equatable, Sendable {
     /// Parses and validates a file on its own.
     ///
     /// - Parameters:
-    ///   - bytes: the whole file, in any encoding that editors save it in.
+    ///   - bytes: the whole file.
     ///   - file: its name, for messages.
     package init(parsing bytes: [UInt8], file: String) throws(ConfigurationError) {
-        try self.init(parsing: TextEncoding.characters(of: bytes), file: file)
+        try self.init(unvalidated: bytes, file: file, properties: [])
+        try validate(forcesAdminPort: false, ownEntry: nil)
     }
 
     /// Parses and validates a file on its own.
@@ -109,8 +111,19 @@ package struct ConfigurationFile: Equatable, Sendable {
     }
 
     /// Parses a file far enough to find this server's `server.N` line. The caller must then call `validate`.
-    package init(unvalidated bytes: [UInt8], file: String, properties: [SystemProperty]) {
-        self.init(unvalidated: TextEncoding.characters(of: bytes), file: file, properties: properties)
+    package init(unvalidated bytes: [UInt8], file: String, properties: [SystemProperty]) throws(ConfigurationError) {
+        self.init(unvalidated: try Self.entries(in: bytes, file: file), file: file, properties: properties)
+    }
+
+    /// The values of all lines, whatever their keys.
+    package static func values(in bytes: [UInt8], file: String) throws(ConfigurationError) -> [String] {
+        try entries(in: bytes, file: file).map(\.value)
+    }
+
+    static func entries(in bytes: [UInt8], file: String) throws(ConfigurationError) -> [PropertiesText.Entry] {
+        do { return try PropertiesText(parsing: bytes).entries } catch {
+            throw ConfigurationError(problems: [ConfigurationNote(file: file, line: 0, text: "\(error)")])
+        }
     }
 
     private init(unvalidated text: String, file: String, properties: [SystemProperty]) {
@@ -158,7 +171,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     package mutating func addServers(from bytes: [UInt8], file name: String) throws(ConfigurationError) {
         source = name
         defer { source = file }
-        for entry in PropertiesText(parsing: TextEncoding.characters(of: bytes)).entries {
+        for entry in try Self.entries(in: bytes, file: name) {
             let key = ConfigurationKey.find(entry.key)
             switch key?.treatment {
             case .ignored(let reason): warn(entry.line, "ignoring \(entry.key): \(reason)")

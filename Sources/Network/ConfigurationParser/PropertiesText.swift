@@ -1,3 +1,6 @@
+import FoundationEssentials
+import TypedText
+
 /// The format of `java.util.Properties`, in which ZooKeeper's configuration files are written.
 ///
 /// A line is `key = value` or `key: value`. `#` and `!` start a comment. A backslash at the end of a line continues it
@@ -16,6 +19,19 @@ struct PropertiesText {
 
     /// In file order; a key may appear twice.
     private(set) var entries: [Entry] = []
+
+    /// Java reads these files as ISO 8859-1, so that encoding is valid too.
+    ///
+    /// - Throws: for UTF-16, and for a file that has the mark of UTF-8 but is not.
+    init(parsing bytes: [UInt8]) throws(NotUTF8) {
+        if let text = try? String(typed: bytes) {
+            self.init(parsing: text)
+        } else if let text = String(bytes: bytes, encoding: .isoLatin1), !text.contains("\0"), !text.hasPrefix("ï»¿") {
+            self.init(parsing: text)
+        } else {
+            throw NotUTF8()
+        }
+    }
 
     init(parsing text: String) {
         var pending = ""

@@ -203,7 +203,7 @@ extension EndpointTransport: PeerTransportDelegate {
         queues.connected(
             facts.identity, serverID: facts.serverID, connection: connectionCount,
             commandVersion: facts.versions.commands,
-            messageVersion: facts.versions.messages.upperBound, rank: facts.rank)
+            rank: facts.rank)
         queues.announce()
         return nil
     }

@@ -15,11 +15,11 @@ package struct PeerInfo: Hashable, Sendable {
     package var versions: PeerVersions
     /// See `AddressBook.knownHashes`.
     var addressHashes: [UInt64] = []
-    /// Tells two processes with one data directory apart; see `drawRunID`. Releases up to 0.6 send none, which is 0.
+    /// Tells two processes with one data directory apart; see `drawRunID`. Release 0.6 sends none, which is 0.
     package var runID: UInt64 = 0
     /// The IP addresses of the replica's connected peers, and its own unless it listens on all.
     var hints: [ReplicaID: String] = [:]
-    /// See `AddressBook.rank`. Releases up to 0.5 send none, which stands for the first generation.
+    /// See `AddressBook.rank`. A greeting omits the first generation.
     var announcedRank: AddressRank? = AddressRank()
 
     package init(
@@ -44,7 +44,7 @@ package struct PeerInfo: Hashable, Sendable {
 
     /// Whether this replica may belong to another copy of the cluster than the one that it has dialled.
     func mayBeOfOtherCopy(than acceptor: PeerInfo) -> Bool {
-        // Copies that release 0.6 or earlier has moved can have equal generations.
+        // Copies that release 0.6 has moved can have equal generations.
         if cluster == acceptor.cluster, !addressHashes.isEmpty, !acceptor.addressHashes.isEmpty,
             !addressHashes.contains(where: acceptor.addressHashes.contains)
         {

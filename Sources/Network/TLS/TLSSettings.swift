@@ -64,5 +64,5 @@ package struct TLSSettings: Equatable, Sendable {
 package struct TLSError: Error, Equatable, CustomStringConvertible {
     package let description: String
 
-    init(_ description: String) { self.description = description }
+    package init(_ description: String) { self.description = description }
 }

@@ -77,8 +77,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
                     bytes += block[..<count]
                     guard bytes.count <= 16 << 20 else { throw TLSError("it is larger than 16 MiB") }
                 }
-                // Strip a UTF-8 byte order mark.
-                contents[path] = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? Array(bytes[3...]) : bytes
+                contents[path] = bytes
             } catch {
                 throw TLSError("\(path) cannot be read: \(error)")
             }

@@ -12,8 +12,6 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/wait.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -462,23 +460,3 @@ int aviary_look_up(const char *name, struct aviary_address *addresses, int max) 
 }
 
 const char *aviary_look_up_error(int error) { return gai_strerror(error); }
-
-int aviary_gunzip(const char *source, const char *target) {
-    posix_spawn_file_actions_t actions;
-    int error = posix_spawn_file_actions_init(&actions);
-    if (error != 0) return -error;
-    char *arguments[] = {"gzip", "-dc", NULL};
-    pid_t child = 0;
-    error = posix_spawn_file_actions_addopen(&actions, 0, source, O_RDONLY, 0);
-    if (error == 0) {
-        error = posix_spawn_file_actions_addopen(&actions, 1, target, O_WRONLY | O_CREAT | O_EXCL, 0600);
-    }
-    if (error == 0) error = posix_spawnp(&child, arguments[0], &actions, NULL, arguments, environ);
-    posix_spawn_file_actions_destroy(&actions);
-    if (error != 0) return -error;
-    int status = 0;
-    while (waitpid(child, &status, 0) < 0) {
-        if (errno != EINTR) return -errno;
-    }
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128;
-}

@@ -287,7 +287,7 @@ package final class DurableLog: @unchecked Sendable {
     }
 
     private func isFree(_ byteCount: Int, andSegmentCount count: Int) -> Bool {
-        let needed = byteCount + count * shared.locked { shared.usualSegmentByteCount }
+        let needed = byteCount + count * shared.locked { shared.grownByteCount }
         guard let free = try? shared.fileSystem.freeByteCount(shared.directory) else { return false }
         if free < needed { wantedByteCount.max(needed, ordering: .relaxed) }
         return free >= needed
@@ -316,7 +316,7 @@ package final class DurableLog: @unchecked Sendable {
     package func retain(checkpoint: Slot, snapshot: Slot) {
         shared.locked {
             shared.catalog.dropIndexes(through: checkpoint)
-            let affordable = shared.budget.optionalSegmentCount * shared.usualSegmentByteCount
+            let affordable = shared.budget.optionalSegmentCount * shared.grownByteCount
             shared.catalog.release(
                 through: min(checkpoint, snapshot), tailByteCount: min(shared.options.retainedTailByteCount, affordable)
             )
@@ -347,7 +347,7 @@ package final class DurableLog: @unchecked Sendable {
     package var leastSegmentByteCount: Int { shared.segmentSize.byteCount }
 
     /// The size of the next segment. Thread-safe.
-    package var segmentByteCount: Int { shared.locked { shared.usualSegmentByteCount } }
+    package var segmentByteCount: Int { shared.locked { shared.grownByteCount } }
 
     /// The size of the full segments that began after `slot` was written.
     package func byteCount(after slot: Slot) -> Int {

@@ -70,10 +70,10 @@ extension LogExtent {
             + catalog.spares.reduce(0) { $0 + ($1.byteCount ?? shared.segmentSize.byteCount) }
         let preparedByteCount = catalog.prepared.reduce(0) { $0 + Int($1.header.segmentByteCount) }
         unpreparedByteCount = max(
-            SegmentPreparer.preparedCountWanted * shared.usualSegmentByteCount - preparedByteCount, 0)
+            SegmentPreparer.preparedCountWanted * shared.grownByteCount - preparedByteCount, 0)
         if shared.preparerShortage != nil {
             overdueByteCount =
-                max(SegmentPreparer.preparedCountWanted - catalog.prepared.count, 0) * shared.usualSegmentByteCount
+                max(SegmentPreparer.preparedCountWanted - catalog.prepared.count, 0) * shared.grownByteCount
         }
     }
 }

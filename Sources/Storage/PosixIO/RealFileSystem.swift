@@ -171,13 +171,4 @@ extension RealFileSystem {
         let parent = path.removingLastComponent()
         unsafe aviary_inherit_owner(parent.isEmpty ? "." : parent.string, name, model.string)
     }
-
-    /// Decompresses a gzip file into a new file.
-    ///
-    /// - Returns: false if gzip(1) fails, for example because the source is corrupt.
-    package func unpackGzip(_ source: FilePath, to target: FilePath) throws(FileError) -> Bool {
-        unsafe try source.perform(.read) { from in
-            unsafe target.withPlatformString { unsafe aviary_gunzip(from, $0) }
-        } == 0
-    }
 }

@@ -34,8 +34,7 @@ package final class StoreCrashCounter: Sendable {
     private static let weightBeforeCheckpoint = 4
     private static let weight = 1
     private static let weightMax = 8
-    /// A special count that requires a rebuild, and stands for no crashes. Aviary 0.1 and 0.2 clamp it to
-    /// `weightMax`, so they just check all pages.
+    /// A special count that requires a rebuild, and stands for no crashes.
     private static let weightOfRebuild = 100
 
     /// Reads the count from a store's directory. An unreadable file counts as 0.

@@ -20,23 +20,13 @@ package struct StoreDirectory: Sendable {
     /// A store that is being built.
     var prepared: TableFolder { TableFolder(path.appending(Self.prefix + ".new"), fileSystem: fileSystem) }
     private var obsolete: FilePath { path.appending(Self.prefix + ".old") }
-    /// Tables that are newer than the legacy file, while a server finds out whether it can start from that file.
-    var overridden: FilePath { path.appending(Self.prefix + ".overridden") }
     /// See `LegacyFile`.
     var legacy: FilePath { path.appending(Self.prefix + ".mdb") }
 
     /// Whether there is a store, intact or not. Also true if the check fails.
-    package var hasStore: Bool { exists(current.path) || hasLegacyFile }
-    package var hasLegacyFile: Bool { exists(legacy) }
+    package var hasStore: Bool { exists(current.path) || exists(legacy) }
 
     func exists(_ path: FilePath) -> Bool { (try? fileSystem.exists(path)) ?? true }
-
-    /// Adds the remedy for a corrupt legacy file that hides tables.
-    package func withLegacyAdvice(_ error: StoreError) -> StoreError {
-        guard error.provesCorruption, exists(current.path), LegacyFile.isCurrent(in: self) else { return error }
-        let advice = "unless a release before 0.5 ran here last, remove this file, which overrides \(current.path)"
-        return StoreError(error.kind, error.path, "\(error.what) (\(advice))")
-    }
 
     /// The space of a store that an interrupted process was building. The next one frees it.
     package var preparedByteCount: Int {
@@ -44,10 +34,9 @@ package struct StoreDirectory: Sendable {
         return files.reduce(0) { $0 + Int(clamping: (try? fileSystem.open($1, []).byteCount()) ?? 0) }
     }
 
-    /// Removes what an interrupted process of any release has left.
+    /// Removes what an interrupted process has left.
     func removeLeftovers() throws(StoreError) {
-        let ofLegacy = [".new", ".new-lock", ".compact", ".compact-lock", "-lock"].map { FilePath(legacy.string + $0) }
-        for path in [prepared.path, obsolete] + ofLegacy { try remove(path) }
+        for path in [prepared.path, obsolete] { try remove(path) }
     }
 
     func remove(_ target: FilePath) throws(StoreError) {
@@ -64,7 +53,8 @@ package struct StoreDirectory: Sendable {
 
     func removeLegacyFile() throws(StoreError) {
         guard exists(legacy) else { return }
-        try remove(overridden)
+        // An interrupted conversion by release 0.6 can leave this folder.
+        try remove(path.appending(Self.prefix + ".overridden"))
         try remove(legacy)
         try StoreError.ofFiles { () throws(FileError) in try fileSystem.syncDirectory(path) }
     }
@@ -90,6 +80,10 @@ package struct StoreDirectory: Sendable {
         guard hasStore else { return nil }
         let source = LegacyFile.isCurrent(in: self) ? legacy : current.path
         if source == legacy { try removeTables() } else { try removeLegacyFile() }
+        return try setAside(source)
+    }
+
+    func setAside(_ source: FilePath) throws(StoreError) -> FilePath {
         var aside = FilePath(source.string + Self.damagedSuffix)
         var number = 1
         while try StoreError.ofFiles({ () throws(FileError) in try fileSystem.exists(aside) }) {

@@ -45,28 +45,21 @@ package final class ZnodeStore: ZnodeBase {
         conversionProgress: (Int) -> Bool = { _ in true }
     ) throws(StoreError) -> ZnodeStore {
         let directory = StoreDirectory(path, fileSystem: fileSystem)
-        let isLegacy = LegacyFile.isCurrent(in: directory)
-        if options.isReadOnly, isLegacy {
-            let store = try ZnodeStore(LegacyFile.open(in: directory), directory, options, notice: nil)
-            guard store.usedByteCount <= options.pagesCheckedByteCountMax else { return store }
-            if let finding = try store.verify().findings.first { throw finding }
-            return store
-        }
+        var notice: String?
         if !options.isReadOnly {
             try checkLibrary(for: path)
             try directory.removeLeftovers()
-            if isLegacy { try LegacyConversion(directory: directory).run(options, progress: conversionProgress) }
+            notice = try LegacyConversion(directory: directory).run(options, progress: conversionProgress)
             if !directory.hasStore { try StoreBuilder.build(in: directory, from: nil, options.tuning) { _ in true } }
+        } else if LegacyFile.isCurrent(in: directory) {
+            return try LegacyConversion(directory: directory).openInPlace(options)
         }
-        let notice =
-            isLegacy ? "\(directory.legacy): converted the store to the tables in \(directory.current.path)" : nil
         let store = try ZnodeStore(directory.current.open(), directory, options, notice: notice)
         if store.usedByteCount <= options.pagesCheckedByteCountMax {
             try store.verifyPages(of: store.tables, VerifyPace())
         }
         guard !options.isReadOnly else { return store }
         try directory.current.removeTables(notIn: store.tables.manifest)
-        if !isLegacy || !options.keepsLegacyFile { try directory.removeLegacyFile() }
         return store
     }
 
@@ -75,7 +68,7 @@ package final class ZnodeStore: ZnodeBase {
         _ = try StoreError.ofLMDB { () throws(LMDBError) in try FileFormat.linked(for: path.string) }
     }
 
-    private init(_ tables: TableSet, _ directory: StoreDirectory, _ options: ZnodeStoreOptions, notice: String?)
+    init(_ tables: TableSet, _ directory: StoreDirectory, _ options: ZnodeStoreOptions, notice: String?)
         throws(StoreError)
     {
         residency = Residency(byteCountMax: options.residentByteCountMax)
@@ -93,19 +86,6 @@ package final class ZnodeStore: ZnodeBase {
             throw StoreError(.damaged, path, "the store belongs to cluster \(owner.value), not to \(cluster.value)")
         }
         writer.withLock { $0.owner = cluster }
-    }
-
-    /// Whether the converted file of an earlier release still exists.
-    package var hasLegacyFile: Bool { conversionNotice != nil && directory.exists(directory.legacy) }
-
-    /// Makes the tables the only store. Durable on return.
-    package func removeLegacyFile() throws(StoreError) { try directory.removeLegacyFile() }
-
-    /// Frees the space of tables that the legacy file still overrides. The store must not be written afterwards.
-    package func abandonConversion() {
-        if conversionNotice != nil, (try? directory.fileSystem.exists(directory.legacy)) == true {
-            LegacyConversion(directory: directory).undo()
-        }
     }
 
     /// Removes the names of all present and future files, so that the store ends with this process.

@@ -11,10 +11,8 @@ package struct ZnodeStoreOptions: Sendable {
     package var residentByteCountMax: Int?
     /// The largest store whose pages are all verified on open. Otherwise each is verified when it is used.
     package var pagesCheckedByteCountMax = Limits.auditedAtOpenByteCountMax
-    /// Whether to open read-only, without creating a missing store or converting a `LegacyFile`.
+    /// Whether to open read-only, without creating or converting the store.
     package var isReadOnly = false
-    /// Whether a converted `LegacyFile` stays, and overrides the tables at the next open, until `removeLegacyFile`.
-    package var keepsLegacyFile = false
     package var tuning = StoreTuning()
 
     package init() {}

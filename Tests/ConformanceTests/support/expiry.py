@@ -27,7 +27,7 @@ def transfer_leadership(cluster: Cluster, target: Replica | None = None) -> bool
     """Whether the leader changed. A target that lags at that moment declines."""
     leader = cluster.leader()
     target = target or cluster[leader.number % len(cluster) + 1]
-    return "is now the leader" in aviaryctl("leader", "move", leader.data, "--to", target.number, status=(0, 1, 69))
+    return "is now the leader" in aviaryctl("cluster", "leader", leader.data, "--to", target.number, status=(0, 1, 69))
 
 
 class Deletion:

@@ -286,7 +286,7 @@ class Aviary(Server):
             configuration = self.folder / "aviary.cfg"
             settings = dict(self.settings)
             if not self.program:
-                # Former releases create the directory by default.
+                # Earlier releases create the directory by default.
                 settings.setdefault("datadir.autocreate", "true")
             configuration.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
             options += ["--config", str(configuration)]

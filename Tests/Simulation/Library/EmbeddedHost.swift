@@ -21,7 +21,6 @@ final class EmbeddedHost: TransactionHost, EmbeddedEngine, @unchecked Sendable {
     private var waiting: [(sequence: UInt64, call: LimitedCall<(ResultBody, Zxid)>)] = []
     let pipeline = EmbeddedPipeline()
     let isReplica = true
-    let activatesVersions = false
 
     private static let ended = AviaryError(.outcomeUnknown, "the program has ended")
 

@@ -56,7 +56,7 @@ final class LockPrograms {
     }
 
     private func write(as holding: ZnodeLock.Holding, _ client: ZooKeeperClient) async throws {
-        let text = "\(holding.fencingNumber)"
+        let text = "\(holding.fencingToken)"
         if world.options.mutant == .lockWritesUnfenced {
             try await client.set(Self.path, text)
         } else if runtime.random.oneIn(2) {
@@ -64,7 +64,7 @@ final class LockPrograms {
         } else {
             try await holding.write { try await $0.set(Self.path, text) }
         }
-        writtenToken = max(writtenToken, holding.fencingNumber)
+        writtenToken = max(writtenToken, holding.fencingToken)
         let least = writtenToken
         guard let stored = try await client.get(Self.path, .linearizable).text.flatMap({ Int64($0) }), stored < least
         else { return }
@@ -77,9 +77,9 @@ final class LockPrograms {
         if holders.contains(where: { $0.holding.isHeld && !($0.isShared && isShared) }) {
             world.fail(.safety, "two programs hold the library's lock")
         }
-        if holding.fencingNumber <= exclusiveToken {
+        if holding.fencingToken <= exclusiveToken {
             world.fail(.safety, "a fencing token is lower than an earlier one")
         }
-        if !isShared { exclusiveToken = holding.fencingNumber }
+        if !isShared { exclusiveToken = holding.fencingToken }
     }
 }

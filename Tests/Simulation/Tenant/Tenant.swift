@@ -61,7 +61,7 @@ final class Tenant {
         replica.setClocks(world.now)
         if exists("\(Self.quotaPath)/zookeeper_stats", in: engine) {
             submit(drawRequest(), on: connection, engine)
-        } else if exists(Self.root, in: engine), replica.isStandalone || engine.commandVersion >= CommandVersion.second
+        } else if exists(Self.root, in: engine), replica.isStandalone || engine.commandVersion >= CommandVersion.quotas
         {
             submit(nil, on: connection, engine)
         }
@@ -181,7 +181,7 @@ final class Tenant {
             world.counters.ttlZnodes += 1
             ttlZnodes[number] = TTLZnode(
                 path: "/t/ttl-\(number)", slot: applied.slot, requested: time, created: world.now,
-                isTimed: applied.version >= CommandVersion.sixth)
+                isTimed: applied.version >= CommandVersion.terms)
         }
     }
 

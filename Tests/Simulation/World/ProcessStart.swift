@@ -145,7 +145,7 @@ final class ProcessStart {
 
     /// Version 6 voids the decision of the mutant, which the leases must not depend on.
     private var commandVersionMax: UInt16 {
-        world.options.mutant == .expiryAfterPause ? CommandVersion.fifth : replica.commandVersionMax
+        world.options.mutant == .expiryAfterPause ? CommandVersion.aclSettings : replica.commandVersionMax
     }
 
     private func engineOptions(_ cluster: ReplicationOptions?) -> EngineOptions {

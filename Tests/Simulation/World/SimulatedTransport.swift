@@ -43,13 +43,7 @@ final class SimulatedTransport: PeerNetwork {
             member.peerDisconnected(peer.id)
         }
         links[Int(peer.id.rawValue)] = Link(process: peer, identity: peer.identity)
-        // In most runs with an injected bug, use the oldest peer protocol version, which lacks the check for outdated disk
-        // images. That check would stop many faulty replicas before the bug reaches the checker that it is meant to
-        // test.
-        let messageVersion =
-            world.options.mutant == nil || world.sessionPlan != .ordinary ? PeerWire.version : PeerWire.versionMin
-        let refusal = member.peerConnected(
-            peer.identity, commandVersion: peer.commandVersionMax, messageVersion: messageVersion)
+        let refusal = member.peerConnected(peer.identity, commandVersion: peer.commandVersionMax)
         if let refusal {
             guard own.engine?.isDuplicate(peer.identity) == true else { return world.fail(.safety, refusal) }
             links[Int(peer.id.rawValue)] = nil
@@ -77,7 +71,19 @@ final class SimulatedTransport: PeerNetwork {
 
     // MARK: PeerNetwork
 
-    func send(_ body: RawSpan, to replica: ReplicaID) { world.send([UInt8](copying: body), from: own, to: replica) }
+    func send(_ body: RawSpan, to replica: ReplicaID) {
+        if !masksMutant(body) { world.send([UInt8](copying: body), from: own, to: replica) }
+    }
+
+    /// Most runs with an injected bug lose the messages that reveal an old disk image. Those would stop many faulty
+    /// replicas before the bug reaches the checker that it is meant to test.
+    private func masksMutant(_ body: RawSpan) -> Bool {
+        guard world.options.mutant != nil, world.sessionPlan == .ordinary else { return false }
+        switch try? PeerWire.decode(body).message {
+        case .synced, .history: return true
+        default: return false
+        }
+    }
 
     func flush() { member.followServers() }
 

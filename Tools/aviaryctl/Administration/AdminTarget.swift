@@ -51,7 +51,8 @@ struct AdminTarget: ParsableArguments {
                 ControlMessage($0.text)
             }
             if let response, response["failure"] == nil { return response }
-            reason = response?["failure"] ?? "the server does not support this command; it needs Aviary 0.3 or later"
+            reason =
+                response?["failure"] ?? "the server does not support this command; use the aviaryctl of its release"
         } catch let error as AviaryError where error.code == .notAuthorized {
             // A server without a quorum cannot check the root's ACL. It opens no session either, which reports the outage.
             try await server.run { _ in }

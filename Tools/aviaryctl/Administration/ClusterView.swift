@@ -77,7 +77,6 @@ struct ClusterView {
         }
     }
 
-    // Servers up to release 0.3 send none of the fields that these read.
     private func number(_ name: String) -> JSONValue {
         UInt64(answer[name] ?? "").map(JSONValue.number) ?? JSONValue.none
     }
@@ -85,7 +84,7 @@ struct ClusterView {
         UInt8(answer[name] ?? "").map { .flag($0 == 1) } ?? JSONValue.none
     }
 
-    /// The reporting server's health conditions. Servers up to release 0.3 send none.
+    /// The reporting server's health conditions.
     private var conditions: [(name: String, severity: String, since: String, cause: String, remedy: String)] {
         zip(answer.values("condition"), zip(answer.values("cause"), answer.values("remedy"))).compactMap { head, text in
             let words = head.split(separator: " ").map(String.init)
@@ -119,7 +118,7 @@ struct ClusterView {
             let held = answer["upgrade_held"] == "1" ? ", held until aviaryctl cluster finalize" : ""
             let rollback = ["1": "possible", "0": "not possible"][answer["rollback_possible"] ?? ""] ?? "unknown"
             lines.append(
-                "command version \(active)\(held); rollback to 0.3 or earlier is \(rollback)")
+                "command version \(active)\(held); rollback to the previous release is \(rollback)")
         }
         lines += answer.values("policy") + hiddenProblems
         lines += answer.values("may_stop").map { "server \($0) has permission to stop" }

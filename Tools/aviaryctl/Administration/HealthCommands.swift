@@ -80,11 +80,7 @@ struct OKToStopCommand: AsyncParsableCommand {
 
     static func ask(_ link: ServerLink) async throws -> (ExitCode, [String]) {
         let response = try await link.send(ControlMessage(("command", "ok-to-stop")))
-        if let failure = response["failure"] {
-            let isOld = failure.hasPrefix("unknown command")
-            throw ExitCode(1).printing(
-                isOld ? "releases before 0.5 cannot ask; use aviaryctl cluster health instead" : shown(failure.utf8))
-        }
+        if let failure = response["failure"] { throw ExitCode(1).printing(shown(failure.utf8)) }
         if response["answer"] == "yes" {
             return (.success, ["the server may stop within \(response["seconds"] ?? "?") s"])
         }

@@ -106,7 +106,7 @@ struct RebalanceCommand: AsyncParsableCommand {
             let counts = view.clientCounts
             guard !counts.isEmpty else {
                 let reason =
-                    view.outage ?? "no server of release 0.4 or later accepts clients; see aviaryctl cluster status"
+                    view.outage ?? "no server accepts clients; see aviaryctl cluster status"
                 throw ExitCode.unavailable.printing("cannot rebalance: \(shown(reason.utf8))")
             }
             if exchange(&servers, with: counts.map(\.server)) != servers {

@@ -142,7 +142,7 @@ enum ServerLink: Sendable {
                 return (response, reply.bytes)
             }
             throw ExitCode(1).printing(
-                "\(address): the server does not support this command remotely; it needs Aviary 0.4 or later, or the release of this aviaryctl"
+                "\(address): the server does not support this command remotely; use the aviaryctl of its release"
             )
         } catch let error as AviaryError {
             try Task.checkCancellation()

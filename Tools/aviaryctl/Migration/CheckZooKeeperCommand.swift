@@ -7,6 +7,7 @@ import Glibc
 import ReplicaEngine
 import SystemPackage
 import ToolOutput
+import ZooKeeperMigration
 import ZooKeeperServer
 
 struct CheckZooKeeperCommand: AsyncParsableCommand {

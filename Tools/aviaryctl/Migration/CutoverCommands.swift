@@ -8,6 +8,7 @@ import PosixIO
 import ReplicaEngine
 import SystemPackage
 import ToolOutput
+import ZooKeeperMigration
 import ZooKeeperServer
 
 struct TailZooKeeperCommand: AsyncParsableCommand {

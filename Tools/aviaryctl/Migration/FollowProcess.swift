@@ -2,7 +2,6 @@ import ArgumentParser
 import ConfigurationParser
 import ControlSocket
 import CoreTypes
-import DirectoryTools
 import Glibc
 import NIOCore
 import NIOPosix
@@ -12,6 +11,7 @@ import Synchronization
 import SystemPackage
 import TLS
 import ToolOutput
+import ZooKeeperMigration
 import ZooKeeperServer
 
 /// `import-zookeeper --follow`: keeps a directory current, and executes the checks and the cutover that other commands

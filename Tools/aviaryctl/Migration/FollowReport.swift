@@ -1,6 +1,6 @@
 import CoreTypes
-import DirectoryTools
 import Glibc
+import ZooKeeperMigration
 
 /// Prints the state of a followed copy when it changes, and periodically.
 struct FollowReport {

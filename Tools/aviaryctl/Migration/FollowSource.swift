@@ -1,10 +1,10 @@
 import ConfigurationParser
 import CoreTypes
-import DirectoryTools
 import Glibc
 import PosixIO
 import ReplicaEngine
 import SystemPackage
+import ZooKeeperMigration
 
 /// Fills a feed from ZooKeeper for as long as the process runs, and retries after every failure but a full disk.
 struct FollowSource: Sendable {

@@ -1,11 +1,11 @@
 import Aviary
 import AviaryClient
 import CoreTypes
-import DirectoryTools
 import Glibc
 import ReplicaEngine
 import ToolOutput
 import ZnodeTree
+import ZooKeeperMigration
 import ZooKeeperWire
 
 /// Copies the znodes of a running ensemble, and follows its changes until the operator requests the cutover.
@@ -104,8 +104,8 @@ struct LiveImport {
             }
             answer.stat = stat
             let isNew = known.node.map { !isSame($0, stat) } ?? true
-            if isNew || known.node?.aversion != stat.accessVersion {
-                answer.access = try await client.access(of: known.path)
+            if isNew || known.node?.aversion != stat.aclVersion {
+                answer.access = try await client.acl(of: known.path)
             }
             if isNew ? stat.childCount > 0 : !hasSameChildren(known.node, stat) {
                 answer.children = try await client.children(of: known.path)
@@ -157,7 +157,7 @@ struct LiveImport {
             pzxid: Zxid(rawValue: UInt64(bitPattern: stat.childrenZxid)),
             ctime: WallClockTime(rawValue: stat.createdMilliseconds),
             mtime: WallClockTime(rawValue: stat.modifiedMilliseconds), version: stat.version,
-            createCount: stat.sequenceCounter, aversion: stat.accessVersion, owner: owner)
+            createCount: stat.sequenceCounter, aversion: stat.aclVersion, owner: owner)
         if let known, !Self.isSame(known, stat), answer.path != "/", !isKept { try mirror.delete(path) }
         if answer.data != nil || answer.access != nil {
             pass.changed(answer.path)

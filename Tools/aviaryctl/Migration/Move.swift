@@ -1,8 +1,8 @@
 import CoreTypes
-import DirectoryTools
 import Glibc
 import PosixIO
 import ToolOutput
+import ZooKeeperMigration
 
 /// Decides which system serves. The article *Migrate* has the safety argument.
 ///

@@ -1,9 +1,9 @@
 import ConfigurationParser
 import CoreTypes
-import DirectoryTools
 import ReplicaEngine
 import SystemPackage
 import TLS
+import ZooKeeperMigration
 import ZooKeeperServer
 
 /// A connection to a quorum port, with TLS if the ensemble uses it.

@@ -4,6 +4,7 @@ import DirectoryTools
 import Glibc
 import ReplicaEngine
 import ToolOutput
+import ZooKeeperMigration
 
 /// Every step of a move that is possible while ZooKeeper serves. The quick checks come first.
 struct Rehearsal {

@@ -1,3 +1,4 @@
+import ConfigurationParser
 import Glibc
 import PosixIO
 import ReplicaEngine
@@ -43,12 +44,8 @@ struct ServiceUnit {
     }
 
     private func absolutePaths(in config: String) -> [String] {
-        let text = TextEncoding.characters(of: (try? InputFile.bytes(of: config)) ?? [])
-        return text.split(whereSeparator: \.isNewline).compactMap { line in
-            let words: [Substring] = line.split { $0 == "=" || $0.isWhitespace }
-            guard words.count > 1, !words[0].hasPrefix("#"), words[1].hasPrefix("/") else { return nil }
-            return String(words[1])
-        }
+        let values = try? ConfigurationFile.values(in: InputFile.bytes(of: config), file: config)
+        return values?.filter { $0.hasPrefix("/") } ?? []
     }
 
     private func requireVisible(_ paths: [String]) throws {

@@ -4,6 +4,7 @@ import DirectoryTools
 import Glibc
 import SystemPackage
 import ToolOutput
+import ZooKeeperMigration
 
 /// Where a live import learns which znodes are containers or have a TTL: the value of `--types-from`.
 struct ZnodeTypeSource {

@@ -1,10 +1,10 @@
 import AviaryClient
 import ConfigurationParser
 import CoreTypes
-import DirectoryTools
 import PosixIO
 import ReplicaEngine
 import SystemPackage
+import ZooKeeperMigration
 import ZooKeeperServer
 
 /// Checks, fences, stops and restarts one ZooKeeper server.

@@ -8,6 +8,7 @@ import ReplicaEngine
 import SystemPackage
 import ToolOutput
 import ZnodeTree
+import ZooKeeperMigration
 import ZooKeeperServer
 
 /// Migrates data from ZooKeeper.

@@ -1,13 +1,13 @@
 import AviaryClient
 import ConfigurationParser
 import CoreTypes
-import DirectoryTools
 import Dispatch
 import PosixIO
 import ReplicaEngine
 import Synchronization
 import SystemPackage
 import TLS
+import ZooKeeperMigration
 import ZooKeeperServer
 
 /// The ZooKeeper that is being replaced, as this machine sees it: its configuration, files and ports.

@@ -3,7 +3,7 @@ import Glibc
 import PosixIO
 import SystemPackage
 import ToolOutput
-import ZooKeeperServer
+import TypedText
 
 /// A small text file that only its owner may read. An error is printed and converted to an exit code.
 struct SecretFile {
@@ -14,7 +14,7 @@ struct SecretFile {
     /// Returns the contents, or nil if the file does not exist.
     func read() throws -> String? {
         do {
-            return TextEncoding.characters(of: try InputFile.bytes(of: path))
+            return try String(typed: InputFile.bytes(of: path))
         } catch Errno.noSuchFileOrDirectory {
             return nil
         } catch {

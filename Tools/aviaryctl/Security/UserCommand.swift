@@ -3,6 +3,7 @@ import CoreTypes
 import Glibc
 import Login
 import ToolOutput
+import TypedText
 
 struct UserCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -38,9 +39,14 @@ struct UserCommand: ParsableCommand {
         }
 
         private func readPassword() throws -> String {
-            guard isatty(STDIN_FILENO) == 1 else { return readLine() ?? "" }
-            let typed = ["Password: ", "Repeat password: "].map { (prompt: String) in
-                getpass(prompt).map { String(cString: $0) } ?? ""
+            guard isatty(STDIN_FILENO) == 1 else {
+                var lines = try LineReader("-")
+                return try lines.next() ?? ""
+            }
+            let typed = try ["Password: ", "Repeat password: "].map { (prompt: String) in
+                try getpass(prompt).map {
+                    try String(typed: Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))))
+                } ?? ""
             }
             guard typed[0] == typed[1] else { throw ValidationError("the passwords do not match") }
             return typed[0]

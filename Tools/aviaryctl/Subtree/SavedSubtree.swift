@@ -28,7 +28,7 @@ struct SavedZnode: Sendable {
                 identity: String(decoding: entry.id, as: UTF8.self))
         }
         mode =
-            owner.isContainer ? .container : owner.ttlMilliseconds.map { .timeToLive(milliseconds: $0) } ?? .persistent
+            owner.isContainer ? .container : owner.ttlMilliseconds.map { .ttl(milliseconds: $0) } ?? .persistent
         (self.counter, hasTTL) = (counter, owner.isTTL)
     }
 

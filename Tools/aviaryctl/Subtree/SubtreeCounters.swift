@@ -1,6 +1,6 @@
 import AviaryClient
-import DirectoryTools
 import ToolOutput
+import ZooKeeperMigration
 
 /// Raises sequence counters on a running server, so that no sequential name is used twice.
 ///

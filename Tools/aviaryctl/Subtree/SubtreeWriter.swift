@@ -40,7 +40,7 @@ struct SubtreeWriter {
             case .changed(let stat, let data, let acl) where overwrites:
                 if data { transaction.set(znode.path, znode.data, version: stat.version) }
                 guard let acl else { break }
-                var version = stat.accessVersion
+                var version = stat.aclVersion
                 if data || created.contains(where: { $0.isInSubtree(znode.path) }),
                     let interim = acl.interim(before: znode.acl)
                 {
@@ -60,7 +60,7 @@ struct SubtreeWriter {
         }
         do {
             try await apply(interimACLs)
-        } catch let error as AviaryError where error.code == .invalidACL {
+        } catch let error as AviaryError where error.code == .invalidAccess {
             printError("aviaryctl: \(error)")
             printError(
                 "aviaryctl: cannot hide restored data from other clients without an identity; use --login or --tls")
@@ -74,7 +74,7 @@ struct SubtreeWriter {
 
     private func apply(_ changes: [ACLChange]) async throws {
         _ = try await server.timed { [client] in
-            try await changes.concurrentMap { try await client.setAccess($0.path, $0.acl, version: $0.version) }
+            try await changes.concurrentMap { try await client.setACL($0.path, $0.acl, version: $0.version) }
         }
     }
 

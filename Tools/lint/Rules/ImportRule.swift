@@ -15,9 +15,9 @@ enum ImportRule {
         case .core: []
         // PosixIO is the only module that makes system calls.
         case .storage where zone.module == "PosixIO": ["Glibc", "Synchronization"]
-        case .storage, .engine, .network: ["Synchronization"]
-        // Foundation is needed for JSON, and for errors that other libraries display.
-        case .facade: ["Synchronization", "FoundationEssentials"]
+        case .storage, .engine: ["Synchronization"]
+        // Foundation is needed for text encodings, JSON, and errors that other libraries display.
+        case .network, .facade: ["Synchronization", "FoundationEssentials"]
         case .tool, .benchmark, .test, .package: withSwift
         }
     }

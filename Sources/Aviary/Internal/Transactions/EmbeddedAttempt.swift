@@ -32,8 +32,6 @@ package final class EmbeddedPipeline: @unchecked Sendable {
 package protocol EmbeddedEngine: Sendable {
     var pipeline: EmbeddedPipeline { get }
     var isReplica: Bool { get }
-    /// Whether a commit activates the command version that it needs.
-    var activatesVersions: Bool { get }
     var dataByteCountMax: Int { get }
 
     func sync() async throws(AviaryError)
@@ -74,7 +72,7 @@ package final class EmbeddedAttempt: AttemptBackend {
         var draft =
             pipeline?.predictions.begin(view, settledCount: settled.count, commitCount: settled.commitCount)
             ?? TransactionDraft(view)
-        draft.checksRanges = version >= CommandVersion.sixth || store.activatesVersions
+        draft.checksRanges = version >= CommandVersion.terms || !store.isReplica
         return WriteTransaction(draft, zxid: view.zxid, dataByteCountMax: store.dataByteCountMax)
     }
 

@@ -6,8 +6,6 @@ package import ZnodeTree
 internal import ZooKeeperWire
 
 extension MetadataStore: EmbeddedEngine {
-    package var activatesVersions: Bool { !isReplica && !options.holdsUpgrades }
-
     package func openTree() throws(AviaryError) -> SharedTree {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         return tree

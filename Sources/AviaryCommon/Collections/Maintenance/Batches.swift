@@ -74,7 +74,7 @@ struct Batches {
     func acls(of paths: [String]) async throws -> [String: ACL] {
         let lists = try await paths.readInParallel { path throws(AviaryError) -> [AccessRule]? in
             do throws(AviaryError) {
-                return try await store.access(of: path)
+                return try await store.acl(of: path)
             } catch {
                 guard error.code == .noNode else { throw error }
                 return nil
@@ -98,7 +98,7 @@ struct Batches {
         try layout.check()
         try await store.sync()
         guard layout.isOpen, try await store.exists(layout.records.path) != nil,
-            try await !store.access(of: layout.records.path).contains(.open)
+            try await !store.acl(of: layout.records.path).contains(.open)
         else { return }
         throw AviaryError(
             .invalidAccess,

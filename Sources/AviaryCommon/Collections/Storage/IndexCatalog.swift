@@ -16,7 +16,7 @@ package struct IndexCatalog: Sendable {
     var keyIndex: String?
     private(set) var entries: [(index: IndexDefinition, state: State)] = []
 
-    /// Releases up to 0.5 take it for an index that is being dropped, and ignore it.
+    /// Stored like an index that is being dropped.
     static let changes = IndexDefinition(name: ".changes", isUnique: false)
 
     /// Whether writers must note the records that they change, because a migration is preparing its indexes.
@@ -48,7 +48,6 @@ package struct IndexCatalog: Sendable {
         }
     }
 
-    /// Release 0.4 can parse it only if all versions are 1.
     var data: [UInt8] {
         var lines: [[String?]] = entries.map { index, state in
             [

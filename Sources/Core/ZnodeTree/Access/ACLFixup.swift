@@ -40,7 +40,8 @@ enum ACLFixup {
         var entries: [ACLEntry] = []
         for entry in given {
             if entry.scheme == Array("auth".utf8) {
-                let proven = try provenIdentities(identities)
+                var proven = try provenIdentities(identities)
+                if version >= CommandVersion.singleDigests { proven = withoutWeakDigests(proven) }
                 if proven.isEmpty { throw TreeFailure.refused(.invalidACL) }
                 for identity in proven {
                     entries.append(ACLEntry(permissions: entry.permissions, scheme: identity.0, id: identity.1))
@@ -66,12 +67,22 @@ enum ACLFixup {
         return proven
     }
 
+    /// A client has a SHA-1 identity beside that of the configured algorithm only so that stored entries match.
+    private static func withoutWeakDigests(_ proven: [([UInt8], [UInt8])]) -> [([UInt8], [UInt8])] {
+        let sha1CharacterCount = 28
+        func user(_ id: [UInt8]) -> ArraySlice<UInt8> { id.prefix { $0 != UInt8(ascii: ":") } }
+        func isSHA1(_ id: [UInt8]) -> Bool { id.count == user(id).count + 1 + sha1CharacterCount }
+        let digest = Array("digest".utf8)
+        let usersWithOthers = proven.filter { scheme, id in scheme == digest && !isSHA1(id) }.map { _, id in user(id) }
+        return proven.filter { scheme, id in scheme != digest || !isSHA1(id) || !usersWithOthers.contains(user(id)) }
+    }
+
     static func isValid(_ entry: ACLEntry, _ version: UInt16) -> Bool {
         switch String(decoding: entry.scheme, as: UTF8.self) {
         case "world": entry.id == Array("anyone".utf8)
         case "digest": isDigest(entry.id)
         case "ip": unsafe AddressRange(entry.id.span.bytes) != nil
-        case "x509", "sasl", "user": version >= CommandVersion.fourth && !entry.id.isEmpty
+        case "x509", "sasl", "user": version >= CommandVersion.userSchemes && !entry.id.isEmpty
         default: false
         }
     }

@@ -13,8 +13,6 @@ package import CoreTypes
 /// ```
 package struct ProposalHeader: Equatable, Sendable {
     package static let encodedByteCount = 16
-    /// The newest version that this code executes.
-    package static let stateMachineVersion: UInt16 = 6
 
     package var version: UInt16
     package var commandCount: UInt32
@@ -37,7 +35,7 @@ package struct ProposalHeader: Equatable, Sendable {
         self.time = time
         self.enforcesQuotas = enforcesQuotas
         self.aclSetting = aclSetting
-        self.trailer = trailer
+        self.trailer = version >= CommandVersion.terms ? trailer : nil
     }
 
     private var flags: UInt16 { (enforcesQuotas ? 1 : 0) | (aclSetting?.rawValue ?? 0) << 1 | (trailer == nil ? 0 : 8) }
@@ -69,7 +67,7 @@ package struct ProposalHeader: Equatable, Sendable {
             aclSetting = ACLSetting(rawValue: flags >> 1 & 3)
             commandCount = try reader.integer()
             time = WallClockTime(rawValue: try reader.integer())
-            if version >= CommandVersion.sixth, flags & 8 != 0 {
+            if version >= CommandVersion.terms, flags & 8 != 0 {
                 let rest = proposal.extracting(droppingFirst: Self.encodedByteCount)
                 trailer = try ProposalTrailer(rest.extracting(last: ProposalTrailer.encodedByteCount))
             }

@@ -8,7 +8,7 @@ extension ZnodeTree {
     /// Updates the tree's `ACLState` from the leader's `skipACL` setting in a proposal header. Call it before the
     /// proposal's command version becomes active, because it uses the old version to recognize a new tree.
     mutating func adoptACLSetting(of header: ProposalHeader) {
-        guard header.version >= CommandVersion.fifth, let setting = header.aclSetting else { return }
+        guard header.version >= CommandVersion.aclSettings, let setting = header.aclSetting else { return }
         // A tree is new if no client can have written to it yet. That still holds after slot 1: an import leaves the
         // tree at slot 1, and in any other tree slot 1 can at most have opened sessions.
         // A tree with imported IDs starts at version 2 if it has quotas.
@@ -19,10 +19,9 @@ extension ZnodeTree {
     /// Whether a client with these identities has a permission on a znode with this ACL.
     func allows(_ permission: Permissions, _ list: RawSpan, _ identities: RawSpan) -> Bool {
         if meta.aclState.isSkipping { return true }
-        // Since command version 5, the SASL user `super` matches every `sasl` ACL entry. A replicated command must have
-        // the same result as on replicas that run earlier releases, so it uses that rule only once version 5 is active.
-        // A read is answered locally, so it always uses the rule.
-        let honorsSASLSuper = !isApplying || meta.commandVersion >= CommandVersion.fifth
+        // Since command version 5, the SASL user `super` matches every `sasl` ACL entry. The replay of an older command
+        // must have its original result. A read always uses the rule.
+        let honorsSASLSuper = !isApplying || meta.commandVersion >= CommandVersion.aclSettings
         return AccessCheck.allows(permission, list, identities, honorsSASLSuper: honorsSASLSuper)
     }
 

@@ -112,7 +112,7 @@ extension ZnodeTree {
 
     /// Whether a client could store this ACL entry.
     package static func accepts(_ entry: ACLEntry) -> Bool {
-        ACLFixup.isValid(entry, ProposalHeader.stateMachineVersion)
+        ACLFixup.isValid(entry, CommandVersion.newest)
     }
 
     /// Sets the usage in a quota's `zookeeper_stats` znode. Call it for every quota or for none, because the first
@@ -120,7 +120,7 @@ extension ZnodeTree {
     package mutating func importUsage(_ path: RawSpan, nodeCount: Int64, byteCount: Int64) throws(TreeFailure) {
         guard let index = try existing(path) else { return }
         setUsage(QuotaUsage(nodeCount: nodeCount, byteCount: byteCount), in: index)
-        if hasImportedIDs { meta.commandVersion = CommandVersion.second }
+        if hasImportedIDs { meta.commandVersion = CommandVersion.quotas }
     }
 
     /// Changes the Stat of an existing znode.

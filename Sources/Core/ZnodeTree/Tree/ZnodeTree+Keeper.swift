@@ -3,7 +3,7 @@ package import ZooKeeperWire
 
 /// The operations that ClickHouse Keeper adds to ZooKeeper's. They require command version 2.
 extension ZnodeTree {
-    var hasKeeperOperations: Bool { meta.commandVersion >= CommandVersion.second }
+    var hasKeeperOperations: Bool { meta.commandVersion >= CommandVersion.quotas }
 
     /// Executes a Keeper operation, either on its own or inside a multi.
     @_lifetime(reader: copy reader)

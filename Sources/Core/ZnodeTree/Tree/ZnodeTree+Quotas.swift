@@ -48,7 +48,7 @@ extension ZnodeTree {
 
     /// - Returns: the result of `quotas(over:)`, and whether that is known to hold for the path's siblings too.
     mutating func searchQuotas(over path: RawSpan) throws(TreeFailure) -> (found: [Quota], coversSiblings: Bool) {
-        guard meta.commandVersion >= CommandVersion.second, !path.isSystemPath else { return ([], false) }
+        guard meta.commandVersion >= CommandVersion.quotas, !path.isSystemPath else { return ([], false) }
         let root = try child(QuotaName.directory.bytes, of: Self.systemNode)
         guard root.isNone || active[root].node.childCount > 0 else {
             mayHaveQuotas = false
@@ -89,7 +89,7 @@ extension ZnodeTree {
     }
 
     /// Whether there may be a quota anywhere.
-    package mutating func hasQuotas() throws(TreeFailure) -> Bool {
+    mutating func hasQuotas() throws(TreeFailure) -> Bool {
         let path = Array("/zookeeper/quota".utf8)
         return unsafe try find(path.span.bytes)?.node.childCount != 0
     }
@@ -189,7 +189,7 @@ extension ZnodeTree {
     ///
     /// - Complexity: O(znodes in the quota's subtree). A multi that would count too many znodes is rejected.
     mutating func quota(completedBy path: RawSpan, in parent: DeltaIndex) throws(TreeFailure) -> NewQuota? {
-        guard meta.commandVersion >= CommandVersion.second, path.begins(with: QuotaName.root.bytes),
+        guard meta.commandVersion >= CommandVersion.quotas, path.begins(with: QuotaName.root.bytes),
             let parts = PathParts(path), parts.parent.byteCount > QuotaName.root.bytes.byteCount
         else { return nil }
         let isStats = parts.name.equals(QuotaName.stats.bytes)
@@ -272,7 +272,7 @@ extension ZnodeTree {
     /// - Returns: false if the call must be repeated, because it has done only one step of that count.
     mutating func enter(version: UInt16) throws(StorageFault) -> Bool {
         guard version > meta.commandVersion else { return true }
-        if meta.commandVersion < CommandVersion.second, version >= CommandVersion.second {
+        if meta.commandVersion < CommandVersion.quotas, version >= CommandVersion.quotas {
             if large.trial.needsSteps { try CommandTrial.advance(RawSpan(), in: &self) }
             do throws(TreeFailure) {
                 if !large.trial.needsSteps { try countAll() }
@@ -359,4 +359,9 @@ extension ZnodeTree {
         let path = Array("/zookeeper/quota".utf8) + path + [UInt8(ascii: "/")] + [UInt8](copying: name.bytes)
         return unsafe try find(path.span.bytes, wantsData: true).map { unsafe QuotaValues(RawSpan($0.data)) }
     }
+}
+
+extension RawSpan {
+    /// Whether the bytes begin with a path below `/zookeeper/quota`.
+    package var isQuotaPath: Bool { byteCount > 17 && extracting(first: 17).equals("/zookeeper/quota/") }
 }

@@ -10,7 +10,7 @@ extension ZnodeTree {
     /// version 3.
     private static let versionOfList: Int32 = -1
 
-    var hasServerList: Bool { meta.commandVersion >= CommandVersion.third }
+    var hasServerList: Bool { meta.commandVersion >= CommandVersion.serverList }
 
     /// The server list and its version, or nil if the list was never changed.
     package mutating func servers() throws(StorageFault) -> (text: [UInt8], version: UInt64)? {

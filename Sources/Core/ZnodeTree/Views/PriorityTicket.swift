@@ -32,10 +32,4 @@ package struct PriorityTicket {
         let data = unsafe [UInt8](copying: RawSpan(found.data).extracting(first: TicketQueue.claimByteCountMax))
         return TicketClaim(data)
     }
-
-    /// The Stat of a ticket of this session, which its ACL hides. Clients of 0.3 need it to renew their tickets.
-    package static func stat(at path: RawSpan, of session: SessionID, in tree: inout ZnodeTree) -> Stat? {
-        guard TicketAdmission.isTicket(path), let node = try? tree.znode(at: path) else { return nil }
-        return node.owner.session == session ? node.stat : nil
-    }
 }

@@ -39,8 +39,6 @@ struct LogRestart {
     /// - Returns: the segments that are now obsolete, oldest first.
     func run() throws(EngineError) -> [FilePath] {
         let (logPath, fileSystem) = (directory.directory.logPath, directory.directory.fileSystem)
-        // A checkpoint replaces that file, and its release could not rebuild it from the corrupt log.
-        if StoreDirectory(directory.directory.storePath).hasLegacyFile { try directory.snapshotStore() }
         let store = try directory.openStoreForCheckpoints()
         let tree = try StoppedTree(directory, store, isScratch: true)
         try tree.advance()

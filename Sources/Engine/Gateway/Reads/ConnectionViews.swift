@@ -66,7 +66,7 @@ struct ConnectionViews {
         views[id] = view
         OpenedView(
             id: id, zxid: view.zxid.wireValue, history: engine.identity.cluster.history,
-            checksRanges: engine.availableCommandVersion >= CommandVersion.sixth
+            checksRanges: engine.executes(commandVersion: CommandVersion.terms)
         ).encode(into: bytes)
     }
 

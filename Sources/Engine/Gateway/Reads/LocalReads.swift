@@ -227,7 +227,7 @@ final class LocalReads {
         }
         let isOfVersion = path.equals(KeeperFeatures.versionPath)
         if isOfVersion || path.equals(KeeperFeatures.path) { neverResumes = true }
-        guard isOfVersion || path.equals(KeeperFeatures.path), engine.begins(version: CommandVersion.second)
+        guard isOfVersion || path.equals(KeeperFeatures.path), engine.executes(commandVersion: CommandVersion.quotas)
         else {
             return nil
         }
@@ -259,9 +259,8 @@ final class LocalReads {
         do throws(TreeFailure) {
             return try withTree { tree, identities throws(TreeFailure) in try tree.stat(path, identities: identities) }
         } catch {
-            if error == .refused(.noNode) { return nil }
-            guard let stat = tree.withLock({ PriorityTicket.stat(at: path, of: session, in: &$0) }) else { throw error }
-            return stat
+            guard error == .refused(.noNode) else { throw error }
+            return nil
         }
     }
 

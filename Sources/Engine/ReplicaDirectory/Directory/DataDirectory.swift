@@ -134,8 +134,7 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// Makes the identity file and its copy equal. They differ if one is corrupt, or if an older version that kept no
-    /// copy wrote the directory.
+    /// Makes the identity file and its copy equal. They differ if one is corrupt, or if the copy is missing.
     ///
     /// - Returns: a description of the identity file's corruption, if any.
     package func repairIdentity() throws(EngineError) -> String? {

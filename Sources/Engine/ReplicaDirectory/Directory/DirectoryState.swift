@@ -253,7 +253,7 @@ package struct DirectoryIdentity: Equatable, Sendable {
     package var policy: RecoveryPolicy { isStandalone ? .alone : .cluster }
 
     /// Whether the tree may hold a list of the cluster's servers.
-    package var mayHaveServers: Bool { commandVersion >= CommandVersion.third }
+    package var mayHaveServers: Bool { commandVersion >= CommandVersion.serverList }
 
     /// The identity recorded in every segment of the log.
     package var logIdentity: LogIdentity { LogIdentity(clusterID: cluster, incarnation: incarnation) }

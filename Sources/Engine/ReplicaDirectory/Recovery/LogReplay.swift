@@ -40,7 +40,7 @@ package final class LogReplay {
 
     package init(
         _ source: (any ProposalSource)?, after checkpoint: Slot,
-        commandVersionMax: UInt16 = ProposalHeader.stateMachineVersion
+        commandVersionMax: UInt16 = CommandVersion.newest
     ) {
         self.source = source
         self.checkpoint = checkpoint

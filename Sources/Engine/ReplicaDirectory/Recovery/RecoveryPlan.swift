@@ -76,7 +76,7 @@ package struct RecoveryPlan: Sendable {
     }
 
     package init(
-        _ survey: DirectorySurvey, for purpose: Purpose = .start(commandVersionMax: ProposalHeader.stateMachineVersion)
+        _ survey: DirectorySurvey, for purpose: Purpose = .start(commandVersionMax: CommandVersion.newest)
     ) {
         if case .start(let versionMax) = purpose {
             refusal = Self.refusal(ofStart: survey, commandVersionMax: versionMax)

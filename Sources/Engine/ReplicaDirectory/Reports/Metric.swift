@@ -14,8 +14,6 @@ package struct Metric: Sendable {
 
     /// Lower case with underscores, without the `zk_` prefix. It ends with the unit.
     package var name: String
-    /// The standard term for a name of release 0.2. A server reports the metric under both.
-    package var alias: String?
     package var kind: Kind
     package var value: String
     package var help: String
@@ -24,8 +22,8 @@ package struct Metric: Sendable {
         Metric(name: name, kind: .counter, value: "\(value)", help: help)
     }
 
-    package static func gauge(_ name: String, alias: String? = nil, _ value: some Numeric, _ help: String) -> Metric {
-        Metric(name: name, alias: alias, kind: .gauge, value: "\(value)", help: help)
+    package static func gauge(_ name: String, _ value: some Numeric, _ help: String) -> Metric {
+        Metric(name: name, kind: .gauge, value: "\(value)", help: help)
     }
 
     /// A gauge that is 1 or 0.
@@ -38,8 +36,8 @@ package struct Metric: Sendable {
         Metric(name: name, kind: .gauge, value: value, help: help)
     }
 
-    package static func text(_ name: String, alias: String? = nil, _ value: String) -> Metric {
-        Metric(name: name, alias: alias, kind: .text, value: value, help: "")
+    package static func text(_ name: String, _ value: String) -> Metric {
+        Metric(name: name, kind: .text, value: value, help: "")
     }
 }
 

@@ -78,7 +78,7 @@ package struct DirectoryRestore {
         let snapshot = FilePath(path).followingLink()
         do throws(SnapshotError) {
             let reader = try SnapshotReader(snapshot, fileSystem: RealFileSystem())
-            guard reader.header.stateMachineVersion <= UInt32(ProposalHeader.stateMachineVersion) else {
+            guard reader.header.stateMachineVersion <= UInt32(CommandVersion.newest) else {
                 throw SnapshotError(
                     .newerVersion(reader.header.stateMachineVersion), snapshot, field: "command version")
             }

@@ -9,9 +9,6 @@ internal import ZnodeTree
 package struct ServerID: Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: Int
 
-    /// The first command version that allows extended server IDs, which are 0 and all IDs above 254.
-    package static var commandVersion: UInt16 { CommandVersion.fifth }
-
     /// Extended server IDs (0, and those above 254) are mapped to the replica numbers 128 to 254, modulo 127. Because
     /// 127 is prime, evenly spaced IDs such as 1000, 2000 and 3000 get different numbers. Stored data depends on both
     /// constants.

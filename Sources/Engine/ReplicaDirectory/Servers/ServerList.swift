@@ -32,8 +32,6 @@ package struct ServerList: Equatable, Sendable {
 
     package var voterIDs: [ServerID] { servers.filter { !$0.member.isObserver }.map(\.member.id) }
 
-    package var hasTLSPortOrWildcard: Bool { servers.contains { $0.secureClientPort != nil || $0.member.isWildcard } }
-
     /// Nil if the servers are not a valid membership.
     package var members: ConfiguredMembers? {
         ConfiguredMembers(voters: voters, observers: servers.filter(\.member.isObserver).map(\.member.replica))

@@ -71,7 +71,7 @@ package struct ClosedDiskStore: ClosedStore {
                 _ = try ZnodeStore.open(path, fileSystem: directory.fileSystem, options: options)
             }
         } catch {
-            finding.fault = EngineError(store: files.withLegacyAdvice(error))
+            finding.fault = EngineError(store: error)
         }
         if crashes.isRebuildRequired, !isVerified, finding.fault?.isAccessFailure != true,
             finding.fault?.kind != .newerVersion

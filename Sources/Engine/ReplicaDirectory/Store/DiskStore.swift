@@ -41,7 +41,6 @@ package final class DiskStore: EngineStore {
         options.byteCountMax = byteCountMax
         options.tuning.smallStoreRunByteCount = smallStoreRunByteCount
         options.pagesCheckedByteCountMax = checkedByteCountMax
-        options.keepsLegacyFile = true
         fileSystem = directory.fileSystem
         path = directory.storePath
         self.options = options
@@ -63,13 +62,6 @@ package final class DiskStore: EngineStore {
     }
 
     deinit { warmUp.withLock { $0 }?.stop() }
-
-    /// See `ZnodeStoreOptions.keepsLegacyFile`.
-    var hasLegacyFile: Bool { store.hasLegacyFile }
-
-    func removeLegacyFile() throws(EngineError) {
-        do throws(StoreError) { try store.removeLegacyFile() } catch { throw EngineError(store: error) }
-    }
 
     package func claim(for cluster: ClusterID) throws(EngineError) {
         do throws(StoreError) { try store.claim(for: cluster) } catch { throw EngineError(store: error) }
@@ -230,7 +222,7 @@ package final class DiskStore: EngineStore {
 
     package func close() {
         warmUp.withLock { $0.take() }?.stop()
-        opened.withLock { $0.take() }?.abandonConversion()
+        opened.withLock { $0 = nil }
         deaths.runEnds()
     }
 }

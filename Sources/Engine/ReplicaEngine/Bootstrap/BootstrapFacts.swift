@@ -7,7 +7,7 @@ internal import ZooKeeperWire
 /// The sender's identity is not included, because the handshake has authenticated it. The encoding is little-endian:
 ///
 /// ```
-/// u8  version (1; 2 with a base, which older versions reject)
+/// u8  version (1; 2 with a base)
 /// u8  voters
 /// voters times:
 ///   u8  replica
@@ -43,8 +43,8 @@ extension BootstrapFacts {
         return [UInt8](copying: builder.bytes) + (founding?.bytes ?? [])
     }
 
-    /// Inverts the digest of a base that needs a `RestoreEpoch`, for sending and again after receiving. Releases 0.1 and
-    /// 0.2 would start from such a base with other zxids. They see a different base, and refuse to bootstrap.
+    /// Inverts the digest of a base that needs a `RestoreEpoch`, for sending and again after receiving. That is part of
+    /// the wire format.
     private static func masked(_ base: RestoredBase) -> RestoredBase {
         RestoredBase(slot: base.slot, zxid: base.zxid, digest: base.needsEpoch ? ~base.digest : base.digest)
     }

@@ -7,11 +7,10 @@ internal import ZnodeTree
 /// argument.
 ///
 /// Invariants:
-/// - A leader proposes a higher version only while every member is connected and has reported that it supports that
-///   version. A standalone server does so only when a request needs it.
-/// - While any member holds upgrades, a leader proposes a higher version only within a second of a request to finalize.
-/// - As an exception, the first proposal of a tree that starts without ACL checks, or with a hold, does not wait for
-///   absent members.
+/// - A leader proposes a version above `CommandVersion.proposedMin` only while every member is connected and has reported
+///   that it supports that version.
+/// - While any member holds upgrades, a leader does so only within a second of a request to finalize.
+/// - As an exception, the first proposal of a tree that starts with a hold does not wait for absent members.
 /// - A replica never applies or accepts commands of a version that it does not support. It stops instead.
 final class CommandVersions {
     private let options: EngineOptions
@@ -24,15 +23,10 @@ final class CommandVersions {
     private let cluster: ClusterView
 
     @safe @exclusivity(unchecked) private(set) var active: UInt16
-    /// The highest version that a request has needed. A standalone server activates a version only on such demand.
-    @safe @exclusivity(unchecked) private(set) var wanted: UInt16
     /// The zxid of a tree that no release has served.
     private let unservedZxid: Zxid
     /// Until then, this leader ignores holds. The request expires, so that a failed one cannot take effect much later.
     private var finalizingEnd = Tick(rawValue: 0)
-
-    /// A hold keeps back the newest version, even if an earlier release introduced it.
-    private static let heldMax = ProposalHeader.stateMachineVersion - 1
 
     init(state: EngineState, recorder: VersionRecorder) {
         options = state.parts.options
@@ -43,46 +37,40 @@ final class CommandVersions {
         slots = state.slots
         cluster = state.cluster
         time = state.time
-        // An import leaves a state.parts.shared at slot 1. A standalone server also has a first start after a repair.
+        // An import leaves a tree at slot 1. A standalone server also has a first start after a repair.
         let isFounding = options.isFirstStart && (cluster.isClustered || slots.applied.rawValue <= 1)
         unservedZxid = isFounding ? slots.appliedZxid : Zxid(rawValue: 0)
         active = state.parts.shared.withLock { $0.commandVersion }
-        // An existing state.parts.shared may hold quota znodes from before quota usage was tracked. Tracking needs version 2.
-        wanted = state.parts.shared.withLock { (try? $0.hasQuotas()) == true } ? CommandVersion.second : 1
     }
-
-    func want(_ version: UInt16) { wanted = max(wanted, version) }
 
     /// The version of the next proposal: the highest that every member supports, and never lower than the active one.
     func next() -> UInt16 {
         var common = options.commandVersionMax
         guard common > active else { return active }
-        guard cluster.isClustered else {
-            if isFinalizing || startsHeld { return common }
-            return max(min(needsVersionToSkipACLs ? CommandVersion.fifth : wanted, available), active)
-        }
+        let lowest = max(active, min(CommandVersion.proposedMin, common))
         // A new tree has no release to return to.
         let ignoresHolds = isFinalizing || isNew
-        if holds, !ignoresHolds { return active }
+        if holds, !ignoresHolds { return lowest }
         for scheduled in consensus.state.memberships {
             for member in scheduled.membership.members where member.identity.replica != cluster.own {
                 let replica = member.identity.replica
-                // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.
-                if consensus.isProposing, startsWithoutACLChecks || startsHeld, links.versions[replica] == nil {
-                    continue
-                }
+                // The first proposal decides the version at which a new tree is held, so it cannot wait.
+                if consensus.isProposing, holds, isNew, !links.isConnected(replica) { continue }
                 common = min(common, links.commandVersion(of: replica))
-                if !ignoresHolds, mayHold(replica) { return active }
+                if !ignoresHolds, mayHold(replica) { return lowest }
             }
         }
-        return max(common, active)
+        return max(common, lowest)
     }
 
-    /// The highest version that a request may rely on. A standalone server activates it on demand.
-    var available: UInt16 {
-        if cluster.isClustered { return active }
-        return max(active, min(holds ? Self.heldMax : .max, options.commandVersionMax))
-    }
+    /// Whether the leader must cause a proposal, because an activation must not wait for a client's write.
+    var needsProposal: Bool { !isUnused && next() > active }
+
+    /// The version that operators see.
+    var reported: UInt16 { isUnused && !cluster.isClustered ? next() : active }
+
+    /// Whether nothing depends on the version yet: the tree has no command, and no server list to change.
+    private var isUnused: Bool { slots.applied == .none && cluster.options?.servers == nil }
 
     // MARK: Holding an upgrade
 
@@ -102,21 +90,15 @@ final class CommandVersions {
         if next() < version { finalizingEnd = time.now }
     }
 
-    /// Whether the leader must cause a proposal, because an activation must not wait for a client's write.
-    var needsProposal: Bool { (isFinalizing || startsHeld) && next() > active }
-
     private var isFinalizing: Bool { time.now < finalizingEnd }
 
     /// Only a leader can rely on this. A tree that has followed ZooKeeper starts at version 2 if it has quotas.
     private var isNew: Bool {
-        active <= CommandVersion.second && slots.appliedZxid == unservedZxid && slots.applied >= slots.chosen
+        active <= CommandVersion.quotas && slots.appliedZxid == unservedZxid && slots.applied >= slots.chosen
     }
 
-    /// Whether the next proposal decides the version at which a new tree is held.
-    private var startsHeld: Bool { options.holdsUpgrades && isNew }
-
     private func mayHold(_ replica: ReplicaID) -> Bool {
-        links.awaitsProfile(of: replica) || links.versions[replica]?.profile?.holdsUpgrades == true
+        links.versions[replica].map { $0.profile?.holdsUpgrades != false } ?? false
     }
 
     // MARK: Formats
@@ -126,7 +108,7 @@ final class CommandVersions {
         guard version > active else { return }
         active = version
         // A directory that starts at this version was never used by an older binary, so there is no upgrade to log.
-        guard slot.rawValue > 1 else { return }
+        guard slot.rawValue > 1, version > CommandVersion.proposedMin else { return }
         diagnostics.log(
             "command version activated; older binaries are now refused", ["version": version, "slot": slot.rawValue])
     }
@@ -141,24 +123,7 @@ final class CommandVersions {
     /// client connected to an earlier run.
     var startsWithoutACLChecks: Bool {
         // A tree that has followed ZooKeeper starts at version 2 if it has quotas.
-        options.aclSetting != .check && active <= (options.isFirstStart ? CommandVersion.second : 1)
+        options.aclSetting != .check && active <= (options.isFirstStart ? CommandVersion.quotas : 1)
             && slots.applied.rawValue <= (options.isFirstStart ? 1 : 0)
-    }
-
-    private var needsVersionToSkipACLs: Bool { options.aclSetting == .skip || startsWithoutACLChecks }
-
-    /// Leader only: requests an upgrade to command version 5 if the batch holds a write by the SASL user `super`, whose
-    /// privileges need that version. Logs a notice if the cluster cannot upgrade yet.
-    func wantForSASLSuper(in batch: ProposalBatch) {
-        guard max(active, wanted) < CommandVersion.fifth else { return }
-        let bytes = batch.bytes
-        guard CommandVersion.hasWriteBySASLSuper(bytes.bytes, commandCount: batch.commandCount) else { return }
-        want(CommandVersion.fifth)
-        guard next() < CommandVersion.fifth else { return }
-        diagnostics.log(
-            """
-            writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a \
-            release before 0.3; upgrade and start all servers
-            """)
     }
 }

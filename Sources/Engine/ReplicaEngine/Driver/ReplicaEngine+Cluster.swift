@@ -63,17 +63,18 @@ extension ReplicaEngine {
 
 extension ReplicaEngine {
     /// The highest command version that this binary supports.
-    package static var commandVersionMax: UInt16 { ProposalHeader.stateMachineVersion }
+    package static var commandVersionMax: UInt16 { CommandVersion.newest }
 
     /// The active command version.
-    package var commandVersion: UInt16 { commands.versions.active }
+    package var commandVersion: UInt16 { commands.versions.reported }
 
-    /// See `CommandVersions.available`.
-    package var availableCommandVersion: UInt16 { commands.versions.available }
+    /// Whether a request that is submitted now may rely on a version up to `CommandVersion.proposedMin`. A leader of
+    /// release 0.6 can still propose a lower one.
+    package func executes(commandVersion version: UInt16) -> Bool { !isClustered || commandVersion >= version }
 
     package var isUpgradeHeld: Bool { knowsActiveVersion && commands.versions.isHeld }
 
-    /// Whether a binary without the newest command version can still replace this one; nil if that is not known yet.
+    /// Whether the previous release can still replace this one; nil if that is not known yet.
     package var isRollbackPossible: Bool? {
         guard
             max(commandVersion, identity.commandVersion, commands.versions.recorder.pending ?? 0)
@@ -99,7 +100,7 @@ extension ReplicaEngine {
     /// Asks the leader to activate the newest command version. The request may be lost, so the caller repeats it.
     package func requestFinalize() {
         guard !consensus.isLeading else { return commands.versions.finalize(options.commandVersionMax) }
-        links.report(.admin(.finalize(version: options.commandVersionMax)), to: consensus.followedLeader)
+        links.sendIfConnected(.admin(.finalize(version: options.commandVersionMax)), to: consensus.followedLeader)
     }
 
     /// Returns the reason to reject a peer that supports commands only up to `version`; nil if the peer is compatible.
@@ -108,14 +109,6 @@ extension ReplicaEngine {
         return
             "server \(serverID(of: replica)) supports commands only up to version \(version), but command version "
             + "\(commandVersion) is active in this cluster; upgrade that server"
-    }
-
-    /// Whether a client may use a feature that needs `version`. A standalone server activates that version with its
-    /// next proposal.
-    package func begins(version: UInt16) -> Bool {
-        if isClustered { return commandVersion >= version }
-        commands.versions.want(min(version, options.commandVersionMax))
-        return commands.versions.next() >= version
     }
 }
 
@@ -132,7 +125,7 @@ extension ReplicaEngine {
     /// Called when the transport has refused a peer, because another one is connected with the same server ID.
     package func peerRefused(asDuplicate directory: ReplicaIdentity) {
         guard stopReason == nil else { return }
-        links.report(.directory(directory, .refused), to: directory.replica)
+        links.sendIfConnected(.directory(directory, .refused), to: directory.replica)
         links.flush()
     }
 }
@@ -149,15 +142,14 @@ extension ReplicaEngine {
 
     func acceptsClients(_ replica: ReplicaID) -> Bool {
         if replica == options.replica { return membership.profiles.host?.acceptsClients ?? false }
-        return health(of: replica) == .current
-            && links.versions[replica]?.profile?.acceptsClients ?? !links.awaitsProfile(of: replica)
+        return health(of: replica) == .current && links.versions[replica]?.profile?.acceptsClients == true
     }
 
     /// Calls `ClientHost.rebalance` on every connected member.
     package func requestRebalance(keptCount: UInt32, rate: UInt32) {
         let message = AdminMessage.rebalance(keptCount: keptCount, rate: rate)
         membership.profiles.receive(message, from: options.replica)
-        for replica in cluster.otherMembers { links.report(.admin(message), to: replica) }
+        for replica in cluster.otherMembers { links.sendIfConnected(.admin(message), to: replica) }
     }
 }
 

@@ -84,9 +84,6 @@ extension ReplicaEngine {
             maintenance.jobs.disk.hasRefused = true
             return refusal
         }
-        if !isClustered, commandVersion < options.commandVersionMax {
-            commands.versions.want(CommandVersion.needed(by: kind, body))
-        }
         let header = CommandHeader(kind: kind, session: session, attachment: attachment, sequence: sequence)
         if followsRead { readPoints.add(.init(attachment: attachment, sequence: sequence)) }
         if operation != .setData, TicketAdmission.applies(to: operation, body) {

@@ -74,7 +74,7 @@ extension ReplicaEngine {
             receive(message, payload, from: sender)
             reviewEarlyAccepts(after: message, payload, from: sender)
         case .forward(let commandCount): replication.forwarder.receive(payload, count: Int(commandCount), from: peer)
-        case .touches: receiveTouches(payload, from: peer)
+        case .clock: sessions.clock.receive(payload, from: peer)
         case .sessions(let message): receive(message, payload, from: sender)
         case .probes(let message): membership.leaderPolicy.receive(message, from: peer)
         case .admin(let message): membership.profiles.receive(message, from: peer)
@@ -109,18 +109,17 @@ extension ReplicaEngine {
     /// - Parameters:
     ///   - serverID: the peer's ID; nil if it equals the replica number.
     ///   - commandVersion: the highest command version that the peer supports.
-    ///   - messageVersion: the highest version of `PeerWire` that it supports.
     /// - Returns: the reason to close the connection; nil if the peer is accepted.
     @discardableResult
     package func peerConnected(
         _ replica: ReplicaID, serverID: ServerID? = nil, commandVersion: UInt16 = ReplicaEngine.commandVersionMax,
-        messageVersion: UInt16 = PeerWire.version, rank: AddressRank? = nil
+        rank: AddressRank? = nil
     ) -> String? {
         guard stopReason == nil else { return nil }
         if let refusal = refusal(of: replica, commandVersion: commandVersion) { return refusal }
         let id = serverID ?? ServerID(replica)
         links.peerConnected(
-            replica, .init(serverID: id, commands: commandVersion, messages: messageVersion, rank: rank))
+            replica, .init(serverID: id, commands: commandVersion, rank: rank))
         integrity.positions.remind(replica)
         integrity.directories.share(with: replica)
         membership.profiles.peerConnected(replica)
@@ -213,19 +212,6 @@ extension ReplicaEngine {
         {
             let bytes = early.payload
             unsafe receive(.accept(early.accept), bytes.span.bytes, from: early.sender)
-        }
-    }
-
-    /// Handles a peer's `touches` message, a list of 64-bit numbers. Each is either the ID of a session whose client
-    /// has contacted that peer or, if it is below the smallest session ID, a reading of the peer's wall clock.
-    private func receiveTouches(_ payload: RawSpan, from peer: ReplicaID) {
-        for offset in stride(from: 0, through: payload.byteCount - 8, by: 8) {
-            let number = payload.integer(at: offset, UInt64.self)
-            if number < ClusterClock.sessionNumberMin {
-                sessions.clock.receive(WallClockTime(rawValue: Int64(number)), from: peer, now: time.read())
-            } else {
-                sessions.expiry.record(time.read(), with: SessionID(rawValue: number))
-            }
         }
     }
 

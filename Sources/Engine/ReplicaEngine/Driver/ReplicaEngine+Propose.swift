@@ -20,13 +20,10 @@ extension ReplicaEngine {
     /// Proposes the first waiting batch in the next slot. Returns false if consensus refuses it, because too many
     /// proposed slots are not chosen yet.
     private func propose(_ batch: ProposalBatch) -> Bool {
-        commands.versions.wantForSASLSuper(in: batch)
         let (timestamp, trailer) = sessions.clock.stamp()
-        let version = commands.versions.next()
         batch.stamp(
-            timestamp, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
-            aclSetting: version >= CommandVersion.fifth ? options.aclSetting : nil,
-            trailer: version >= CommandVersion.sixth ? trailer : nil)
+            timestamp, commandVersion: commands.versions.next(), enforcesQuotas: options.enforcesQuotas,
+            aclSetting: options.aclSetting, trailer: trailer)
         let value = batch.descriptor
         guard let slot = consensus.feed({ $0.propose(value, into: &$1) }) else {
             if !consensus.effects.divergences.isEmpty { noteDivergences() }

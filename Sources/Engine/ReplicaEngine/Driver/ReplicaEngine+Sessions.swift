@@ -59,9 +59,7 @@ extension ReplicaEngine {
     func proposeACLSetting() {
         guard slots.pending.isEmpty, replication.intake.isEmpty else { return }
         let status = aclStatus
-        guard status == .skippedByLeader || status == .checkedByLeader,
-            commands.versions.next() >= CommandVersion.fifth
-        else { return }
+        guard status == .skippedByLeader || status == .checkedByLeader else { return }
         replication.intake.submitNoOp()
     }
 }

@@ -21,7 +21,7 @@ package struct Health: Sendable {
             .text("not_ready_reason", notReady?.kind.rawValue ?? "none"),
         ]
         if let notReady { metrics.append(.text("not_ready_detail", notReady.description)) }
-        metrics.append(.text("maintenance_trouble", alias: "health_warning", warning ?? "none"))
+        metrics.append(.text("health_warning", warning ?? "none"))
         metrics.append(.gauge("health_condition_count", conditions.count, "Active health conditions."))
         metrics.append(.text("health_conditions", names.isEmpty ? "none" : names))
         return metrics + conditions.map { Metric.text("condition_\($0.kind.rawValue)", $0.detail) }

@@ -45,11 +45,11 @@ final class HistoryExchange {
         hash = mixedBits((previous &+ slot.rawValue) ^ (UInt64(value.byteCount) << 32 | value.checksum))
     }
 
-    /// Sends the hash at the applied slot to the members that understand it.
+    /// Sends the hash at the applied slot to the connected members.
     func report() {
         guard let hash else { return }
         let (slot, own) = (slots.applied, cluster.own)
-        for member in cluster.members where links.checksHistory(member.identity.replica) {
+        for member in cluster.members where links.isConnected(member.identity.replica) {
             links.send(.history(slot: slot, hash: hash), to: member.identity.replica)
         }
         act(on: comparison.note(own: hash, at: slot, in: cluster.newestMembership, own: own), slot)

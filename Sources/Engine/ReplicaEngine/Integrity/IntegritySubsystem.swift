@@ -14,7 +14,7 @@ struct IntegritySubsystem {
         directories = KnownDirectories(state: state)
         positions = SyncedPositions(state: state)
         peerMemory = PeerMemory(
-            state: state, versions: commands.versions, directories: directories, positions: positions)
+            state: state, directories: directories, positions: positions)
     }
 
     /// Continues from a tree that an installed snapshot has replaced.

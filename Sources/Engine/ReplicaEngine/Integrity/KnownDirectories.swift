@@ -79,12 +79,12 @@ final class KnownDirectories {
                 "duplicate server ID: another process uses this server's ID, and will get no vote; stop it",
                 ["incarnation": directory.incarnation.value])
         }
-        for peer in links.connected { links.report(.directory(directory, .duplicate), to: peer) }
+        for peer in links.connected { links.sendIfConnected(.directory(directory, .duplicate), to: peer) }
     }
 
     /// Sends all findings to a peer that has just connected.
     func share(with peer: ReplicaID) {
-        for directory in formerVoters { links.report(.directory(directory, .formerVoter), to: peer) }
-        for directory in duplicates { links.report(.directory(directory, .duplicate), to: peer) }
+        for directory in formerVoters { links.sendIfConnected(.directory(directory, .formerVoter), to: peer) }
+        for directory in duplicates { links.sendIfConnected(.directory(directory, .duplicate), to: peer) }
     }
 }

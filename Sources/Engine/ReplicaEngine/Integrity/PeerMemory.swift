@@ -14,7 +14,6 @@ final class PeerMemory {
     private let directory: DataDirectory
     private let threads: MaintenanceThreads
     private let cluster: ClusterView
-    private let versions: CommandVersions
     private let directories: KnownDirectories
     private let positions: SyncedPositions
 
@@ -24,14 +23,13 @@ final class PeerMemory {
     /// `KnownDirectories.changeCount` at the last tick.
     private var findingCount = 0
 
-    init(state: EngineState, versions: CommandVersions, directories: KnownDirectories, positions: SyncedPositions) {
+    init(state: EngineState, directories: KnownDirectories, positions: SyncedPositions) {
         options = state.parts.options
         time = state.time
         diagnostics = state.diagnostics
         directory = state.parts.directory
         threads = state.parts.threads
         cluster = state.cluster
-        self.versions = versions
         self.directories = directories
         self.positions = positions
     }
@@ -83,11 +81,9 @@ final class PeerMemory {
         let isSynced = options.log.syncMode != .unsafeNoSync
         if isSynced { file.positions = positions.all }
         file.removed = cluster.removed.cutOffs
-        // The other lines need version 2 of the file, which release 0.3 would ignore after a rollback.
-        if versions.active >= CommandVersion.sixth {
-            if isSynced { file.earlier = positions.earlier }
-            (file.formerVoters, file.duplicates) = (directories.formerVoters, directories.duplicates)
-        }
+        if isSynced { file.earlier = positions.earlier }
+        file.formerVoters = directories.formerVoters
+        file.duplicates = directories.duplicates
         return file == saved ? nil : file
     }
 }

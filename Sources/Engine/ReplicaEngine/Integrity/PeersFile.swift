@@ -29,7 +29,7 @@ struct PeersFile: Equatable {
         var directories = earlier.map { line("earlier", $0.replica, $0.position) }
         directories += formerVoters.map { "voted \($0.replica.rawValue) \($0.incarnation.value)\n" }
         directories += duplicates.map { "duplicate \($0.replica.rawValue) \($0.incarnation.value)\n" }
-        // Use version 1 where it suffices, because release 0.3 reads no other.
+        // A reader accepts only the lowest version that can hold the lines.
         let body = "aviary-peers \(directories.isEmpty ? 1 : 2)\n" + (lines + removals + directories).joined()
         return body + "crc32c \(DirectoryState.checksum(body))\n"
     }

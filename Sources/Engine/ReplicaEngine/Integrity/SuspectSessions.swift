@@ -22,7 +22,7 @@ final class SuspectSessions {
     private var lastCleared: [SessionID] = []
     private var file = SuspectsFile()
 
-    /// A `SessionMessage.confirmation` with this number lists suspects. No report has it, so release 0.4 ignores the message.
+    /// A `SessionMessage.confirmation` with this number lists suspects. No report has it.
     static let reportNumber: UInt64 = 0
     private static let countPerMessage = 4_096
 
@@ -100,7 +100,7 @@ final class SuspectSessions {
             payload.removeAll()
             for session in piece { payload.append(littleEndian: session.rawValue) }
             let message = SessionMessage.confirmation(number: Self.reportNumber, count: UInt32(piece.count))
-            for peer in links.connected where !links.predatesConfirmations(peer) {
+            for peer in links.connected {
                 links.send(.sessions(message), payload: payload.bytes, to: peer)
             }
         }

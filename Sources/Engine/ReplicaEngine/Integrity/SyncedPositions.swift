@@ -82,7 +82,7 @@ final class SyncedPositions {
     /// can detect a start from an old disk image. Non-voters are skipped, because their lost state cannot affect a
     /// quorum.
     func remind(_ peer: ReplicaID) {
-        guard cluster.voters.contains(peer), links.checksHistory(peer) else { return }
+        guard cluster.voters.contains(peer) else { return }
         if let position = positions[Int(peer.rawValue)] { links.send(.synced(position), to: peer) }
         for entry in earlier where entry.replica == peer { links.send(.synced(entry.position), to: peer) }
     }

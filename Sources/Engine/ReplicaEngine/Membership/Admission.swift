@@ -13,7 +13,6 @@ final class Admission {
     private let consensus: ConsensusDriver
     private let slots: Slots
     private let cluster: ClusterView
-    private let versions: CommandVersions
     private let records: RecordLog
     private let intake: CommandIntake
     private let reports: ProgressReports
@@ -41,7 +40,7 @@ final class Admission {
     private static let lagSlotCountMax: UInt64 = 256
 
     init(
-        state: EngineState, versions: CommandVersions, records: RecordLog, intake: CommandIntake,
+        state: EngineState, records: RecordLog, intake: CommandIntake,
         reports: ProgressReports, directories: KnownDirectories
     ) {
         time = state.time
@@ -50,7 +49,6 @@ final class Admission {
         consensus = state.consensus
         slots = state.slots
         cluster = state.cluster
-        self.versions = versions
         self.records = records
         self.intake = intake
         self.reports = reports
@@ -163,16 +161,9 @@ final class Admission {
     private func proposeNextStep() {
         guard time.now >= stepTick, mayChange() else { return }
         let nextStepTick = time.now.adding(milliseconds: Self.stepPeriodMilliseconds)
-        // A new command version takes effect only with a proposal, so propose a no-op in case no client writes. Until
-        // the new version is active, a member that has failed permanently cannot be removed.
-        if cluster.options?.servers != nil, versions.next() > versions.active {
-            stepTick = nextStepTick
-            intake.submitNoOp()
-            return
-        }
         let (present, wanted) = (cluster.newestMembership, wantedMembers())
         let keepsVote = wanted.voters.contains(cluster.own)
-        let lease = versions.active >= CommandVersion.third ? cluster.policy.leaseMilliseconds : 0
+        let lease = cluster.policy.leaseMilliseconds
         guard !keepsVote || wanted != ConfiguredMembers(present) || lease != present.leaseMilliseconds,
             var next = consensus.state.mayVote ? step(from: present, to: wanted) : present
         else { return }

@@ -168,7 +168,7 @@ final class LeaderPolicy {
 
     func receive(_ message: ProbeMessage, from peer: ReplicaID) {
         switch message {
-        case .probe(let number, _): links.report(.probes(.reply(number: number)), to: peer)
+        case .probe(let number, _): links.sendIfConnected(.probes(.reply(number: number)), to: peer)
         case .reply(let number): comparison.receiveReply(number, from: peer, now: time.now)
         case .request(let number, let byteCount):
             let (own, state) = (cluster.own, consensus.state)

@@ -86,7 +86,9 @@ final class LinkComparison {
         guard successor == nil else { return }
         let number = request?.number ?? nextNumber()
         request = (number, nil)
-        for voter in voters { links.report(.probes(.request(number: number, byteCount: UInt32(byteCount))), to: voter) }
+        for voter in voters {
+            links.sendIfConnected(.probes(.request(number: number, byteCount: UInt32(byteCount))), to: voter)
+        }
     }
 
     /// Forgets the leader's measurements.
@@ -126,14 +128,16 @@ final class LinkComparison {
         answered.missingCount -= 1
         guard answered.missingCount == 0 else { return probe = answered }
         (probe, watched, request) = (nil, nil, nil)
-        if let (leader, number) = answered.request { links.report(.probes(.reply(number: number)), to: leader) }
+        if let (leader, number) = answered.request {
+            links.sendIfConnected(.probes(.reply(number: number)), to: leader)
+        }
     }
 
     private func start(to voters: [ReplicaID], neededCount: Int, byteCount: UInt32, deadline: Tick) {
         let (number, padding) = (nextNumber(), ByteBuilder(capacity: Int(byteCount)))
         padding.append(zeros: Int(byteCount))
         probe = Probe(number: number, deadline: deadline, silent: voters, missingCount: neededCount)
-        for voter in voters where links.answersProbes(voter) {
+        for voter in voters where links.isConnected(voter) {
             links.send(.probes(.probe(number: number, byteCount: byteCount)), payload: padding.bytes, to: voter)
         }
     }

@@ -21,11 +21,6 @@ final class LinkMap {
 
     subscript(replica: ReplicaID) -> LinkReport? { replica == cluster.own ? own : others[replica] }
 
-    /// Whether the peer is connected, and runs a release before 0.5.
-    func predatesReports(_ replica: ReplicaID) -> Bool {
-        links.versions[replica].map { $0.messages < PeerWire.versionWithLinkReports } ?? false
-    }
-
     func connectionChanged(_ replica: ReplicaID) {
         others[replica] = nil
         send(to: replica)
@@ -45,9 +40,7 @@ final class LinkMap {
         for replica in links.connected { send(to: replica) }
     }
 
-    private func send(to replica: ReplicaID) {
-        if links.versions[replica] != nil, !predatesReports(replica) { links.send(.links(own), to: replica) }
-    }
+    private func send(to replica: ReplicaID) { links.sendIfConnected(.links(own), to: replica) }
 
     /// False if either side reports that it does not hear the other.
     func areLinked(_ one: ReplicaID, _ other: ReplicaID) -> Bool {

@@ -20,7 +20,7 @@ struct MembershipSubsystem {
         profiles = ServerProfiles(state: state, versions: commands.versions)
         addressKeeper = AddressKeeper(state: state)
         admission = Admission(
-            state: state, versions: commands.versions, records: commands.records, intake: replication.intake,
+            state: state, records: commands.records, intake: replication.intake,
             reports: reports, directories: integrity.directories)
         tracker = MembershipTracker(
             state: state, records: commands.records, directories: integrity.directories, positions: integrity.positions,

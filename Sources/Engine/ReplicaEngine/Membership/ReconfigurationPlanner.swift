@@ -62,7 +62,6 @@ final class ReconfigurationPlanner {
         }
         try checkServerIDs(from: present, to: next)
         try refusePartialRelocation(to: next)
-        try requireUpgradedServers(from: present, to: next)
         let far = next.servers.first { !$0.member.isOnLoopback && !$0.member.onlyDials }
         if cluster.options?.isOnLoopbackOnly == true, let far {
             throw ServerChangeRefusal(
@@ -109,32 +108,6 @@ final class ReconfigurationPlanner {
                 throw ServerChangeRefusal(.badArguments, "\(reason), or first remove and stop server \(holder)")
             }
         }
-        // Release 0.2 stops if the server list contains an extended ID (0, or above 254), so all servers must be
-        // upgraded first.
-        guard versions.active < ServerID.commandVersion,
-            let id = (next.ids + next.policy.serverIDs).first(where: \.isExtended)
-        else { return }
-        throw ServerChangeRefusal(
-            .unimplemented,
-            "server ID \(id) needs a release after 0.2 on every server: upgrade and start all members, or choose an ID "
-                + "from 1 to \(Limits.replicaNumberMax)")
-    }
-
-    /// Rejects a server list with a TLS port or a wildcard host while a server may still run release 0.2. That release
-    /// stops if the list has a TLS port, and cannot restart with a wildcard host in its `dynamicConfigFile`.
-    private func requireUpgradedServers(from present: ServerList, to next: ServerList) throws(ServerChangeRefusal) {
-        guard next.hasTLSPortOrWildcard else { return }
-        let isFirstUse = present.version == 0 || !present.hasTLSPortOrWildcard
-        let outdated = Set((present.servers + next.servers).map(\.member.replica)).sorted().filter { replica in
-            // A message version below `versionWithHistoryChecks` identifies release 0.2 or earlier.
-            if let versions = links.versions[replica] { return versions.messages < PeerWire.versionWithHistoryChecks }
-            return isFirstUse && replica != cluster.own && present[replica] != nil && next[replica] != nil
-        }
-        guard !outdated.isEmpty else { return }
-        throw ServerChangeRefusal(
-            .unimplemented,
-            "a TLS port or a wildcard host in the list needs a release after 0.2 on every server: upgrade and start "
-                + "server \(cluster.listed(outdated))")
     }
 
     private func changeableServers() throws(ServerChangeRefusal) -> ServerList {
@@ -147,21 +120,12 @@ final class ReconfigurationPlanner {
             throw ServerChangeRefusal(
                 .badArguments, "this server was removed from the cluster: make the change on a server that is a member")
         }
-        guard versions.next() >= CommandVersion.third else {
-            guard !versions.isHeld else {
-                throw ServerChangeRefusal(
-                    .unimplemented, "the held command version cannot reconfigure; run aviaryctl cluster finalize first")
-            }
-            let missing = cluster.members.map(\.identity.replica).filter {
-                $0 != cluster.own && links.commandVersion(of: $0) < CommandVersion.third
-            }
+        // Only a leader of release 0.6 keeps a lower version active.
+        guard versions.active >= CommandVersion.proposedMin else {
             throw ServerChangeRefusal(
                 .unimplemented,
-                """
-                all members must first run this version at the same time; start server \(cluster.listed(missing)) with \
-                it, on an empty directory if necessary
-                """
-            )
+                "the leader has not activated command version \(CommandVersion.proposedMin); try again once a server of "
+                    + "this release leads")
         }
         // The first replicated server list is built from this server's local configuration. Require that configuration
         // to match the membership, so that a mistake in it cannot change the voters.

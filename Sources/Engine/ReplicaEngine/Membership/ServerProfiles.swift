@@ -42,19 +42,14 @@ final class ServerProfiles {
             acceptsClients: host?.acceptsClients ?? false)
     }
 
-    func peerConnected(_ replica: ReplicaID) {
-        // Releases before 0.4 send no profile, but each has its own command version.
-        let released: [UInt16: String] = [1: "0.1", CommandVersion.fourth: "0.2", CommandVersion.fifth: "0.3"]
-        releases[replica] = released[links.commandVersion(of: replica)]
-        links.report(.admin(.profile(own)), to: replica)
-    }
+    func peerConnected(_ replica: ReplicaID) { links.send(.admin(.profile(own)), to: replica) }
 
     func tick() { if time.now >= dueTick { announce() } }
 
     func announce() {
         dueTick = time.now.adding(milliseconds: 1_000)
         let own = own
-        for replica in links.connected { links.report(.admin(.profile(own)), to: replica) }
+        for replica in links.connected { links.sendIfConnected(.admin(.profile(own)), to: replica) }
     }
 
     func receive(_ message: AdminMessage, from peer: ReplicaID) {

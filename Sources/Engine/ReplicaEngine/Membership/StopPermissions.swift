@@ -65,12 +65,8 @@ package final class StopPermissions {
         if let end = expiry, time.now >= end { expiry = nil }
         publish()
         verdicts = verdicts.filter { map[$0]?.stopRequest == $1.request && $1.ballot == consensus.followedBallot }
-        guard reports.health(of: cluster.own) == .current else { return }
-        if consensus.isProposing {
-            for replica in links.connected + [cluster.own] { judge(replica) }
-        } else if map.predatesReports(consensus.followedLeader) {
-            judge(cluster.own)
-        }
+        guard consensus.isProposing, reports.health(of: cluster.own) == .current else { return }
+        for replica in links.connected + [cluster.own] { judge(replica) }
     }
 
     private func publish() { map.publish(stopRequest: isAsking ? lastRequest : 0, mayStop: expiry != nil) }
@@ -128,9 +124,7 @@ package final class StopPermissions {
 
     private func identity(of replica: ReplicaID) -> ReplicaIdentity? {
         if replica == cluster.own { return cluster.identity.own }
-        // Release 0.1 sends no progress reports.
         return reports[replica].map { ReplicaIdentity(replica: replica, incarnation: $0.incarnation) }
-            ?? voters.last { $0.replica == replica }
     }
 
     /// Why a quorum cannot rely on a voter.
@@ -140,8 +134,7 @@ package final class StopPermissions {
         if mayStop(replica) { return "has permission to stop" }
         if cannotWrite(replica) { return "has a full disk" }
         if identity(of: replica).map(voters.contains) != true { return "is waiting for its vote" }
-        return map.predatesReports(replica) || map[replica]?.ballot == consensus.followedBallot
-            ? nil : "is changing leaders"
+        return map[replica]?.ballot == consensus.followedBallot ? nil : "is changing leaders"
     }
 
     private func judge(_ replica: ReplicaID) {

@@ -82,7 +82,7 @@ struct EngineOpening {
     /// record lists only the initial voter, so the check uses the newest membership. If the tree may hold a server
     /// list, the check is made after the tree is open instead.
     private func refuseOtherVoters(_ directory: DataDirectory, _ known: DirectoryIdentity) throws(EngineError) {
-        guard known.commandVersion < CommandVersion.third, let configured = options.cluster?.voters,
+        guard known.commandVersion < CommandVersion.serverList, let configured = options.cluster?.voters,
             !configured.isEmpty, known.initialMembers?.voters.count == 1,
             let voters = directory.newestMembership()?.voters, !voters.allSatisfy(configured.contains)
         else { return }
@@ -100,7 +100,6 @@ struct EngineOpening {
         var recovery = DirectoryRecovery(DirectorySurveyor(directory, of: known, store: closedStore))
         while true {
             let analysis = try recovery.run(for: .start(commandVersionMax: options.commandVersionMax))
-            // An older release keeps no copy of the identity.
             _ = try directory.repairIdentity()
             do throws(EngineError) {
                 return try open(
@@ -148,10 +147,8 @@ struct EngineOpening {
             let epoch: RestoreEpoch? =
                 if let cluster = options.cluster { .init(of: cluster.founding.cluster) } else { .init(at: wallClock()) }
             try epoch?.begin(in: &tree, store, after: base)
+            try removeSnapshotOfInterruptedStart(in: directory, at: tree.appliedSlot)
         }
-        let rollback = RollbackPreparation(
-            directory, of: known, store: store, checkpoint: tree.appliedSlot, isRestored: base != nil,
-            holdsUpgrades: options.holdsUpgrades)
         var (log, recovered) = try openLog(start, after: tree.appliedSlot, mayBegin: base != nil)
         recovered.applyBase()
         report.log = recovered.report
@@ -159,7 +156,6 @@ struct EngineOpening {
             if let error = EngineError(path, commandVersion: tree.commandVersion, above: options.commandVersionMax) {
                 throw error
             }
-            try rollback?.run(tree, log: recovered.identity, replica: options.replica, time: wallClock())
             var identity = try settleIdentity(directory, known, recovered, log, base)
             directory.removeInitializeFile()
             try store.claim(for: identity.cluster)
@@ -197,6 +193,14 @@ struct EngineOpening {
                 error.kind,
                 "\(error); the log's last group was torn and truncated, and its writes may have been acknowledged"
             )
+        }
+    }
+
+    /// An interrupted first start of release 0.6 can leave a snapshot of the restored tree with an earlier epoch.
+    private func removeSnapshotOfInterruptedStart(in directory: DataDirectory, at slot: Slot) throws(EngineError) {
+        guard (try? directory.snapshots.slots().contains(slot)) == true else { return }
+        do throws(SnapshotError) { try directory.snapshots.remove([slot]) } catch {
+            throw EngineError(.directoryNotUsable, "cannot remove the snapshot of an interrupted first start: \(error)")
         }
     }
 
@@ -253,6 +257,9 @@ struct EngineOpening {
         if let known {
             // A standalone server is growing into a cluster.
             identity.commandVersion = known.commandVersion
+        } else if options.cluster == nil, base == nil {
+            // The first write would otherwise wait for this file.
+            identity.commandVersion = options.commandVersionMax
         }
         let membership = MembershipCodec.encode(identity.firstMembership)
         do throws(LogRefusal) {

@@ -96,7 +96,7 @@ final class Forwarder {
         else { return }
         let batch = intake.makeBatch()
         batch.append(commands: commands, count: count)
-        guard batch.examine(separatesAttachments: !links.sharesSlots(peer)) else { return intake.recycle(batch) }
+        guard batch.examine() else { return intake.recycle(batch) }
         diagnostics.counters.forwardedBatches += 1
         intake.enqueue(batch)
         let slotCount = UInt64(slots.pending.slotCount + intake.proposals.waiting.count)
@@ -168,18 +168,16 @@ final class Forwarder {
 }
 
 extension ProposalBatch {
-    /// Finds out with which batches a forwarded one may share a slot.
+    /// Finds out whether a forwarded batch is a marker.
     ///
     /// - Returns: whether its bytes are exactly the number of commands that it declares.
-    fileprivate func examine(separatesAttachments: Bool) -> Bool {
+    fileprivate func examine() -> Bool {
         stamp(.zero)
         let bytes = bytes
         guard var reader = try? CommandReader(bytes.bytes) else { return false }
-        if separatesAttachments { separatedAttachments = [] }
         do {
             while let header = try reader.next()?.header {
                 if header.kind == InternalCommand.noOp.rawValue { isMarker = true }
-                if separatesAttachments { separatedAttachments?.insert(header.attachment) }
             }
             return true
         } catch {

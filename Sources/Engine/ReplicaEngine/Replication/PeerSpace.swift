@@ -32,11 +32,8 @@ final class PeerSpace {
         short.removeAll { now >= $0.until }
         guard room != .growth, now >= dueTick else { return }
         dueTick = now.adding(milliseconds: Self.periodMilliseconds)
-        for replica in links.connected {
-            let hasAllowance =
-                room != nil && links.versions[replica]?.messages ?? 0 >= PeerWire.versionWithSpaceAllowances
-            links.report(hasAllowance ? .spaceAllowance(takesLargeWrites: room == .overwrite) : .lowSpace, to: replica)
-        }
+        let message: PeerMessage = room == nil ? .lowSpace : .spaceAllowance(takesLargeWrites: room == .overwrite)
+        for replica in links.connected { links.send(message, to: replica) }
     }
 
     func isShort(_ replica: ReplicaID, for writeClass: WriteClass = .growth) -> Bool {

@@ -18,7 +18,7 @@ final class ProgressReports {
         /// The chosen slots that the replica had not synced and applied when the report arrived.
         var lagSlotCount: UInt64
         var standstill = Standstill()
-        /// Nil for release 0.5 and earlier; see `PeerMessage.diskState`.
+        /// Nil until the first `PeerMessage.diskState`.
         var checkpointMilliseconds: UInt64?
         var isLogStalled = false
     }
@@ -107,8 +107,6 @@ final class ProgressReports {
             }
             return isFresh == true && !receiver.isInstalling ? .current : .behind
         }
-        // Peers that run version 0.1 send no progress reports, so assume that they are up to date.
-        if let versions = links.versions[replica], versions.commands < CommandVersion.third { return .current }
         guard let report = others[replica],
             time.now < report.received.adding(milliseconds: 2 * Self.periodMilliseconds)
         else { return .away }
@@ -180,7 +178,6 @@ final class ProgressReports {
             isLogStalled: isLogStalled(of: cluster.own))
         for replica in links.connected {
             sendReport(to: replica)
-            guard links.versions[replica]?.messages ?? 0 >= PeerWire.versionWithDiskState else { continue }
             links.send(diskState, to: replica)
         }
     }
@@ -192,8 +189,7 @@ final class ProgressReports {
     }
 
     private func sendReport(to replica: ReplicaID) {
-        guard links.commandVersion(of: replica) >= CommandVersion.third else { return }
-        links.send(.standing(durableThrough: sent.durableThrough, isCurrent: sent.isCurrent), to: replica)
+        links.sendIfConnected(.standing(durableThrough: sent.durableThrough, isCurrent: sent.isCurrent), to: replica)
     }
 
     func receive(checkpointMilliseconds: UInt32, isLogStalled: Bool, from peer: ReplicaID) {
@@ -213,7 +209,7 @@ final class ProgressReports {
         others[sender.replica]?.standstill.note(slot, chosen: slots.chosen, now: time.now)
         lastReceived[sender.replica] = time.now
         if cluster.isCutOff(sender.replica) {
-            links.report(.removed(asOf: slots.applied), to: sender.replica)
+            links.sendIfConnected(.removed(asOf: slots.applied), to: sender.replica)
         }
     }
 }

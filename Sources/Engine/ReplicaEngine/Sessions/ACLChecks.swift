@@ -36,8 +36,8 @@ package enum ACLStatus: Equatable, Sendable {
             "ACLs are not checked, although this server is configured to check them: the leader has skipACL=yes; give all "
                 + "servers the same skipACL and aviary.allowSkipACL"
         case .checkedByLeader:
-            "skipACL=yes is not active: the leader is configured to check ACLs, or a member is down or runs a release "
-                + "before 0.3; upgrade and start all servers, with the same skipACL and aviary.allowSkipACL"
+            "skipACL=yes is not active: the leader is configured to check ACLs; give all servers the same skipACL and "
+                + "aviary.allowSkipACL"
         case .checkedWithoutOptIn:
             "skipACL=yes is ignored: this tree started with ACL checks, and clients may rely on them; set "
                 + "aviary.allowSkipACL=true on all servers to skip the checks, or remove skipACL"
@@ -45,7 +45,7 @@ package enum ACLStatus: Equatable, Sendable {
     }
 }
 
-/// Whether ACLs are checked, which `skipACL` controls from command version 5 on.
+/// Whether ACLs are checked, which `skipACL` controls.
 ///
 /// A replica never acts directly on its own `ACLSetting`. The leader puts its setting into each proposal, and the state
 /// machine decides at apply time whether ACLs are checked, so all replicas agree.
@@ -70,7 +70,5 @@ final class ACLChecks {
         return setting == .check ? .checked : .checkedWithoutOptIn
     }
 
-    private var aclState: ACLState {
-        versions.active < CommandVersion.fifth ? ACLState() : shared.withLock { $0.aclState }
-    }
+    private var aclState: ACLState { shared.withLock { $0.aclState } }
 }

@@ -46,22 +46,16 @@ final class ActivityReports {
         guard !leases.isEmpty, leader != .none else { return }
         let (number, payload) = (numbers.upperBound + 1, payload)
         numbers = numbers.lowerBound...number
-        let isLegacy = links.predatesConfirmations(leader)
         let reported = leases.prefix(Limits.sessionCountMax)
         payload.removeAll()
         for lease in reported {
             if lease.reported == nil { lease.reported = (number, lease.contact) }
             payload.append(littleEndian: lease.session.rawValue)
-            if !isLegacy { payload.append(littleEndian: time.now.idleMilliseconds(since: lease.contact)) }
+            payload.append(littleEndian: time.now.idleMilliseconds(since: lease.contact))
         }
         let count = UInt32(reported.count)
         if leader == cluster.own {
             expiry.receive(report: number, payload.bytes, from: leader)
-        } else if isLegacy {
-            // Such a leader confirms nothing. But the connection keeps its order, so the leader has the report once it
-            // has a later heartbeat reply.
-            links.send(.touches(count: count), payload: payload.bytes, to: leader)
-            expiry.confirmAfterQuorum(number, refused: [], to: cluster.own)
         } else {
             links.send(.sessions(.activity(number: number, count: count)), payload: payload.bytes, to: leader)
         }

@@ -13,7 +13,6 @@ final class ClusterClock {
     private let consensus: ConsensusDriver
     private let slots: Slots
     private let cluster: ClusterView
-    private let versions: CommandVersions
 
     private let wallClock: @Sendable () -> WallClockTime
     @safe @exclusivity(unchecked) private var lastStamp: WallClockTime
@@ -25,11 +24,10 @@ final class ClusterClock {
     private var watch: ClockWatch
     private var reportTick = Tick(rawValue: 0)
 
-    /// The lowest possible session ID, because the highest byte is the nonzero number of the replica that opened the
-    /// session. A lower value in a `touches` message is a wall-clock time.
-    static let sessionNumberMin: UInt64 = 1 << 56
+    /// Larger readings of a peer are ignored, so that no arithmetic on them overflows.
+    private static let readingEnd: UInt64 = 1 << 56
 
-    init(state: EngineState, versions: CommandVersions) {
+    init(state: EngineState) {
         time = state.time
         diagnostics = state.diagnostics
         shared = state.parts.shared
@@ -37,7 +35,6 @@ final class ClusterClock {
         consensus = state.consensus
         slots = state.slots
         cluster = state.cluster
-        self.versions = versions
         lastStamp = state.parts.lastStamp
         wallClock = state.parts.wallClock
         watch = ClockWatch(diagnostics, wall: wallClock(), now: time.monotonic())
@@ -55,22 +52,13 @@ final class ClusterClock {
     }
 
     /// The time by which TTLs would be judged in the next proposal.
-    func ttlTime() -> Int64 {
-        guard versions.next() >= CommandVersion.sixth else {
-            return max(lastStamp, agreedWallClock(at: time.now)).rawValue
-        }
-        return shared.withLock { $0.ttlClock?.time(in: term, at: time.now) ?? $0.lastTime.rawValue }
-    }
+    func ttlTime() -> Int64 { shared.withLock { $0.ttlClock?.time(in: term, at: time.now) ?? $0.lastTime.rawValue } }
 
-    /// Returns the timestamp of the next proposal, and the trailer that it has from command version 6 on.
+    /// Returns the timestamp of the next proposal, and its trailer.
     func stamp() -> (time: WallClockTime, trailer: ProposalTrailer) {
         let now = time.read()
         let wall = agreedWallClock(at: now)
         (lastStamp, stampTick) = (max(lastStamp, wall), now)
-        // Without the trailer, a recovery to a point in time could not tell that this timestamp is wrong.
-        if lastStamp.rawValue - wall.rawValue > ClockWatch.toleranceMilliseconds {
-            versions.want(CommandVersion.sixth)
-        }
         return (lastStamp, ProposalTrailer(term: term, tick: now, wallClock: wall))
     }
 
@@ -85,8 +73,12 @@ final class ClusterClock {
     /// Notes a timestamp that another leader has used.
     func advance(to stamp: WallClockTime) { lastStamp = max(lastStamp, stamp) }
 
-    func receive(_ time: WallClockTime, from peer: ReplicaID, now: Tick) {
-        peers.heard(time, of: peer, own: wallClock(), now: now)
+    /// Handles the payload of `PeerMessage.clock`.
+    func receive(_ readings: RawSpan, from peer: ReplicaID) {
+        guard readings.byteCount >= 8 else { return }
+        let reading = readings.integer(at: 0, UInt64.self)
+        guard reading < Self.readingEnd else { return }
+        peers.heard(WallClockTime(rawValue: Int64(reading)), of: peer, own: wallClock(), now: time.read())
     }
 
     /// Checks the wall clock and sends it to all members, once a second.
@@ -109,13 +101,11 @@ final class ClusterClock {
         for peer in cluster.otherMembers { report(to: peer) }
     }
 
-    /// Sends this replica's wall clock to a peer. For compatibility, the time takes the place of a session ID in a
-    /// `touches` message, which normally reports active sessions. Version 0.1 finds no session with that ID, and
-    /// ignores it.
+    /// Sends this replica's wall clock to a peer.
     func report(to replica: ReplicaID) {
         let payload = links.scratch
         payload.removeAll()
         payload.append(littleEndian: UInt64(max(wallClock().rawValue, 0)))
-        links.send(.touches(count: 1), payload: payload.bytes, to: replica)
+        links.send(.clock(count: 1), payload: payload.bytes, to: replica)
     }
 }

@@ -77,7 +77,6 @@ final class DeadlineHandover {
         let leader = consensus.followedLeader
         guard leader != .none else { return }
         if leader == cluster.own { return takeOver() }
-        if links.predatesConfirmations(leader) { (untoldPrevious, outgoing) = (nil, nil) }
         if let previous = untoldPrevious.take() {
             links.send(.sessions(.succession(ballot: promised, previous: previous)), to: leader)
         }

@@ -7,8 +7,6 @@ final class Reaper {
     private let diagnostics: Diagnostics
     private let shared: SharedTree
     private let slots: Slots
-    private let cluster: ClusterView
-    private let versions: CommandVersions
     private let intake: CommandIntake
     private let clock: ClusterClock
 
@@ -37,13 +35,11 @@ final class Reaper {
     /// The bounds of the time between two proposals while TTL znodes exist.
     private static let clockMilliseconds: ClosedRange<Int64> = 500...60_000
 
-    init(state: EngineState, versions: CommandVersions, intake: CommandIntake, clock: ClusterClock) {
+    init(state: EngineState, intake: CommandIntake, clock: ClusterClock) {
         time = state.time
         diagnostics = state.diagnostics
         shared = state.parts.shared
         slots = state.slots
-        cluster = state.cluster
-        self.versions = versions
         self.intake = intake
         self.clock = clock
     }
@@ -59,7 +55,7 @@ final class Reaper {
     /// proposals, so it loses the time since the last one when the term ends.
     private func advanceClock() {
         guard let ttl = shortestTTL.last ?? shortestTTL.current, slots.pending.isEmpty, intake.isEmpty,
-            versions.next() >= CommandVersion.sixth, !intake.refusesWrites
+            !intake.refusesWrites
         else { return }
         let period = min(max(ttl / 8, Self.clockMilliseconds.lowerBound), Self.clockMilliseconds.upperBound)
         guard clock.stampTick.map({ time.now >= $0.adding(milliseconds: UInt64(period)) }) ?? true else { return }
@@ -78,14 +74,6 @@ final class Reaper {
         let ttlTime = clock.ttlTime()
         let (found, ttl, next) = shared.withLock {
             $0.reapCandidates(now: ttlTime, from: first, placeCount: stepCount)
-        }
-        if let ttl, !cluster.isClustered, versions.wanted < CommandVersion.sixth,
-            versions.available >= CommandVersion.sixth
-        {
-            // The tree has TTL znodes from an earlier release. Search again by the clock that will judge them.
-            versions.want(CommandVersion.sixth)
-            shortestTTL.last = ttl
-            return beginTerm()
         }
         if let ttl { shortestTTL.current = min(shortestTTL.current ?? ttl, ttl) }
         if next == nil { shortestTTL = (shortestTTL.current, nil) }

@@ -14,8 +14,7 @@ final class Revocations {
 
     /// The suspects of all replicas, until they have ended.
     private var listed: Set<SessionID> = []
-    /// Those whose revocation this replica has not seen. A server of release 0.4 can undo one. Repeating it would then
-    /// disconnect the client forever, and never end its session.
+    /// Those whose revocation this replica has not seen.
     private var pending: Set<SessionID> = []
     /// The pending sessions whose command is sent at the next tick.
     private var due: Set<SessionID> = []

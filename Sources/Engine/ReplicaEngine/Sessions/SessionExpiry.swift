@@ -94,8 +94,7 @@ final class SessionExpiry {
     }
 
     /// - Returns: whether the session is certain to last for its timeout after the contact.
-    @discardableResult
-    func record(_ contact: Tick, with session: SessionID) -> Bool {
+    private func record(_ contact: Tick, with session: SessionID) -> Bool {
         guard let tracker = term?.tracker else { return false }
         if let isAlive = tracker.touch(session, at: contact) { return isAlive }
         if track(session) { return tracker.touch(session, at: contact) ?? true }
@@ -115,7 +114,7 @@ final class SessionExpiry {
         if track(session) { term?.tracker.inherit(session, attachment, heard: contact) }
     }
 
-    func confirmAfterQuorum(_ number: UInt64, refused: [SessionID], to receiver: ReplicaID) {
+    private func confirmAfterQuorum(_ number: UInt64, refused: [SessionID], to receiver: ReplicaID) {
         if confirmations.count == Self.confirmationCountMax { confirmations.removeFirst() }
         confirmations.append(Confirmation(number: number, refused: refused, receiver: receiver, tick: time.read()))
     }

@@ -24,8 +24,8 @@ struct SessionSubsystem {
         lifecycle = Sessions(
             state: state, intake: intake, hosts: replication.hosts, expiry: expiry, revocations: revocations)
         handover = DeadlineHandover(state: state, expiry: expiry)
-        clock = ClusterClock(state: state, versions: commands.versions)
-        reaper = Reaper(state: state, versions: commands.versions, intake: intake, clock: clock)
+        clock = ClusterClock(state: state)
+        reaper = Reaper(state: state, intake: intake, clock: clock)
         delivery = Delivery(
             state: state, acls: acls, deferred: maintenance.deferred, forwarder: replication.forwarder,
             sessions: lifecycle)

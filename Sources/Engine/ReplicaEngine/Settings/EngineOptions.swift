@@ -90,7 +90,7 @@ package struct EngineOptions: Sendable {
 
     /// The highest command version to execute. Tests set a fictitious next version, which behaves like the latest real
     /// one.
-    package var commandVersionMax = ProposalHeader.stateMachineVersion
+    package var commandVersionMax = CommandVersion.newest
     /// Whether a new command version waits until an operator finalizes the upgrade.
     package var holdsUpgrades = false
 

@@ -4,11 +4,10 @@ internal import PeerWire
 
 /// The connections to the other replicas: which are open, which versions each peer supports, and how to send to them.
 final class PeerLinks {
-    /// The highest versions that a peer supports, and the ID under which it connected.
+    /// The highest command version that a peer supports, and the ID under which it connected.
     struct Versions {
         var serverID: ServerID
         var commands: UInt16
-        var messages: UInt16
         var rank: AddressRank?
         /// Nil until the peer has sent one on this connection.
         var profile: ServerProfile?
@@ -33,6 +32,8 @@ final class PeerLinks {
     /// In ascending order.
     var connected: [ReplicaID] { versions.keys.sorted() }
 
+    func isConnected(_ replica: ReplicaID) -> Bool { versions[replica] != nil }
+
     func peerConnected(_ replica: ReplicaID, _ versions: Versions) {
         (self.versions[replica], lastKnownIDs[replica]) = (versions, versions.serverID)
     }
@@ -41,37 +42,13 @@ final class PeerLinks {
 
     func note(_ profile: ServerProfile, of replica: ReplicaID) { versions[replica]?.profile = profile }
 
-    /// Whether the peer is connected and will send a profile, but has not yet.
-    func awaitsProfile(of replica: ReplicaID) -> Bool { answersProbes(replica) && versions[replica]?.profile == nil }
-
     func noteListed(_ id: ServerID) { lastKnownIDs[id.replica] = id }
 
     /// 0 if the peer is not connected.
     func commandVersion(of replica: ReplicaID) -> UInt16 { versions[replica]?.commands ?? 0 }
 
-    /// Whether the peer is connected, and understands the messages `synced` and `history`.
-    func checksHistory(_ replica: ReplicaID) -> Bool {
-        versions[replica]?.messages ?? 0 >= PeerWire.versionWithHistoryChecks
-    }
-
-    /// Whether the peer is connected, and does not understand `PeerMessage.sessions`.
-    func predatesConfirmations(_ replica: ReplicaID) -> Bool {
-        versions[replica].map { $0.messages < PeerWire.versionWithConfirmations } ?? false
-    }
-
-    /// Whether the peer is connected, and understands `PeerMessage.probes`.
-    func answersProbes(_ replica: ReplicaID) -> Bool {
-        versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports
-    }
-
-    /// Whether any batches that the peer forwards may share a slot.
-    func sharesSlots(_ replica: ReplicaID) -> Bool {
-        versions[replica]?.messages ?? 0 >= PeerWire.versionWithSharedSlots
-    }
-
-    /// Sends the message `directory`, `removed`, `probes` or `admin`, if the peer understands it.
-    func report(_ message: PeerMessage, to replica: ReplicaID) {
-        if versions[replica]?.messages ?? 0 >= PeerWire.versionWithIdentityReports { send(message, to: replica) }
+    func sendIfConnected(_ message: PeerMessage, to replica: ReplicaID) {
+        if isConnected(replica) { send(message, to: replica) }
     }
 
     func send(_ message: PeerMessage, to replica: ReplicaID) { send(message, payload: RawSpan(), to: replica) }

@@ -30,9 +30,6 @@ final class ProposalBatch {
 
     /// Whether the batch needs a slot of its own, as the `Forwarder`'s markers do.
     @safe @exclusivity(unchecked) var isMarker = false
-    /// The attachments of a batch from release 0.5 or earlier. That origin executes reads only between slots, so two
-    /// batches of one attachment must not share a slot.
-    @safe @exclusivity(unchecked) var separatedAttachments: Set<AttachmentID>?
 
     /// A shared slot stays below the size from which values count as `BulkTraffic`.
     private static let sharedByteCountMax = 96 << 10
@@ -61,7 +58,6 @@ final class ProposalBatch {
     func canShareSlot(with later: ProposalBatch) -> Bool {
         !isMarker && !later.isMarker && commandByteCount + later.commandByteCount <= Self.sharedByteCountMax
             && commandCount + later.commandCount <= Limits.proposalCommandCountMax
-            && separatedAttachments?.isDisjoint(with: later.separatedAttachments ?? []) != false
     }
 
     /// Appends the commands of a later batch.
@@ -72,8 +68,6 @@ final class ProposalBatch {
         let added = later.bytes
         append(commands: added.bytes.extracting(later.commandRange), count: later.commandCount)
         needsLookahead = needsLookahead || later.needsLookahead
-        guard let attachments = later.separatedAttachments else { return }
-        if separatedAttachments?.formUnion(attachments) == nil { separatedAttachments = attachments }
     }
 
     /// Replaces the contents with a complete proposal from a peer or the log.
@@ -102,7 +96,7 @@ final class ProposalBatch {
             aclSetting: aclSetting, trailer: trailer)
         header.overwrite(bytes)
         bytes.truncate(to: commandRange.upperBound)
-        trailer?.append(to: bytes)
+        header.trailer?.append(to: bytes)
         trailerByteCount = header.trailerByteCount
     }
 
@@ -169,7 +163,6 @@ final class ProposalBatch {
         isTaken = false
         isReleased = false
         isMarker = false
-        separatedAttachments = nil
         doneCount = 0
         if !outstanding.isEmpty { outstanding.removeAll(keepingCapacity: true) }
         ProposalHeader(commandCount: 0, time: .zero).append(to: bytes)

@@ -123,19 +123,19 @@ extension EngineStatus {
             .counter(
                 "snapshot_bytes_received", counters.installedByteCount, "Snapshot bytes received from other servers."),
             .counter("snapshot_bytes_sent", counters.sentSnapshotByteCount, "Snapshot bytes sent to other servers."),
-            .text("snapshot_taking", alias: "snapshot_receiving", receiving.step.rawValue),
+            .text("snapshot_receiving", receiving.step.rawValue),
             .gauge(
-                "snapshot_taking_done_bytes", alias: "snapshot_receiving_done_bytes", receiving.doneByteCount,
+                "snapshot_receiving_done_bytes", receiving.doneByteCount,
                 "Bytes done of the snapshot being received."),
             .gauge(
-                "snapshot_taking_total_bytes", alias: "snapshot_receiving_total_bytes", receiving.byteCount,
+                "snapshot_receiving_total_bytes", receiving.byteCount,
                 "Size in bytes of the snapshot being received."),
-            .text("snapshot_giving", alias: "snapshot_sending", sending.step.rawValue),
+            .text("snapshot_sending", sending.step.rawValue),
             .gauge(
-                "snapshot_giving_done_bytes", alias: "snapshot_sending_done_bytes", sending.doneByteCount,
+                "snapshot_sending_done_bytes", sending.doneByteCount,
                 "Bytes done of the snapshot being sent."),
             .gauge(
-                "snapshot_giving_total_bytes", alias: "snapshot_sending_total_bytes", sending.byteCount,
+                "snapshot_sending_total_bytes", sending.byteCount,
                 "Size in bytes of the snapshot being sent."),
             .flag("voting", isVoting, "1 if this server's votes count."),
             .flag("lease_held", holdsLease, "1 if this server can answer linearizable reads without asking another."),

@@ -26,9 +26,9 @@ package struct ClusterSources: Equatable, Sendable {
     /// Whether the server has peers or can get some.
     package var isCluster: Bool { servers.count > (isClusterOfOne ? 0 : 1) }
 
-    /// The words of a `myid` file, separated by one space, without a byte order mark. A valid file has one word.
+    /// The words of a `myid` file, separated by one space. A valid file has one word.
     static func words(ofMyid text: String) -> String {
-        text.drop { $0 == "\u{FEFF}" }.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        text.split(whereSeparator: \.isWhitespace).joined(separator: " ")
     }
 
     /// This server's entry: the only one, or the one that `--replica` or `myid` names. Nothing is validated.

@@ -3,6 +3,7 @@ internal import PosixIO
 package import ReplicaEngine
 internal import SystemPackage
 package import TLS
+import TypedText
 package import ZooKeeperServer
 
 /// The configuration of an Apache ZooKeeper that is being replaced. Settings that Aviary would refuse are collected
@@ -80,7 +81,11 @@ package struct ZooKeeperConfiguration: Sendable {
 
     /// The number in a directory's `myid`; nil if it is invalid.
     package static func serverID(in directory: String) throws(ConfigurationError) -> ServerID? {
-        ServerID(ClusterSources.words(ofMyid: TextEncoding.characters(of: try read(directory + "/myid"))))
+        let path = directory + "/myid"
+        let bytes = try read(path)
+        do { return ServerID(ClusterSources.words(ofMyid: try String(typed: bytes))) } catch {
+            throw failure(path, "\(error)")
+        }
     }
 
     /// The client settings of a server, with ZooKeeper's defaults and the ports of its `server.N` line.
@@ -223,7 +228,7 @@ package struct ZooKeeperConfiguration: Sendable {
     }
 
     private static func entries(in path: String) throws(ConfigurationError) -> [PropertiesText.Entry] {
-        PropertiesText(parsing: TextEncoding.characters(of: try read(path))).entries
+        try ConfigurationFile.entries(in: read(path), file: path)
     }
 
     private static func read(_ path: String) throws(ConfigurationError) -> [UInt8] {

@@ -86,10 +86,6 @@ enum SecuritySettingsParser {
             "outstandingHandshake.limit netty.server.outstandingHandshake.limit",
             atEnd: .number(-1...65_536) { if $1 > 0 { $0.security.unauthenticatedCountMax = $1 } },
             note: "The same as `aviary.maxUnauthenticated`."),
-        .own("aviary.maxStrangers", atEnd: .number(1...65_536) { $0.security.unauthenticatedCountMax = $1 }),
-        .own(
-            "aviary.maxStrangersPerAddress",
-            atEnd: .number(1...65_536) { $0.security.unauthenticatedPerAddressMax = $1 }),
         .own("aviary.maxUnauthenticated", atEnd: .number(1...65_536) { $0.security.unauthenticatedCountMax = $1 }),
         .own(
             "aviary.maxUnauthenticatedPerAddress",
@@ -196,8 +192,8 @@ enum SecuritySettingsParser {
         if settings.digest.algorithms.count > 1, values.text("aviary.acceptSha1Digests") == nil {
             values.warn(
                 algorithmKey,
-                "is used in addition to SHA-1, so that entries of earlier releases keep matching, and an auth ACL stores "
-                    + "both; set aviary.acceptSha1Digests=false if no ACL needs its SHA-1 entry")
+                "is used in addition to SHA-1, so that stored SHA-1 entries keep matching; "
+                    + "set aviary.acceptSha1Digests=false if no ACL needs its SHA-1 entry")
         }
     }
 

@@ -13,7 +13,7 @@ extension PeerConnection {
         var offset = 0
         while bytes.byteCount - offset >= FrameHeader.byteCount {
             let header = FrameHeader(bytes, at: offset)
-            guard header.isPlausible, header.piece == .whole || takesParts else {
+            guard header.isPlausible else {
                 end(.badLength(Int(header.length)))
                 return bytes.byteCount
             }

@@ -49,8 +49,6 @@ final class PeerConnection: ChannelInboundHandler {
     @exclusivity(unchecked) private var unread = ByteBuffer()
     /// The parts received so far of a message that was split into several frames.
     var parts = ByteBuffer()
-    /// Whether both sides support splitting a large message into several frames.
-    private(set) var takesParts = false
     /// The queued output that has not been passed to the channel.
     @exclusivity(unchecked) var output = PeerOutput()
     /// Prevents reentry into `writeOutput`, because the channel may report writability during a write.
@@ -214,8 +212,6 @@ final class PeerConnection: ChannelInboundHandler {
             return end(.refused(.tls(reason)))
         }
         timeout?.cancel()
-        takesParts = handshake?.agreesOnParts(with: facts) ?? false
-        output.sendsParts = takesParts
         secret = handshake?.secret
         handshake = nil
         self.facts = facts

@@ -16,8 +16,6 @@ struct PeerOutput {
     /// A buffer with a larger capacity is freed once it is empty.
     private static let keptByteCountMax = 1_048_576
 
-    /// Whether the peer can reassemble a message that is split into several frames.
-    var sendsParts = false
     /// The encoded frames of the next batch.
     private var frames = ByteBuffer()
     private var frameCount: UInt64 = 0
@@ -68,7 +66,7 @@ struct PeerOutput {
     private mutating func takeWaiting() {
         let isBegun = restByteCount > 0
         if !isBegun { restByteCount = Int(waiting.readInteger(endianness: .little, as: UInt32.self) ?? 0) }
-        let byteCount = sendsParts ? min(restByteCount, PeerOutput.batchByteCount) : restByteCount
+        let byteCount = min(restByteCount, PeerOutput.batchByteCount)
         restByteCount -= byteCount
         let piece: FramePiece = restByteCount > 0 ? .part : isBegun ? .lastPart : .whole
         var bytes = waiting.readSlice(length: byteCount) ?? ByteBuffer()

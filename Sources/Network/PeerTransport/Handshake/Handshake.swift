@@ -107,11 +107,6 @@ struct Handshake {
     /// The peer's description, from its greeting until its proof.
     var unprovedFacts: PeerInfo? { if case .awaitingProof(let facts) = phase { facts } else { nil } }
 
-    /// Whether both sides support splitting a large message into several frames.
-    func agreesOnParts(with facts: PeerInfo) -> Bool {
-        min(terms.facts.versions.frames.upperBound, facts.versions.frames.upperBound) >= PeerVersions.framesWithParts
-    }
-
     private mutating func received(_ greeting: Greeting, _ bytes: RawSpan) -> Outcome {
         if side == .acceptor, terms.authenticatesOtherClusters, greeting.facts.belongsToOtherCluster(than: terms.facts)
         {

@@ -5,7 +5,7 @@ internal import PeerWire
 ///
 /// Two servers use the highest versions that both support, which allows rolling upgrades.
 package struct PeerVersions: Hashable, Sendable {
-    /// The supported versions of the handshake and the framing. Version 2 splits large messages into several frames.
+    /// The supported versions of the handshake and the framing.
     package var frames: ClosedRange<UInt16>
     /// The versions of the message format; see `PeerWire.version`.
     package var messages: ClosedRange<UInt16>
@@ -21,11 +21,8 @@ package struct PeerVersions: Hashable, Sendable {
 
     /// The versions that this binary supports.
     package static func own(commands: UInt16) -> PeerVersions {
-        PeerVersions(frames: 1...2, messages: PeerWire.versionMin...PeerWire.version, commands: commands)
+        PeerVersions(frames: 2...2, messages: PeerWire.version...PeerWire.version, commands: commands)
     }
-
-    /// The first framing version that can split a large message into several frames.
-    static let framesWithParts: UInt16 = 2
 
     /// Whether the two have both a framing version and a message version in common.
     func overlaps(_ other: PeerVersions) -> Bool {
@@ -48,7 +45,7 @@ extension PeerVersions: CustomStringConvertible {
 /// u16 frames    u16 messages    u16 commands    fields of later versions
 /// ```
 ///
-/// Version 0.1 sends no offer and ignores the peer's. It supports only the versions in its header.
+/// A peer that sends no offer supports only the versions in its header.
 extension PeerVersions {
     static let offerByteCount = 6
 

@@ -77,6 +77,8 @@ extension Refusal: CustomStringConvertible {
         switch self {
         case .foreign:
             "the first bytes are not Aviary's peer protocol; check the address, and that both servers agree on TLS"
+        case .version(let theirs, _) where theirs.messages.upperBound < 6:
+            "the refused server runs a release before 0.6, which cannot join newer servers; upgrade all servers to 0.6 first"
         case .version(let theirs, let own):
             "no common protocol version: the refused server supports \(theirs), and the refusing server \(own)"
         case .tooLong(let byteCount): "a handshake greeting of \(byteCount) bytes is too long"

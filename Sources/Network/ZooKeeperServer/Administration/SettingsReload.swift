@@ -85,10 +85,9 @@ final class SettingsReload {
         adopt("maxClientCnxns", \.connectionsPerAddressMax)
         adopt(
             "aviary.maxUnauthenticated", \.security.unauthenticatedCountMax,
-            aliases: ["aviary.maxStrangers", "outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"])
+            aliases: ["outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"])
         adopt(
-            "aviary.maxUnauthenticatedPerAddress", \.security.unauthenticatedPerAddressMax,
-            aliases: ["aviary.maxStrangersPerAddress"])
+            "aviary.maxUnauthenticatedPerAddress", \.security.unauthenticatedPerAddressMax)
         server.gateway.setRateLimits(new.server.rateLimits)
         server.pinClientsOverLimits()
         server.admissionControl.setLimits(new.server.security)

@@ -1,4 +1,5 @@
 internal import Cryptography
+import FoundationEssentials
 internal import Gateway
 
 /// Turns an auth packet into the identities that it proves.
@@ -54,7 +55,7 @@ struct Authenticator {
     static func digestIdentity(of credentials: [UInt8], algorithm: Digest) -> [UInt8] {
         let colon = UInt8(ascii: ":")
         let user = credentials.prefix { $0 != colon }
-        return Array(user) + [colon] + Base64.encode(algorithm.hash(credentials))
+        return Array(user) + [colon] + Data(algorithm.hash(credentials)).base64EncodedData()
     }
 
     /// Whether any algorithm derives `id` from these credentials. Another server may have used a different algorithm.
@@ -66,7 +67,7 @@ struct Authenticator {
     }
 
     /// The number of characters after the colon of a digest identity.
-    static func hashLength(of algorithm: Digest) -> Int { Base64.encode(algorithm.hash([])).count }
+    static func hashLength(of algorithm: Digest) -> Int { Data(algorithm.hash([])).base64EncodedData().count }
 
     private static let algorithmsByHashLength = Dictionary(grouping: Digest.allCases, by: hashLength)
     private static let digest = Array("digest".utf8)

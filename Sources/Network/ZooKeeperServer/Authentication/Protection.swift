@@ -2,6 +2,7 @@ package import Logging
 internal import Login
 internal import PeerTransport
 internal import TLS
+import TypedText
 
 /// The contents of the key, JAAS and user files that `SecuritySettings` names. They are loaded before the data
 /// directory is touched, and reloaded when they change.
@@ -50,9 +51,13 @@ package struct Protection: Sendable {
 
     private var allKeys: [TLSKeys] { [clientKeys, adminKeys, metricsKeys, peers?.keys].compactMap { $0?.value } }
 
+    private static func text(_ bytes: [UInt8]?, of path: String) throws -> String {
+        do { return try String(typed: bytes ?? []) } catch { throw TLSError("\(path): \(error)") }
+    }
+
     private static func loadUsers(_ path: String) throws -> WatchedFiles<UserFile> {
         try WatchedFiles([path]) {
-            try UserFile(parsing: TextEncoding.characters(of: $0[path] ?? []), file: path)
+            try UserFile(parsing: text($0[path], of: path), file: path)
         } warnings: { file in
             guard file.users.isEmpty else { return [] }
             return ["\(path): no user can log in: the users file is empty; add a user with aviaryctl user add"]
@@ -61,8 +66,7 @@ package struct Protection: Sendable {
 
     private static func loadJAAS(_ path: String, _ settings: SecuritySettings) throws -> WatchedFiles<JAASSection> {
         try WatchedFiles([path]) { files in
-            let text = TextEncoding.characters(of: files[path] ?? [])
-            var section = try JAASSection(named: settings.jaasSection, in: text, file: path)
+            var section = try JAASSection(named: settings.jaasSection, in: text(files[path], of: path), file: path)
             if let password = settings.superPassword { section.passwords["super"] = password.text }
             return section
         } warnings: { section in

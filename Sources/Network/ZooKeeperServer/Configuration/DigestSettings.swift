@@ -4,8 +4,8 @@ package import Cryptography
 package struct DigestSettings: Equatable, Sendable {
     package var isEnabled = true
     package var algorithm = Digest.sha1
-    /// Whether a client also gets the SHA-1 digest of its credentials as an identity. Releases before 0.3 stored SHA-1
-    /// digests in ACLs regardless of the configured algorithm.
+    /// Whether a client also gets the SHA-1 digest of its credentials as an identity. Stored ACLs can have
+    /// such entries, whatever the configured algorithm.
     package var acceptsSHA1 = true
     /// The identity that ACLs do not restrict, as `user:hash`.
     package var superIdentity: String?

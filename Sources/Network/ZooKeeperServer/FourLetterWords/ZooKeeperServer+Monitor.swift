@@ -58,7 +58,7 @@ extension ZooKeeperServer {
     /// The name and the value of each metric. Most values are numbers.
     func metricValues() -> [(key: String, value: String)] { allMetrics().map { ($0.name, $0.value) } }
 
-    /// All metrics in the order of `mntr`. Those with an alias are repeated under it at the end.
+    /// All metrics in the order of `mntr`.
     func allMetrics() -> [Metric] {
         let (status, protection) = (engine.status, admissionControl.protection)
         var metrics = requestMetrics() + resourceMetrics()
@@ -74,11 +74,6 @@ extension ZooKeeperServer {
                 .gauge(
                     "ca_certificate_seconds_left", left,
                     "Seconds until the first CA in the trust stores or the server's certificate chains expires."))
-        }
-        for var metric in metrics {
-            guard let alias = metric.alias else { continue }
-            metric.name = alias
-            metrics.append(metric)
         }
         return metrics
     }
@@ -167,7 +162,7 @@ extension ZooKeeperServer {
             .counter(
                 "unsuccessful_handshake", statistics.failedHandshakes, "Failed TLS handshakes on the client ports."),
             .gauge(
-                "strangers", alias: "unauthenticated_connections", admissionControl.unauthenticated.entries.count,
+                "unauthenticated_connections", admissionControl.unauthenticated.entries.count,
                 "Connections that have not finished their TLS handshake or login."),
             .counter("watch_events_sent_count", statistics.events, "Watch events sent to clients."),
             .gauge("data_dir_size", replica.storeByteCount, "Bytes on disk of the store."),

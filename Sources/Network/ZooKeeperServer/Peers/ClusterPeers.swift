@@ -215,7 +215,7 @@ extension ClusterPeers: PeerTransportDelegate {
     func peerConnected(_ facts: PeerInfo) -> String? {
         let refusal = member.peerConnected(
             facts.identity, serverID: facts.serverID, commandVersion: facts.versions.commands,
-            messageVersion: facts.versions.messages.upperBound, rank: facts.rank)
+            rank: facts.rank)
         onInput(.connectionChange)
         return refusal
     }

@@ -61,9 +61,6 @@ int64_t aviary_free_byte_count(const char *path);
 int64_t aviary_volume_byte_count(const char *path);
 int aviary_process_id(void);
 
-// Decompresses a file with gzip(1) into a new file. Returns gzip's exit status, or a negated errno.
-int aviary_gunzip(const char *source, const char *target);
-
 // The file descriptor limit of this process; negative on failure.
 int64_t aviary_descriptor_limit(void);
 // Raises the soft file descriptor limit to the hard limit, and returns the new limit.

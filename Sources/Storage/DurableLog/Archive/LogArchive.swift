@@ -75,7 +75,7 @@ package struct LogArchive: Sendable {
         return true
     }
 
-    /// Removes the end marker of a complete copy, because releases up to 0.4 would set a marked file aside.
+    /// Removes the end marker, which only an incomplete copy has.
     func unmark(_ ordinal: UInt64) { try? ArchivedSegment.mark(fileSystem.open(path(of: ordinal), .write), end: nil) }
 
     /// Whether an earlier process has archived all of a segment. It then went on to the successor, whose first group

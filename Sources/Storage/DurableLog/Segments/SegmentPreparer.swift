@@ -158,7 +158,7 @@ final class SegmentPreparer: @unchecked Sendable {
     /// prepared segment was removed to give the writer space, so that the preparer does not use up that space again.
     private func requireFreeSpace() throws(FileError) {
         let isWriterShort = shared.locked { shared.writerShortage != nil }
-        let needed = 3 * UInt64(shared.locked { shared.usualSegmentByteCount })
+        let needed = 3 * UInt64(shared.locked { shared.grownByteCount })
         guard !isWriterShort, try shared.fileSystem.freeByteCount(shared.directory) >= needed else {
             throw FileError(.allocate, shared.directory, errno: .noSpace)
         }
@@ -198,7 +198,7 @@ final class SegmentPreparer: @unchecked Sendable {
         try syncDirectory()
         shared.locked {
             shared.catalog.retiring.removeFirst()
-            let isUsable = segment.header.segmentByteCount == UInt64(shared.usualSegmentByteCount)
+            let isUsable = segment.header.segmentByteCount == UInt64(shared.grownByteCount)
             shared.catalog.spares.insert(
                 SpareSegment(path: spare, byteCount: segment.byteCount), at: isUsable ? 0 : shared.catalog.spares.count)
         }
@@ -233,7 +233,7 @@ final class SegmentPreparer: @unchecked Sendable {
         }
         let isRecycled: Bool
         let source: FilePath
-        if let spare, byteCount == shared.locked({ shared.usualSegmentByteCount }), try isWhole(spare, byteCount) {
+        if let spare, byteCount == shared.locked({ shared.grownByteCount }), try isWhole(spare, byteCount) {
             source = spare
             isRecycled = true
         } else {

@@ -63,7 +63,7 @@ final class LogShared: @unchecked Sendable {
     /// The least size of the segments from the active one on. Atomic, because each command is checked against it.
     private let leastSegmentByteCount: Atomic<Int>
     /// The size that new segments have reached.
-    private var grownByteCount: Int
+    private(set) var grownByteCount: Int
     private let stateByteCountMax: Int
     /// How groups are made durable.
     var syncMode: SyncMode
@@ -292,15 +292,7 @@ extension LogShared {
     }
 
     /// The size of the next segment to be prepared.
-    var nextSegmentByteCount: Int { max(lacksLongSegment ? longSegmentByteCount : 0, usualSegmentByteCount) }
-
-    /// The size of the next segment, unless an oversized record needs more.
-    var usualSegmentByteCount: Int {
-        // Releases up to 0.5 hold a file descriptor for each segment, so a long log gets segments of the full size.
-        let isGrown = options.segmentDoublingCount > 0 && grownByteCount == options.segmentByteCount(ordinal: .max)
-        return isGrown && catalog.live.count >= 96
-            ? max(grownByteCount, LogOptions.fullSegmentByteCount) : grownByteCount
-    }
+    var nextSegmentByteCount: Int { max(lacksLongSegment ? longSegmentByteCount : 0, grownByteCount) }
 
     /// Whether an oversized record waits for a segment that is not yet prepared.
     var lacksLongSegment: Bool {

@@ -24,7 +24,7 @@ final class TableSet: @unchecked Sendable {
     /// The runs, and then the partitions.
     let files: [MappedFile]
     let byteCount: Int
-    /// The store's folder or legacy file, for errors.
+    /// The store's path, for errors.
     let path: String
     private let routes: [Route]
     private let keys: ByteBuilder

@@ -1,0 +1,156 @@
+package import CoreTypes
+internal import DirectoryTools
+package import ReplicaDirectory
+package import SystemPackage
+internal import ZnodeTree
+
+/// Creates a data directory from ZooKeeper's newest intact snapshot and the later transaction log.
+///
+/// Everything that a client can see is preserved: data, ACLs, Stats, zxids, and sessions with their ephemeral znodes.
+/// The exception is /zookeeper/config, which lists the old servers.
+package struct ZooKeeperImport {
+    /// A summary of the import.
+    package struct Report: Sendable {
+        /// The `dataDir` that was imported.
+        package var source: String
+        /// The ZooKeeper snapshot that the import started from. Nil if there was none, and all data came from the
+        /// transaction log.
+        package var snapshot: FilePath?
+        package var transactionCount = 0
+        /// The zxid of the last imported write. If the source was an ensemble, the new directory continues at a higher
+        /// zxid, which `base` records.
+        package var lastZxid = Zxid.zero
+        package var lastTime = WallClockTime.zero
+        package var znodeCount: UInt64 = 0
+        package var sessionCount = 0
+        package var ephemeralCount = 0
+        package var digest = ZooKeeperDigest.Verdict.none
+        package var base: RestoredBase?
+        package var warnings: [String] = []
+    }
+
+    private let sources: [ZooKeeperDirectory]
+    /// The directory in which compressed snapshots are decompressed.
+    private let scratch: FilePath
+
+    /// - Parameter sources: the directories of one or more servers of an ensemble. The most advanced is imported.
+    package init(_ sources: [ZooKeeperDirectory], scratch: String) {
+        (self.sources, self.scratch) = (sources, FilePath(scratch))
+    }
+
+    package init(from source: String, logSource: String?, scratch: String) {
+        self.init([ZooKeeperDirectory(source, logSource: logSource)], scratch: scratch)
+    }
+
+    /// - Parameter onStep: called with a description of each step.
+    package func run(into directory: NewDirectory, onStep: (String) -> Void) throws(EngineError) -> Report {
+        try directory.refuseContents()
+        let source = try mostAdvanced(onStep)
+        var report = Report(source: source.name)
+        let scratch = try ScratchDirectory(scratch.appending("aviaryctl-import"))
+        defer { extendLifetime(scratch) }
+        let snapshot = try source.newestSnapshot(scratch, onStep)
+        report.snapshot = snapshot?.name
+        let locked = try directory.begin()
+        defer { locked.release() }
+        try build(in: locked.storePath, source, snapshot, &report, onStep)
+        if let base = report.base { try directory.complete(locked, base) }
+        return report
+    }
+
+    /// Leaves the report without a base if the digest differs.
+    private func build(
+        in storePath: FilePath, _ source: ZooKeeperDirectory, _ snapshot: ZooKeeperDirectory.File?,
+        _ report: inout Report, _ onStep: (String) -> Void
+    ) throws(EngineError) {
+        let builder = try ZooKeeperTreeBuilder(try ImportedTree(in: storePath))
+        try read(source, snapshot, into: builder, &report, onStep)
+        (report.lastZxid, report.digest) = (builder.imported.lastZxid, builder.digest.verdict)
+        if source.epoch("currentEpoch") != nil { report.warnings = try check(builder.quorum) }
+        let base = try builder.finish(acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0)
+        let tree = builder.imported.stored
+        report.znodeCount = tree.tree.nodeCount
+        report.sessionCount = tree.tree.sessionCount
+        report.ephemeralCount = tree.tree.ephemeralCount
+        report.lastTime = tree.tree.lastTime
+        if report.digest != .differs { report.base = base }
+    }
+
+    /// Refuses several directories that are known to be less than a quorum. Returns warnings.
+    private func check(_ quorum: ZooKeeperQuorum?) throws(EngineError) -> [String] {
+        let (ids, risk) = (Set(sources.compactMap(\.serverID)), "acknowledged writes may be missing")
+        guard let quorum else {
+            return ["\(risk) unless these \(max(ids.count, 1)) servers are a quorum; the files do not list the voters"]
+        }
+        let count = quorum.voters.intersection(ids).count
+        if count >= quorum.size { return [] }
+        let text =
+            "\(risk): by their myid files, the directories are from \(count) of \(quorum.voters.count) voters; import "
+            + "those of at least \(quorum.size)"
+        if sources.count == 1 { return [text] }
+        throw EngineError(.damaged, text + ", or only the most advanced one to accept the risk")
+    }
+
+    private func mostAdvanced(_ onStep: (String) -> Void) throws(EngineError) -> ZooKeeperDirectory {
+        if sources.count == 1 { return sources[0] }
+        var best: (source: ZooKeeperDirectory, tail: ZooKeeperTail)?
+        // Sort, so that the order of the arguments cannot break a tie.
+        for source in sources.sorted(by: { $0.name < $1.name }) {
+            let tail = try ZooKeeperTail(of: source, isStandalone: false, byteCount: 1)
+            onStep("\(source.name): currentEpoch \(tail.currentEpoch), zxid \(tail.last.text)")
+            if best?.tail.isBehind(tail) != false { best = (source, tail) }
+        }
+        return best?.source ?? sources[0]
+    }
+
+    private func read(
+        _ source: ZooKeeperDirectory, _ snapshot: ZooKeeperDirectory.File?, into builder: ZooKeeperTreeBuilder,
+        _ report: inout Report, _ onStep: (String) -> Void
+    ) throws(EngineError) {
+        let (snapshots, files) = (source.snapshots, try source.requireLogs())
+        if let snapshot {
+            onStep("reading \(snapshot.name)")
+            try builder.add(ZooKeeperSnapshot(path: snapshot.path), lastZxid: Zxid(rawValue: snapshot.zxid))
+        }
+        let first = files.lastIndex { $0.zxid <= snapshot?.zxid ?? 0 } ?? files.startIndex
+        // Without a snapshot, the log must start with the first transaction of an epoch.
+        if snapshot == nil, let oldest = files.first, Zxid(rawValue: oldest.zxid).counter > 1 {
+            throw EngineError(
+                .damaged,
+                "\(snapshots): there is no snapshot, and the log begins at zxid 0x\(String(oldest.zxid, radix: 16))")
+        }
+        let start = Zxid(rawValue: snapshot?.zxid ?? 0)
+        var last = start
+        // Newer snapshots were unreadable, but the zxid in each one's file name proves that a transaction with that
+        // zxid existed. The log must contain these zxids, or writes are missing. A zxid with counter 0 marks the start
+        // of an epoch and has no transaction.
+        var unmatched = try source.files("snapshot.", in: snapshots).filter {
+            $0.zxid > start.rawValue && Zxid(rawValue: $0.zxid).counter > 0
+        }
+        for file in files[first...] {
+            onStep("reading \(file.path)")
+            try ZooKeeperLog(path: file.path).read { transaction throws(EngineError) in
+                let zxid = transaction.zxid
+                guard zxid > start else { return }
+                guard zxid.continues(after: last) else {
+                    throw EngineError(
+                        .damaged,
+                        "\(file.path): the transaction log has a gap between zxids 0x\(String(last.rawValue, radix: 16)) and "
+                            + "0x\(String(zxid.rawValue, radix: 16)): a log or a newer snapshot is missing; restore that file, "
+                            + "or import the directory of another server")
+                }
+                last = max(last, zxid)
+                unmatched.removeAll { $0.zxid == zxid.rawValue }
+                report.transactionCount += 1
+                try builder.add(transaction)
+                try builder.imported.stored.writeCheckpointIfLarge()
+            }
+        }
+        if let file = unmatched.last {
+            throw EngineError(
+                .damaged,
+                "\(file.path): writes are missing: this snapshot is corrupt, and the transaction log lacks its zxid; import "
+                    + "the directory of another server, or move this file away to accept the loss")
+        }
+    }
+}
