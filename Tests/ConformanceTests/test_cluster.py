@@ -126,6 +126,7 @@ def test_modes_are_said(cluster):
     assert modes == ["follower", "follower", "leader"]
 
 
+@pytest.mark.smoke
 def test_a_client_moves_with_its_session(cluster):
     """From server to server, by id and password: the ephemerals stay, and the order of its writes."""
     with Wire(cluster[1].port) as wire:

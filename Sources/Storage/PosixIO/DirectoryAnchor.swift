@@ -11,7 +11,9 @@ final class DirectoryAnchor: Sendable {
     private let descriptor: OwnedFileDescriptor
     /// Where a relative `path` starts, since a program can change its working directory.
     private let origin: OwnedFileDescriptor?
-    private let link: FilePath?
+    private let link: String?
+    /// `path` with a final separator.
+    private let prefix: String
 
     /// - Parameter systemPath: leads to the directory now.
     init(_ path: FilePath, systemPath: FilePath) throws(FileError) {
@@ -19,17 +21,21 @@ final class DirectoryAnchor: Sendable {
         let opened = try OwnedFileDescriptor(systemPath, flags: flags, for: .open)
         // The dot keeps calls that follow no symbolic link from stopping at the link itself.
         let link = "/proc/self/fd/\(opened.rawValue)/."
-        self.link = unsafe aviary_leads_to(-1, link, opened.rawValue) == 1 ? FilePath(link) : nil
+        self.link = unsafe aviary_leads_to(-1, link, opened.rawValue) == 1 ? link : nil
         self.path = path
+        prefix = path == "/" ? "/" : path.string + "/"
         origin = path.isRelative ? try OwnedFileDescriptor(".", flags: flags, for: .open) : nil
         descriptor = opened
     }
 
     /// Returns nil for a path outside the directory. The result is valid while this object exists.
     func resolve(_ other: FilePath) -> FilePath? {
-        var rest = other
-        guard let link, rest.removePrefix(path), !rest.components.contains("..") else { return nil }
-        return link.appending(rest.components)
+        // In a debug build, `FilePath.components` would take most of a server's CPU time.
+        let text = other.string + "/"
+        guard let link, text.utf8.starts(with: prefix.utf8) else { return nil }
+        let rest = "/" + String(decoding: text.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)
+        return rest.utf8.split(separator: UInt8(ascii: "/")).contains { $0.elementsEqual("..".utf8) }
+            ? nil : FilePath(link + rest)
     }
 
     /// Whether `path` certainly no longer leads to the directory.
