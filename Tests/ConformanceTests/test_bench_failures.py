@@ -111,7 +111,7 @@ def test_a_program_that_does_not_start_ends_nobody_else(tmp_path, is_there, word
     script = 'sleep 300 & "$@"; echo "status $?"; grep -q sleeping /proc/$!/status && echo bystander lives'
     done = subprocess.run(
         ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", script, "sh",
-         Aviary.executable.parent / "aviary-bench", "scale", "snapshots", "--aviaryd", "./aviaryd", "--znodes", "10000",
+         Aviary.executable.parent / "aviary-bench", "scale", "space", "--aviaryd", "./aviaryd", "--sizes", "10000",
          "--seconds", "0.2", *BRIEF.split()],
         cwd=tmp_path, capture_output=True, text=True, timeout=120)
     assert done.stdout == "status 1\nbystander lives\n", done.stderr

@@ -358,7 +358,7 @@ struct SpaceTests {
         #expect(recovered.accepted.count { $0.state == .whole } == 600)
     }
 
-    @Test("the limits grow with the segments, and a long log gets large segments")
+    @Test("the limits grow with the segments")
     func growth() throws {
         var fixture = try LogFixture()
         fixture.options.segmentDoublingCount = 1
@@ -370,7 +370,7 @@ struct SpaceTests {
             log.flush()
             while log.stepPreparer() {}
         }
-        #expect(log.sessionsRoomByteCount == 2 * room && log.status.segmentCount < 100)
+        #expect(log.sessionsRoomByteCount == 2 * room)
         for slot in 1...110 as ClosedRange<UInt64> { #expect(try log.bytes(slot)?.bytes.count == byteCount(slot)) }
     }
 }

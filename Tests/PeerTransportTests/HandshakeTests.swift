@@ -168,7 +168,7 @@ struct HandshakeTests {
 
     @Test("the encoding of a greeting is unchanged")
     func golden() {
-        let head = "4156494152595052" + "0100" + "0200" + "0100" + "4f00"
+        let head = "4156494152595052" + "0200" + "0600" + "0100" + "4f00"
         let nonce = String(repeating: "02", count: 32)
         let identity = "02" + "0100000000000000" + "0200000000000000"
         let cluster = "01" + "0000000000000000" + "0700000000000000"
@@ -213,12 +213,12 @@ struct HandshakeTests {
 
     @Test("peer information round-trips, and truncated or extended encodings are rejected")
     func codec() {
-        let versions = PeerVersions(frames: 1...7, messages: 2...9, commands: 300)
+        let versions = PeerVersions(frames: 2...7, messages: 6...9, commands: 300)
         for sample in [facts(1), facts(254, cluster: nil), facts(3, versions: versions)] {
             let builder = ByteBuilder()
             sample.append(to: builder)
             let bytes = array(builder.bytes)
-            let lowest = PeerVersions.withoutOffer(frames: 1, messages: 2)
+            let lowest = PeerVersions.withoutOffer(frames: 2, messages: 6)
             let decoded = PeerInfo(bytes.span.bytes, lowest: lowest)
             #expect(decoded == sample)
             for count in 0..<bytes.count {
@@ -242,6 +242,6 @@ struct HandshakeTests {
         bytes[8] = 9
         var other = Handshake(accepting: terms(1))
         let version = other.take(all: [UInt8](bytes[..<16])).outcome
-        #expect(version == .refused(.version(.withoutOffer(frames: 9, messages: 2), own: .own(commands: 1))))
+        #expect(version == .refused(.version(.withoutOffer(frames: 9, messages: 6), own: .own(commands: 1))))
     }
 }

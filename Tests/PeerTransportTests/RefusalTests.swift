@@ -81,7 +81,7 @@ struct RefusalTests {
             // The lowest byte of the cluster.
             cluster[49 + 17 + 1 + 8] = 9
             let rows: [([UInt8], String)] = [
-                (version, "supports 1.77"), (cluster, "another cluster"), (greeting(3, to: 2), "meant for server 2"),
+                (version, "supports 2.77"), (cluster, "another cluster"), (greeting(3, to: 2), "meant for server 2"),
                 (greeting(1, to: 1), "a unique ID"),
                 (greeting(3, to: 1, secret: false), "only the refusing server has a shared secret"),
             ]

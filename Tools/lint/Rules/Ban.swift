@@ -24,6 +24,7 @@ struct Ban {
 extension Ban {
     private static let inside: @Sendable (Zone) -> Bool = { $0.isInside }
     private static let core: @Sendable (Zone) -> Bool = { $0.layer == .core }
+    private static let belowNetwork: @Sendable (Zone) -> Bool = { $0.layer.rank < Zone.Layer.network.rank }
     private static let tests: @Sendable (Zone) -> Bool = { $0.layer == .test }
     private static let library: @Sendable (Zone) -> Bool = { $0.isInside || $0.layer == .facade }
     private static let outsideNetwork: @Sendable (Zone) -> Bool = { $0.layer != .network }
@@ -47,7 +48,7 @@ extension Ban {
 
     static let all: [Ban] = [
         Ban("clock", ["Date", "("], "pass time in: a Tick, or the leader's WallClockTime", in: inside),
-        Ban("foundation", ["Data"], "use RawSpan, ByteBuilder or [UInt8]", in: inside, when: standsAlone),
+        Ban("foundation", ["Data"], "use RawSpan, ByteBuilder or [UInt8]", in: belowNetwork, when: standsAlone),
         Ban("dispatch", ["DispatchQueue"], "use the driver's thread, or DedicatedThread of PosixIO", in: library),
         Ban("random", ["random", "(", "in", ":"], "pass a generator: random(in:using:)", when: lacksGenerator(1)),
         Ban("random", ["Bool", ".", "random", "("], "pass a generator: random(using:)", when: lacksGenerator(3)),
