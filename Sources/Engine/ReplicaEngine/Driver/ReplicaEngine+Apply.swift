@@ -27,7 +27,11 @@ extension ReplicaEngine {
             stepDeferredWork()
         }
         applyChosen()
-        if let failure = log.failure { stop("the transaction log failed: \(failure)") }
+        if let failure = log.failure {
+            // A deleted log can fail before the next periodic check, and then needs its checkpoint too.
+            maintenance.jobs.place.check()
+            stop("the transaction log failed: \(failure)")
+        }
         maintenance.jobs.startDueWork()
         replication.forwarder.sendUnsent()
         proposeWaiting()
