@@ -139,7 +139,9 @@ let network: [Target] = [
         name: "Cryptography", dependencies: ["COpenSSL"], path: "Sources/Network/Cryptography", swiftSettings: standard),
     .target(
         name: "TLS",
-        dependencies: ["COpenSSL", "Cryptography", "CoreTypes", "PosixIO", nioCore, nioPosix, asn1, logging, system],
+        dependencies: [
+            "COpenSSL", "Cryptography", "CoreTypes", "PosixIO", "TypedText", nioCore, nioPosix, asn1, logging, system,
+        ],
         path: "Sources/Network/TLS", swiftSettings: standard),
     .target(name: "CKerberos", path: "Sources/Network/CKerberos", cSettings: strictC),
     .target(

@@ -152,6 +152,12 @@ extension CoordinationStore {
         try await set(path, data, version: nil)
     }
 
+    /// Sets the ACL of a znode regardless of its ACL version.
+    @discardableResult
+    public func setACL(_ path: String, _ acl: [AccessRule]) async throws(AviaryError) -> NodeStat {
+        try await setACL(path, acl, version: nil)
+    }
+
     /// Deletes a childless znode regardless of its version.
     ///
     /// - Throws: the same errors as `delete`.

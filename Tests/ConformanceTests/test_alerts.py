@@ -80,14 +80,6 @@ def test_every_alert_has_a_severity():
         assert re.search(r"labels:\s+severity: (critical|warning)\n", rule), rule
 
 
-def test_servers_that_are_not_upgraded_yet_still_fire_alerts(tmp_path):
-    evaluate(
-        tmp_path,
-        scenario({"scrub_findings": "1"}, alert("DamageFound", "critical")),
-        scenario({"log_short_of_space": "1"}, alert("DiskFull", "critical")),
-    )
-
-
 def test_trends(tmp_path):
     idle = {"snapshot_slot": "5", "applied_slot": "5", "snapshot_age_seconds": "0+60", "data_dir_free_bytes": "-1"}
     changes = [

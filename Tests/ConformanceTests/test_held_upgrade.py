@@ -37,6 +37,12 @@ def test_a_standalone_server_holds_until_it_is_finalized(server):
     assert versions(server) == FINAL
 
 
+def test_an_offline_edit_keeps_rollback_possible(server):
+    unpack(PREVIOUS, "clean", server.data)
+    aviaryctl("edit", "set", server.data, "/app", "edited")
+    assert "commands 6" in (server.data / "identity").read_text()
+
+
 def test_new_trees_start_at_the_newest_version_even_if_a_member_is_absent(server, tmp_path):
     server.settings |= HOLD
     with Cluster(tmp_path, 3, settings=HOLD) as cluster:

@@ -173,7 +173,9 @@ def test_stores(server, keys, tmp_path, kind):
     (tmp_path / "password").write_text("mistaken\n")
     said = server.refuse(status=CONFIGURATION_IS_WRONG)
     assert "own.store" in said and "password" in said and "mistaken" not in said
-    (tmp_path / "password").write_text("changeit\n")
+    (tmp_path / "password").write_text("changeit\n", encoding="utf-16")
+    assert "password: the text is not UTF-8" in server.refuse(status=CONFIGURATION_IS_WRONG)
+    (tmp_path / "password").write_text("changeit\r\n", encoding="utf-8-sig")
     assert who(server.start(), keys.context(keys.app))["x509"] == "CN=app"
     server.stop()
     server.settings["ssl.keyStore.location"] = trust

@@ -42,15 +42,17 @@ struct LegacyFileTests {
         #expect(try directory.fileSystem.list(directory.path) == ["znodes"])
     }
 
-    @Test("overrides leftover tables, which are set aside if they are newer")
-    func overrides() throws {
+    @Test("overrides leftover tables, which are set aside if they are newer", arguments: [false, true])
+    func overrides(wasInterrupted: Bool) throws {
         let directory = try ScratchDirectory("legacy-overrides")
         let newer = try makeStoreWithRuns(directory.path).store.tables.manifest
         try directory.write(try golden("lmdb-0.9"), to: Self.name)
+        let names = StoreDirectory(directory.path)
+        if wasInterrupted { try names.rename(names.current.path, to: names.overridden) }
         #expect(try ZnodeStore.open(directory.path).allRows() == expectedRows("lmdb-0.9"))
         #expect(try directory.fileSystem.list(directory.path).sorted() == ["znodes", "znodes.damaged"])
-        try StoreDirectory(directory.path).reinstate("znodes.damaged") {}
-        #expect(try StoreDirectory(directory.path).current.open().manifest == newer)
+        try names.reinstate("znodes.damaged") {}
+        #expect(try names.current.open().manifest == newer)
     }
 
     @Test("does not override tables if it has no checkpoint")

@@ -40,6 +40,8 @@ struct EditCommand: AsyncParsableCommand {
             var options = StoreOptions()
             options.logDirectory = place.logDirectory
             options.archiveDirectory = archive
+            // Only the server, which knows its settings, may end a rollback.
+            options.holdsUpgrades = true
             // Retain all history, because this tool does not know the server's retention settings.
             options.snapshotCountKept = .max
             options.recoveryWindowSeconds = .max

@@ -46,13 +46,13 @@ groups:
         annotations:
           summary: "Disk syncs are slow on {{ $labels.instance }}: the 99th percentile is {{ $value }} s"
       - alert: AviaryDiskFull
-        expr: health_condition{job="aviary",condition="disk_full"} == 1 or on (instance) log_short_of_space{job="aviary"} == 1
+        expr: health_condition{job="aviary",condition="disk_full"} == 1
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} refuses writes because its disk is full: free some space; no restart is needed"
       - alert: AviaryDamageFound
-        expr: health_condition{job="aviary",condition=~"store_corrupt|file_corrupt"} == 1 or (scrub_findings{job="aviary"} > 0 unless on (instance) health_condition{job="aviary"})
+        expr: health_condition{job="aviary",condition=~"store_corrupt|file_corrupt"} == 1
         labels:
           severity: critical
         annotations:

@@ -22,31 +22,6 @@ package final class MinimalStore {
         try lmdb.timesOfGet(nanoseconds: nanoseconds, then: MinimalLog(path: logPath).write)
     }
 
-    /// Writes at a fixed rate, and measures each latency from the scheduled time.
-    ///
-    /// - Parameter hasCheckpoints: whether to checkpoint one second's worth of writes every second, starting
-    ///   immediately.
-    package func steadyWriter(ratePerSecond: Int, hasCheckpoints: Bool, nanoseconds: UInt64) throws -> LatencyHistogram
-    {
-        let log = try MinimalLog(path: logPath)
-        var histogram = LatencyHistogram()
-        let start = monotonicNanoseconds()
-        // Checkpoints follow their own schedule, and the writer never waits for them.
-        let checkpoints = try inBackground { [lmdb] in
-            for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000) where hasCheckpoints {
-                Self.sleep(until: due)
-                try lmdb.commit(keyCount: ratePerSecond)
-            }
-        }
-        for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000 / ratePerSecond) {
-            Self.sleep(until: due)
-            try log.write()
-            histogram.record(max(monotonicNanoseconds(), due) - due)
-        }
-        try checkpoints.value()
-        return histogram
-    }
-
     /// Runs `count` tasks that each wait for their write. A thread polls until all are waiting, performs one write for
     /// all of them, and resumes them.
     ///
@@ -89,11 +64,6 @@ package final class MinimalStore {
             setIdlePriority()
             try work()
         }
-    }
-
-    private static func sleep(until due: UInt64) {
-        let now = monotonicNanoseconds()
-        if now < due { usleep(UInt32((due - now) / 1000)) }
     }
 
     private final class Writers: Sendable {

@@ -171,7 +171,7 @@ public struct ZnodeLock: Sendable {
         let path: String
         private let isReleased = Atomic<Bool>(false)
 
-        /// The fencing token, which is higher than that of every earlier holder. The same as `fencingToken`.
+        /// The fencing token, which is higher than that of every earlier holder.
         public let fencingToken: Int64
 
         init(_ session: any CoordinationSession, of store: any CoordinationStore, path: String, fencingToken: Int64) {

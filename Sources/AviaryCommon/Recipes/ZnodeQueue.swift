@@ -19,7 +19,7 @@ public struct ZnodeQueue: Sendable {
         public let name: String
         /// The data that was passed to `add`.
         public let data: [UInt8]
-        /// The fencing token, which is higher than that of every earlier claim of this job. The same as `fencingToken`.
+        /// The fencing token, which is higher than that of every earlier claim of this job.
         public let fencingToken: Int64
     }
 

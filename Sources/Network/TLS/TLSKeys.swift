@@ -3,6 +3,7 @@ internal import CoreTypes
 package import Logging
 package import NIOCore
 internal import PosixIO
+internal import TypedText
 
 /// One endpoint's key, trust store and revocations, as loaded from its files at one point in time.
 ///
@@ -24,8 +25,10 @@ package final class TLSKeys: Sendable {
 
     private init(_ settings: TLSSettings, _ files: [String: [UInt8]]) throws {
         func read(_ store: TLSSettings.Store, wantsKey: Bool) throws -> KeyStore {
-            let line = store.passwordPath.flatMap { files[$0] }?.prefix { $0 != 0x0A && $0 != 0x0D }
-            let password = line.map { String(decoding: $0, as: UTF8.self) } ?? store.password
+            var password = store.password
+            if let path = store.passwordPath, let line = files[path]?.prefix(while: { $0 != 0x0A && $0 != 0x0D }) {
+                do { password = try String(typed: Array(line)) } catch { throw TLSError("\(path): \(error)") }
+            }
             do throws(TLSError) {
                 return try KeyStore(files[store.path] ?? [], password: password, wantsKey: wantsKey)
             } catch {

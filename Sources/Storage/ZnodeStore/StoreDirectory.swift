@@ -20,6 +20,8 @@ package struct StoreDirectory: Sendable {
     /// A store that is being built.
     var prepared: TableFolder { TableFolder(path.appending(Self.prefix + ".new"), fileSystem: fileSystem) }
     private var obsolete: FilePath { path.appending(Self.prefix + ".old") }
+    /// Tables that are newer than the legacy file. An interrupted conversion by release 0.6 leaves them here.
+    var overridden: FilePath { path.appending(Self.prefix + ".overridden") }
     /// See `LegacyFile`.
     var legacy: FilePath { path.appending(Self.prefix + ".mdb") }
 
@@ -53,8 +55,7 @@ package struct StoreDirectory: Sendable {
 
     func removeLegacyFile() throws(StoreError) {
         guard exists(legacy) else { return }
-        // An interrupted conversion by release 0.6 can leave this folder.
-        try remove(path.appending(Self.prefix + ".overridden"))
+        try remove(overridden)
         try remove(legacy)
         try StoreError.ofFiles { () throws(FileError) in try fileSystem.syncDirectory(path) }
     }

@@ -87,7 +87,8 @@ def write_standalone(programs: pathlib.Path, work: pathlib.Path, result: pathlib
             subprocess.run([programs / "aviaryctl", "snapshot", server.data], check=True)
         else:
             # The first release takes no snapshot on request.
-            grow_log(server, snapshots)
+            earlier = snapshots()
+            grow_log(server, lambda: len(set(snapshots()) - set(earlier)) > 1)
         save(result / "snapshot", read_tree(server), {"data": snapshots()[-1]})
         write(server, "/app/second", has_ephemeral=False)
         tree = read_tree(server)

@@ -118,6 +118,12 @@ final class CommandVersions {
         cluster.identity.commandVersion >= options.commandVersionMax || recorder.ensure(batch.commandVersion)
     }
 
+    /// The setting for the next proposal. The tree cannot tell that a server has run on it without proposing anything.
+    var aclSetting: ACLSetting {
+        let startedWithChecks = active < CommandVersion.aclSettings && !startsWithoutACLChecks
+        return options.aclSetting == .skipIfStartedSo && startedWithChecks ? .check : options.aclSetting
+    }
+
     /// Whether the tree is new and this replica is configured to skip ACL checks, so that as the leader it would start
     /// the tree without them. A tree imported from ZooKeeper counts as new only on the first server start, even if no
     /// client connected to an earlier run.

@@ -23,7 +23,7 @@ extension ReplicaEngine {
         let (timestamp, trailer) = sessions.clock.stamp()
         batch.stamp(
             timestamp, commandVersion: commands.versions.next(), enforcesQuotas: options.enforcesQuotas,
-            aclSetting: options.aclSetting, trailer: trailer)
+            aclSetting: commands.versions.aclSetting, trailer: trailer)
         let value = batch.descriptor
         guard let slot = consensus.feed({ $0.propose(value, into: &$1) }) else {
             if !consensus.effects.divergences.isEmpty { noteDivergences() }

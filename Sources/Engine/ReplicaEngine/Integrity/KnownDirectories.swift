@@ -79,7 +79,7 @@ final class KnownDirectories {
                 "duplicate server ID: another process uses this server's ID, and will get no vote; stop it",
                 ["incarnation": directory.incarnation.value])
         }
-        for peer in links.connected { links.sendIfConnected(.directory(directory, .duplicate), to: peer) }
+        for peer in links.connected { links.send(.directory(directory, .duplicate), to: peer) }
     }
 
     /// Sends all findings to a peer that has just connected.

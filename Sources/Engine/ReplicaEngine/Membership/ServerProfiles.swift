@@ -49,7 +49,7 @@ final class ServerProfiles {
     func announce() {
         dueTick = time.now.adding(milliseconds: 1_000)
         let own = own
-        for replica in links.connected { links.sendIfConnected(.admin(.profile(own)), to: replica) }
+        for replica in links.connected { links.send(.admin(.profile(own)), to: replica) }
     }
 
     func receive(_ message: AdminMessage, from peer: ReplicaID) {

@@ -39,6 +39,7 @@ struct CompressedSnapshot {
             throw EngineError(.directoryNotUsable, "\(path): cannot open the file; check its permissions")
         }
         defer { unsafe gzclose(input) }
+        guard unsafe gzdirect(input) == 0 else { throw EngineError(.damaged, "\(path): invalid gzip data") }
         let output = try file { () throws(FileError) in try RealFileSystem().open(target, [.write, .create]) }
         var piece = [UInt8](repeating: 0, count: 1 << 20)
         var offset: UInt64 = 0
@@ -50,6 +51,7 @@ struct CompressedSnapshot {
         }
         var code = Z_OK
         let reason = unsafe String(cString: gzerror(input, &code))
+        if code == Z_ERRNO { throw EngineError(.directoryNotUsable, "cannot read \(reason)") }
         guard code == Z_OK else { throw EngineError(.damaged, "invalid gzip data: \(reason)") }
     }
 

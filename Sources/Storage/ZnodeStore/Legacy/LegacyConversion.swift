@@ -8,9 +8,13 @@ struct LegacyConversion {
 
     /// - Returns: a message for the server log; nil if there was nothing to convert.
     func run(_ options: ZnodeStoreOptions, progress: (Int) -> Bool) throws(StoreError) -> String? {
-        guard directory.exists(directory.legacy) else { return nil }
         for suffix in [".new", ".new-lock", ".compact", ".compact-lock", "-lock"] {
             try directory.remove(FilePath(directory.legacy.string + suffix))
+        }
+        guard directory.exists(directory.legacy) else { return nil }
+        if directory.exists(directory.overridden) {
+            try directory.removeTables()
+            try directory.rename(directory.overridden, to: directory.current.path)
         }
         var notice: String?
         if LegacyFile.isCurrent(in: directory) {
@@ -46,12 +50,14 @@ struct LegacyConversion {
         if legacy.options.fitsInMemory(legacy.tables) { try? legacy.verifyPages(of: legacy.tables, VerifyPace()) }
         // The file may be an old copy that the log no longer continues, and the tables the only store that it does.
         let slot = try legacy.meta()?.slot ?? .none
+        var newer: FilePath?
         if let meta = try? StoreView(directory.current.open()).meta(), meta.appliedSlot > slot {
-            _ = try directory.setAside(directory.current.path)
+            newer = try directory.setAside(directory.current.path)
         }
         try directory.removeTables()
         do throws(StoreError) { try legacy.copy(to: directory.path, afterStep: progress) } catch {
             try? directory.removeTables()
+            if let newer { try? directory.rename(newer, to: directory.current.path) }
             guard error.isOutOfSpace else { throw error }
             throw StoreError(
                 .outOfSpace, legacy.path,
