@@ -1,12 +1,11 @@
 """The SASL user `super` matches every `sasl` ACL entry, and gets nothing else."""
 
-import re
 
 import pytest
 
 from support.cluster import Cluster
 from support.control import aviaryctl
-from support.server import Aviary, ZooKeeper, wait_until
+from support.server import Aviary, ZooKeeper
 from support.wire import Op, Wire
 from test_logins import DIGEST, JAAS, log_in
 

@@ -19,13 +19,13 @@ def check(server, tree: dict):
     assert read_tree(server) == tree
     count = sum(path == "/app/first" or path.startswith("/app/first/") for path in tree)
     with log_in(server) as wire:
-        wait_until(lambda: server.figure("command_version") == NEWEST_VERSION, 30, "the newest command version is active")
+        wait_until(lambda: server.figure("command_version") == NEWEST_VERSION, 30, "the version is activated")
         assert f"count={count}," in wire.get("/zookeeper/quota/app/first/zookeeper_stats").body[0].decode()
         assert wire.set("/", b"later").body.mzxid > max(znode["stat"]["mzxid"] for znode in tree.values())
 
 
 def test_every_release_is_stored():
-    assert RELEASES[:6] == [f"0.{minor}" for minor in range(1, 7)] and WITH_ARCHIVES == RELEASES[1:]
+    assert RELEASES[:6] == [f"0.{minor}" for minor in range(1, 7)] and RELEASES[1:] == WITH_ARCHIVES
 
 
 @pytest.mark.parametrize("name", ["clean", "killed"])

@@ -90,7 +90,8 @@ def test_one_server_after_another(cluster, former, tmp_path, report):
         load.start()
         time.sleep(1)
         first, second, third = cluster.followers() + [cluster.leader()]
-        steps = [(first, None), (first, former), (second, None), (first, None), (second, former), (third, None), (second, None)]
+        steps = [(first, None), (first, former), (second, None), (first, None)]
+        steps += [(second, former), (third, None), (second, None)]
         disturbances = [exchange(cluster, replica, program) for replica, program in steps]
         for replica in cluster:
             replica.wait_for_output("command version activated")

@@ -99,10 +99,12 @@ struct UpgradeTests {
         let programs = try Programs([released, released, released])
         for number in [1, 2] as [UInt8] { try programs.exchange(number, for: next) }
         let full = try #require(programs.cluster.replicas.prefix(2).first { $0 !== programs.cluster.leader })
-        try programs.exchange(3, for: next) { full.limitDisk(toByteCount: 1) }
+        try programs.exchange(3, for: next) {
+            full.disk.inject(FaultInjection(.write, errno: .noSpace, isPersistent: true, pathPart: "/data/identity"))
+        }
         #expect(full.stopReason == nil)
         #expect(try identity(of: full).contains("commands 6\n"))
-        full.limitDisk(toByteCount: .max)
+        full.disk.inject()
         programs.cluster.pass(milliseconds: 2_000)
         programs.write("freed")
         programs.check(inForce: next)

@@ -10,7 +10,8 @@ package struct NotUTF8: Error, CustomStringConvertible {
 extension String {
     /// Decodes text that a person has typed or saved: UTF-8, with or without a byte order mark.
     package init(typed bytes: [UInt8]) throws(NotUTF8) {
-        guard let text = String(bytes: bytes, encoding: .utf8) else { throw NotUTF8() }
+        // UTF-16 without a mark is often valid UTF-8, but has zeros.
+        guard let text = String(bytes: bytes, encoding: .utf8), !bytes.contains(0) else { throw NotUTF8() }
         self = text
     }
 }

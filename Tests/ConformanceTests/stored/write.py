@@ -44,7 +44,9 @@ def write(server, folder: str, has_ephemeral: bool):
             wire.create(f"{folder}/private", b"secret", acl=[(31, "auth", "")]),
             wire.set_acl(f"{folder}/n2", [(1, "world", "anyone"), (31, "auth", "")]),
             wire.create(f"{folder}/container", flags=CONTAINER, op=Op.CREATE_CONTAINER),
-            wire.multi(multi_create(f"{folder}/container/a"), multi_set(f"{folder}/n3", b"m"), multi_delete(f"{folder}/n4")),
+            wire.multi(
+                multi_create(f"{folder}/container/a"), multi_set(f"{folder}/n3", b"m"), multi_delete(f"{folder}/n4")
+            ),
         ]
         if folder == "/app/first":
             replies += [wire.create(f"/zookeeper/quota{path}") for path in ("/app", folder)]

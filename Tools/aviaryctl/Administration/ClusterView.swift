@@ -117,8 +117,11 @@ struct ClusterView {
         if let active = answer["command_version"] {
             let held = answer["upgrade_held"] == "1" ? ", held until aviaryctl cluster finalize" : ""
             let rollback = ["1": "possible", "0": "not possible"][answer["rollback_possible"] ?? ""] ?? "unknown"
+            // A server of another release means another previous one.
+            let isOwnRelease = answer["command_version_max"] == "\(ReplicaEngine.commandVersionMax)"
             lines.append(
-                "command version \(active)\(held); rollback to the previous release is \(rollback)")
+                "command version \(active)\(held)"
+                    + (isOwnRelease ? "; rollback to the previous release is \(rollback)" : ""))
         }
         lines += answer.values("policy") + hiddenProblems
         lines += answer.values("may_stop").map { "server \($0) has permission to stop" }

@@ -98,6 +98,9 @@ extension Refusal: CustomStringConvertible {
                 ?? "server ID \(replica.rawValue) is invalid or used by both servers; give each server a unique ID"
         case .otherCluster(let replica): "server \(replica.rawValue) belongs to another cluster"
         case .unwelcome(let reason): reason
+        case .byPeer(let reason)
+        where ["its version is", "no common protocol version"].contains(where: reason.hasPrefix):
+            "refused by the peer: \(reason); if it runs a release before 0.6, upgrade all servers to 0.6 first"
         case .byPeer(let reason): "refused by the peer: \(reason)"
         case .tooSlow(let milliseconds): "the handshake timed out after \(milliseconds) ms"
         case .crowded: "too many unauthenticated connections"
