@@ -149,6 +149,9 @@ public final class ZooKeeperClient: Sendable {
     /// The last server that accepted a connect request, if it is in read-only mode.
     package var readOnlyServer: String? { session.machine.readOnlyServer.withLock { $0 } }
 
+    /// The ID of the current session.
+    package var sessionID: UInt64 { session.machine.knownID.load(ordering: .relaxed) }
+
     /// The highest zxid that the client has seen.
     public var lastZxid: Int64 { session.machine.knownZxid.load(ordering: .relaxed) }
 

@@ -71,7 +71,7 @@ def test_an_empty_login_file_is_refused_and_blanks_are_reported(server, tmp_path
     options = ["--server", server.hosts, "--login", login]
     login.write_text("\n")
     assert "holds no login" in aviaryctl("create", "/guarded", "--acl", "auth::cdrwa", *options, status=64)
-    arguments = ["import-zookeeper", "--live", server.hosts, tmp_path / "copy", "--auth-file", login]
+    arguments = ["import-zookeeper", "--lossy", "--live", server.hosts, tmp_path / "copy", "--auth-file", login]
     assert "holds no login" in aviaryctl(*arguments, status=64)
     login.write_text("user:password \n")
     assert "count as part of the login" in aviaryctl("ls", "/", *options)

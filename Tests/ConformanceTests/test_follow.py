@@ -66,7 +66,8 @@ def test_the_cutover_adds_what_the_copy_lacks_or_refuses(tmp_path):
         assert (made["source"], made["last_zxid"]) == (str(third.old.data), last)
         twice = (leader.data, f"{leader.data}/", tmp_path / "twice")
         assert "from 1 of 3 voters" in aviaryctl("import-zookeeper", *twice, status=65)
-        assert "writes may be missing" in aviaryctl("import-zookeeper", lagging.old.data, tmp_path / "one")
+        one = ("import-zookeeper", lagging.old.data, tmp_path / "one")
+        assert "--lossy" in aviaryctl(*one, status=65) and "LOST" in aviaryctl(*one, "--lossy")
 
 
 def test_following_over_tls_survives_elections_and_a_truncation(tmp_path, keys):
@@ -220,7 +221,7 @@ def test_an_export_reports_writes_that_may_have_been_committed(tmp_path):
         wire.submit(Op.CREATE, create_body("/undecided"))
         wait_until(lambda: leader.mode != "leader", 30, "the leader misses its quorum")
         leader.kill()
-        assert "writes may be missing" in aviaryctl("export-zookeeper", leader.data, tmp_path / "export")
+        assert "recover-quorum" in aviaryctl("export-zookeeper", leader.data, tmp_path / "export", status=65)
 
 
 def test_quorum_sasl_is_refused_with_a_remedy(tmp_path):

@@ -26,7 +26,7 @@ def test_counters_and_zxids_survive_every_import(tmp_path):
         client.delete("/locks/lock-1200000000")
         client.create("/runs/run-1767225600", makepath=True)
         dump = lines(*znodes(old.data).values())
-        aviaryctl("import-zookeeper", "--live", old.hosts, tmp_path / "live/data")
+        aviaryctl("import-zookeeper", "--lossy", "--live", old.hosts, tmp_path / "live/data")
         lost = [client.set("/runs", b"lost").mzxid for _ in range(20)]
     aviaryctl("import", "-", tmp_path / "dump/data", input=dump)
     aviaryctl("import", "-", tmp_path / "reversed/data", input="\n".join(reversed(dump.splitlines())))
@@ -106,5 +106,6 @@ def test_credentials_may_have_any_line_ends(tmp_path, encoding):
     (login := tmp_path / "login").write_bytes("\r\napp:secret\r\n".encode(encoding))
     with serving(tmp_path) as (server, _):
         aviaryctl("create", "/private", "--acl", "auth::cdrwa", "--login", login, "-s", server.hosts)
-        aviaryctl("import-zookeeper", "--live", server.hosts, tmp_path / "copy", "--auth-file", auth)
+        assert "--types-from" in aviaryctl("import-zookeeper", "--live", server.hosts, tmp_path / "copy", status=65)
+        aviaryctl("import-zookeeper", "--lossy", "--live", server.hosts, tmp_path / "copy", "--auth-file", auth)
     assert "/private" in znodes(tmp_path / "copy")

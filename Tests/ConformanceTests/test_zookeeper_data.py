@@ -162,7 +162,7 @@ def test_a_running_ensemble_is_followed_until_the_clients_move(zookeeper, tmp_pa
     proof = tmp_path / "proof"
     proof.write_text(f"digest:{USER}\n")
     new = Aviary(tmp_path / "server", port=zookeeper.port)
-    command = [str(Aviary.find().with_name("aviaryctl")), "import-zookeeper", "--live", f"127.0.0.1:{zookeeper.port}"]
+    command = [str(Aviary.find().with_name("aviaryctl")), "import-zookeeper", "--lossy", "--live", f"127.0.0.1:{zookeeper.port}"]
     with Wire(zookeeper.port, seconds=30) as wire:
         wire.connect(timeout=40_000)
         assert wire.create("/secret", b"s", [(31, "digest", HASH)]).error == 0

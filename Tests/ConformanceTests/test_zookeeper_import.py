@@ -103,9 +103,9 @@ def test_a_live_import_warns_that_containers_and_ttl_znodes_become_permanent(tmp
         # ZooKeeper gives a client no way to tell.
         assert [wire.exists(path).body.ephemeral_owner for path in ("/container", "/ttl")] == [0, 0]
         warning = "container and TTL znodes become permanent"
-        output = aviaryctl("import-zookeeper", "--live", zookeeper.hosts, tmp_path / "text")
+        output = aviaryctl("import-zookeeper", "--lossy", "--live", zookeeper.hosts, tmp_path / "text")
         assert output.count(warning) == 2, "before the first pass, and with the result"
-        made = aviaryctl_json("import-zookeeper", "--live", zookeeper.hosts, tmp_path / "json")
+        made = aviaryctl_json("import-zookeeper", "--lossy", "--live", zookeeper.hosts, tmp_path / "json")
         assert warning in made["warnings"][0]
     # The remedy works.
     aviaryctl("import-zookeeper", zookeeper.data, tmp_path / "files")

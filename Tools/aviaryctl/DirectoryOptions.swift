@@ -35,7 +35,8 @@ struct MomentOptions: ParsableArguments {
     var lastZxid: SessionNumber?
     @Option(
         name: .customLong("to-time"),
-        help: "Stop at this time, such as 2026-03-01T04:05:06 (UTC) or 2026-03-01T06:05:06+02:00.")
+        help: "Stop at this time, such as 2026-03-01T04:05:06 (UTC) or 2026-03-01T06:05:06+02:00.",
+        transform: TimeText.parse)
     var lastTime: TimeText?
 
     var point: PointInTime {
@@ -58,14 +59,13 @@ struct PointInTimeOptions: ParsableArguments {
     )
     var base: String?
     @OptionGroup var archive: ArchiveOptions
-    @Flag(help: "Skip corrupt log records that cannot be recovered, and report them.")
+    @Flag(help: "Accept a result that may lack acknowledged writes, and list them.")
     var lossy = false
 
     /// Whether any of these options was given.
     var isGiven: Bool { moment.point != .end || base != nil || lossy || archive.archive != nil }
 
-    /// Writes a snapshot of the selected point in time, and prints which writes are missing from it because they were
-    /// lost or are not known to be committed.
+    /// Writes a snapshot of the selected point in time, and prints which writes it may lack.
     func write(_ directory: StoppedDirectory, to file: FilePath, through slot: Slot = .none) throws(EngineError)
         -> PointInTimeSnapshot.Written
     {
@@ -73,7 +73,7 @@ struct PointInTimeOptions: ParsableArguments {
             of: directory, at: moment.point, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
         past.requiredSlot = slot
         let written = try past.run { printError($0) }
-        reportLoss(written)
+        written.omissions.report()
         return written
     }
 
@@ -81,24 +81,14 @@ struct PointInTimeOptions: ParsableArguments {
     func build(_ directory: StoppedDirectory, in scratch: ScratchDirectory) throws(EngineError) -> PointInTimeStore {
         let state = PointInTimeTree(of: directory, at: moment.point, from: base.map { FilePath($0) }, isLossy: lossy)
         let store = try PointInTimeStore(state, in: scratch) { printError($0) }
-        reportLoss(store.contents)
+        store.contents.omissions.report()
         return store
     }
+}
 
-    private func reportLoss(_ written: PointInTimeSnapshot.Written) {
-        if written.laterSlotCount > 0 {
-            printError(
-                """
-                \(written.laterSlotCount) slots are left out, because this server accepted them but does not \
-                know whether they were committed; 
-                """
-                    + "use aviaryctl recover-quorum to include them")
-        }
-        for writes in written.lostWrites { printError("LOST: \(writes)") }
-        if let reason = written.lostLog {
-            printError("LOST: the writes after slot \(written.slot.rawValue): \(reason)")
-        }
-    }
+extension Omissions {
+    /// Prints the losses that the operator has accepted.
+    func report() { for loss in losses { printError("LOST: \(loss)") } }
 }
 
 extension ExitCode {

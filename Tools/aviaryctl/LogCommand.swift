@@ -40,9 +40,11 @@ struct LogCommand: ParsableCommand {
             name: .customLong("operation"), parsing: .upToNextOption,
             help: "Only these operations: \(LoggedCommand.Kind.allCases.map(\.rawValue).joined(separator: ", ")).")
         var operations: [LoggedCommand.Kind] = []
-        @Option(help: "Only commands at or after this time, such as 2026-03-01 (UTC) or 2026-03-01T04:05+02:00.")
+        @Option(
+            help: "Only commands at or after this time, such as 2026-03-01 (UTC) or 2026-03-01T04:05+02:00.",
+            transform: TimeText.parse)
         var since: TimeText?
-        @Option(help: "Only commands at or before this time.")
+        @Option(help: "Only commands at or before this time.", transform: TimeText.parse)
         var until: TimeText?
         @Option(name: .customLong("from-slot"), help: "Only commands in this slot or later.")
         var firstSlot: UInt64 = 0

@@ -32,9 +32,11 @@ struct LineBuffer {
     /// Buffers one line for standard output.
     ///
     /// - Returns: false once the reading process has closed the pipe, so that the caller can stop.
-    mutating func add(_ line: String) -> Bool {
-        bytes += line.utf8
-        bytes.append(UInt8(ascii: "\n"))
+    mutating func add(_ line: String) -> Bool { append(line + "\n") }
+
+    /// Like `add`, without a line end.
+    mutating func append(_ text: String) -> Bool {
+        bytes += text.utf8
         if bytes.count >= 1 << 16 { flush() }
         return isOpen
     }

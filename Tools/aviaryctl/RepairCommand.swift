@@ -120,12 +120,6 @@ struct RepairCommand: ParsableCommand {
 
     private func lost(_ step: DirectoryRepair.Step) -> [String] {
         guard case .resetForNewCluster(let store) = step else { return [] }
-        let written = store.contents
-        var lines = written.lostWrites
-        if let reason = written.lostLog {
-            lines.append(
-                "any writes after slot \(written.slot.rawValue): \(reason)")
-        }
-        return lines
+        return store.contents.omissions.losses
     }
 }

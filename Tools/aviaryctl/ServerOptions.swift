@@ -21,6 +21,8 @@ struct ServerOptions: ParsableArguments {
     var namedServers: String? { givenServers ?? Self.variable("AVIARY_SERVER") }
     var servers: String { namedServers ?? Self.defaultServers }
 
+    var usesTLS: Bool { (tls ?? Self.variable("AVIARY_TLS")) != nil }
+
     private static func variable(_ name: String) -> String? {
         getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
     }

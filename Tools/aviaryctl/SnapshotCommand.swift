@@ -50,7 +50,7 @@ struct CreateSnapshot: AsyncParsableCommand {
     @Option(
         name: .customLong("to"),
         help:
-            "Where to write the snapshot: a file, a pipe, or - for standard output. An existing snapshot there is replaced."
+            "Where to write the snapshot: a file, a pipe, or - for standard output. An earlier backup of the same cluster is replaced."
     )
     var path: String?
     @Flag(help: "Accept a server that is cut off from its cluster or behind it.")

@@ -24,30 +24,16 @@ struct StoreCommand: ParsableCommand {
             """,
         subcommands: [Tree.self, Get.self, List.self, Dump.self, Top.self])
 
-    /// Replays the transaction log and runs `body` on the resulting tree. An error is printed and converted to an exit
-    /// code.
-    ///
-    /// - Parameter allowsEarlierState: whether to run `body` even if replay stops at a slot that is corrupt on this
-    ///   server but that its peers have. `body` then sees the tree as it was before that slot. Also whether to accept the
-    ///   newest state of a running server.
-    static func run(_ place: SourceOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void)
-        throws
-    {
+    /// Replays the transaction log and runs `body` on the resulting tree, which it only inspects. An error is printed and
+    /// converted to an exit code. If replay stops at a slot that only the peers have intact, `body` sees the state before it.
+    static func run(_ place: SourceOptions, _ body: (StoppedTree) throws -> Void) throws {
         try exitingOnEngineError {
-            var source = place.znodes
-            source.mustBeFinal = !allowsEarlierState
-            let (tree, isWhole) = try source.openAvailable()
-            if !isWhole {
-                printError(
-                    """
-                    aviaryctl: slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this \
-                    server, so only the state before it is available; 
-                    """
-                        + "the other servers have the slot, see aviaryctl recover-quorum")
-                guard allowsEarlierState else { throw ExitCode.damaged }
+            let tree = try place.znodes.openAvailable()
+            for loss in tree.omissions(at: place.moment.point, isLossy: false).losses {
+                printError("aviaryctl: warning: this state lacks \(loss); see aviaryctl recover-quorum")
             }
             try body(tree)
-            if !isWhole { throw ExitCode.damaged }
+            if place.moment.point == .end, tree.isStuck { throw ExitCode.damaged }
         }
     }
 
@@ -68,12 +54,17 @@ struct StoreCommand: ParsableCommand {
     /// Prints the subtree at a path.
     static func dump(_ tree: StoppedTree, from path: String, json: Bool) throws {
         var lines = LineBuffer()
+        // Until the dump is complete, its output ends inside an object. No reader can then take a part for the whole.
+        var isInObject = false
         try walk(tree, from: path) { place, _ in
             guard json else { return lines.add(shown(place.path) + place.node.summary) }
             let (data, stat) = try tree.contents(of: place.path)
             let list = try tree.acl(of: place.path)
-            return lines.add(jsonObject(ZnodeRecord.members(place.path, place.node, data, stat, list)))
+            let object = jsonObject(ZnodeRecord.members(place.path, place.node, data, stat, list))
+            return lines.append(
+                (exchange(&isInObject, with: true) ? "}\n" : "") + String(object.unicodeScalars.dropLast()))
         }
+        if isInObject { _ = lines.add("}") }
         lines.flush()
     }
 
@@ -181,11 +172,16 @@ struct StoreCommand: ParsableCommand {
         @OptionGroup var place: SourceOptions
         @Argument(help: "The root of the subtree.")
         var path = "/"
+        @OptionGroup var loss: LossOptions
         @Flag(help: "Print one JSON object per line, with data, Stat and ACL.")
         var json = false
 
         func run() throws {
-            try StoreCommand.run(place) { try StoreCommand.dump($0, from: path, json: json) }
+            try exitingOnEngineError {
+                var source = place.znodes
+                source.isLossy = loss.lossy
+                try StoreCommand.dump(source.open(), from: path, json: json)
+            }
         }
     }
 

@@ -4,16 +4,26 @@ import DirectoryTools
 import Glibc
 
 /// Parses and formats times for the command line, in RFC 3339 format. A time without an offset is in UTC.
-struct TimeText: ExpressibleByArgument {
+struct TimeText {
     let milliseconds: Int64
 
-    /// Parses `2026-03-01`, `2026-03-01T04:05+02:00`, `2026-03-01 04:05:06.789Z`, or milliseconds since 1970.
-    init?(argument text: String) {
-        if let number = Int64(text), text.count > 8 {
-            milliseconds = number
+    /// The transform of an option.
+    @Sendable static func parse(_ text: String) throws -> TimeText {
+        if let time = TimeText(text.replacing(" UTC", with: "Z")) { return time }
+        throw ValidationError(
+            "expected a time such as 2026-03-01T04:05:06 (UTC) or 2026-03-01T06:05:06+02:00, or the seconds (10 digits) or "
+                + "milliseconds (13 digits) since 1970; convert another form with date -Iseconds -d 'TIME'")
+    }
+
+    /// Parses `2026-03-01`, `2026-03-01T04:05+02:00`, `2026-03-01 04:05:06,789Z`, or seconds or milliseconds since 1970.
+    private init?(_ text: String) {
+        if let number = Int64(text) {
+            // Ten digits that begin with 20 are more likely YYYYMMDDHH than a time after 2033.
+            guard number > 0, text.count == 13 || text.count == 10 && !text.hasPrefix("20") else { return nil }
+            milliseconds = text.count == 10 ? number * 1_000 : number
             return
         }
-        var rest = Substring(text)
+        var rest = Substring(text.replacing(",", with: "."))
         if rest.last == "Z" { rest.removeLast() }
         let parts = rest.split(separator: rest.contains("T") ? "T" : " ", maxSplits: 1)
         guard let day = parts.first?.split(separator: "-", omittingEmptySubsequences: false).map({ Int32($0) }),

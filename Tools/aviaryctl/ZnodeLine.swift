@@ -73,7 +73,11 @@ struct ZnodeLine: Decodable, Hashable {
             }
             flaw = found
         } catch {
-            flaw = reason(for: error)
+            let isCutOff = line.hasPrefix("{") && !line.reversed().drop(while: \.isWhitespace).starts(with: "}")
+            flaw =
+                isCutOff
+                ? "the object is cut off; check that its dump succeeded, and write one object per line"
+                : reason(for: error)
         }
         throw EngineError(
             .damaged, "\(place): invalid znode: \(flaw); expected the format of \"aviaryctl store dump --json\"")

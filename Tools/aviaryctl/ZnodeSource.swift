@@ -15,33 +15,36 @@ struct ZnodeSource {
     var moment = PointInTime.end
     /// Whether to refuse the newest state of a running server, which lacks its next writes.
     var mustBeFinal = false
+    /// Whether the operator accepts a tree that may lack acknowledged writes.
+    var isLossy = false
 
     var isDirectory: Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
+    /// Throws if the tree may lack acknowledged writes, unless `isLossy` is set.
     func open() throws(EngineError) -> StoppedTree {
-        let (tree, isComplete) = try openAvailable()
-        if isComplete { return tree }
-        throw EngineError(
-            .damaged,
-            "\(path): slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this server; the other servers have it"
-        )
+        let tree = try openAvailable()
+        let omissions = tree.omissions(at: moment, isLossy: isLossy)
+        try omissions.require(accepted: isLossy)
+        omissions.report()
+        return tree
     }
 
-    /// Like `open`, but a stopped server's tree may end before a corrupt slot that its peers have.
-    func openAvailable() throws(EngineError) -> (tree: StoppedTree, isComplete: Bool) {
-        guard isDirectory else { return (try openSnapshot(), true) }
+    /// Like `open`, but a stopped server's tree may lack the writes that only its peers can confirm or supply.
+    func openAvailable() throws(EngineError) -> StoppedTree {
+        guard isDirectory else { return try openSnapshot() }
         let directory = try StoppedDirectory.history(
             at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
         if mustBeFinal { try directory.requireFinalState(at: moment) }
-        if directory.hasStore, moment == .end {
+        if directory.hasStore, moment == .end, !isLossy || !directory.isSoleVoter {
             let tree = try directory.openTree()
-            return (tree, try tree.advance())
+            try tree.advance()
+            return tree
         }
-        let past = PointInTimeTree(of: directory, at: moment)
-        return (try past.build(in: try ScratchDirectory(scratch.prefix)) { printError($0) }, true)
+        let past = PointInTimeTree(of: directory, at: moment, isLossy: isLossy)
+        return try past.build(in: try ScratchDirectory(scratch.prefix)) { printError($0) }
     }
 
     /// Throws if a point in time was requested of a file.
@@ -76,4 +79,10 @@ struct SourceOptions: ParsableArguments {
         ZnodeSource(
             path: source, scratch: scratch, logDirectory: logDirectory, archive: archive.archive, moment: moment.point)
     }
+}
+
+/// The option of the commands whose result is a copy of a `ZnodeSource`.
+struct LossOptions: ParsableArguments {
+    @Flag(help: "Accept a result that may lack acknowledged writes, and list them.")
+    var lossy = false
 }

@@ -55,7 +55,9 @@ package final class SessionMachine: @unchecked Sendable {
     private var isClosing = false
     private var endOutcome = CallOutcome.closed
     private var connection: ServerConnection?
-    private var id = SessionID.none
+    private var id = SessionID.none { didSet { knownID.store(id.rawValue, ordering: .relaxed) } }
+    /// A copy of `id` for other threads.
+    let knownID = Atomic<UInt64>(0)
     private var password = SessionPassword.zero
     private var timeoutMilliseconds: Int64
     private var lastZxid: Int64 = 0 { didSet { knownZxid.store(lastZxid, ordering: .relaxed) } }

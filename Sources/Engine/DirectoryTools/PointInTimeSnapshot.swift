@@ -19,25 +19,7 @@ package struct PointInTimeSnapshot {
         package var byteCount: UInt64
         /// The corrupt slots that were skipped.
         package var lostSlots: [Slot] = []
-        /// If the log was missing or corrupt after `slot`, so that later writes may be missing from the snapshot, a
-        /// description of the cause. Normally nil.
-        package var lostLog: String?
-        /// The number of slots after `slot` that this replica accepted but does not know to be chosen.
-        package var laterSlotCount: UInt64 = 0
-
-        /// Describes each run of consecutive `lostSlots`.
-        package var lostWrites: [String] {
-            var runs: [(first: Slot, last: Slot)] = []
-            for slot in lostSlots {
-                let first = runs.last?.last.next == slot ? runs.removeLast().first : slot
-                runs.append((first, slot))
-            }
-            return runs.map { first, last in
-                first == last
-                    ? "the writes in slot \(first.rawValue)"
-                    : "the writes in slots \(first.rawValue) to \(last.rawValue)"
-            }
-        }
+        package var omissions = Omissions()
     }
 
     /// If the log ends before this slot, `run` fails and leaves the target unchanged.
@@ -48,7 +30,7 @@ package struct PointInTimeSnapshot {
 
     /// See `PointInTimeTree` for the other parameters.
     ///
-    /// - Parameter target: the snapshot's path. An existing snapshot there is replaced.
+    /// - Parameter target: the snapshot's path. An earlier backup of the same cluster there is replaced.
     package init(
         of directory: StoppedDirectory, at moment: PointInTime, from base: FilePath?, to target: FilePath,
         survivors: [StoppedDirectory] = [], isLossy: Bool = false
@@ -85,13 +67,14 @@ package struct PointInTimeSnapshot {
         // The snapshot keeps the cluster's ID only if it is exactly a state that the cluster had, from which the
         // cluster's log can continue. A state with skipped, lost or merged slots gets a random cluster ID, so that it
         // is never mistaken for a state of this cluster.
-        let isOwnState =
-            !tree.hasOwnSlots && written.lostSlots.isEmpty && written.lostLog == nil && state.survivors.isEmpty
+        let mayHaveLost = !tree.loss.slots.isEmpty || tree.lostLog != nil || state.isLossy && tree.loss.isEndDoubtful
+        let isOwnState = !tree.hasOwnSlots && !mayHaveLost && state.survivors.isEmpty
         var random = SystemRandomNumberGenerator()
         let origin = SnapshotOrigin(
             cluster: isOwnState ? identity.cluster : ClusterID(Identifier128(using: &random)),
             incarnation: identity.incarnation, time: tree.tree.lastTime,
             stateMachineVersion: UInt32(tree.tree.commandVersion))
+        try BackupFile.requireEarlierBackup(at: target, of: identity.cluster, than: written.zxid)
         let unfinished = FilePath(target.string + ".new")
         TemporaryFiles.add(unfinished)
         defer { TemporaryFiles.remove(unfinished) }
@@ -119,12 +102,9 @@ extension ZnodeStore {
 
 extension PointInTimeSnapshot.Written {
     init(_ tree: StoppedTree, _ state: PointInTimeTree) {
-        let log = tree.source as? OwnLog
         (slot, zxid, time) = (tree.tree.appliedSlot, tree.tree.lastZxid, tree.tree.lastTime)
         (znodeCount, byteCount) = (tree.tree.nodeCount, 0)
         lostSlots = tree.loss.slots
-        let doubt = state.isLossy && tree.loss.isEndDoubtful ? "the end of the log is corrupt" : nil
-        lostLog = tree.lostLog.map { "\($0)" } ?? doubt
-        if state.moment == .end { laterSlotCount = log?.laterSlotCount ?? 0 }
+        omissions = tree.omissions(at: state.moment, isLossy: state.isLossy)
     }
 }

@@ -74,6 +74,7 @@ package struct PointInTimeTree {
                     + "a later one, and check its UTC offset")
         }
         try checkClocks(after: tree)
+        try tree.omissions(at: moment, isLossy: isLossy).require(accepted: isLossy)
         onStep("reached \(tree.position)")
         return tree
     }

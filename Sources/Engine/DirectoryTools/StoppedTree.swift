@@ -51,6 +51,11 @@ package final class StoppedTree {
         let log = source as? OwnLog
         return lossAtPointInTime ?? (log?.lostSlots ?? [], log?.isEndDoubtful == true)
     }
+    /// The later writes that fail, or are skipped, because the replay has skipped a corrupt slot.
+    private(set) var dependentWrites: [String] = []
+    private var journal: JournalComparison?
+    /// Whether the log is that of a data directory which no server uses.
+    var isOfStoppedServer: Bool { directory?.hasStore == true }
     /// Set before later slots are read, whose damage does not affect the tree.
     private var lossAtPointInTime: (slots: [Slot], isEndDoubtful: Bool)?
     /// The last zxid and its time, for messages.
@@ -213,11 +218,21 @@ package final class StoppedTree {
                 try applySingly(header, through: last)
             } else {
                 try replay.apply(to: &tree)
+                if source?.hasLost == true { noteDependentWrites() }
             }
             try writeCheckpointIfLarge()
             return !moment.isReached(by: tree.lastZxid)
         }
         return isReached || moment.isReached(atEnd: tree.lastTime) && !isStuck
+    }
+
+    private func noteDependentWrites() {
+        guard let directory, loss.slots.last != tree.appliedSlot else { return }
+        let folder = JournalFolder(directory.directory, directory.state.identity.incarnation)
+        let journal = journal ?? JournalComparison(folder, after: tree.appliedSlot.previous)
+        self.journal = journal
+        let proposal = proposal
+        dependentWrites += journal.lostWrites(in: tree.appliedSlot, proposal: proposal.bytes, output)
     }
 
     /// Reads the rest of the log after `advance`, and returns the earliest wall clock of a leader that found its clock

@@ -108,7 +108,10 @@ package final class RunningServer: Sendable {
         do {
             let listeners =
                 early.isEmpty ? try await listen(opening, configuration: configuration, on: eventLoop) : early
-            try await eventLoop.submit { server.value.audit?.note(server: "serverStart") }.get()
+            try await eventLoop.submit {
+                server.value.clientAddresses = listeners.compactMap(\.localAddress)
+                server.value.audit?.note(server: "serverStart")
+            }.get()
             let control = try await listenForTools(server, on: eventLoop)
             return RunningServer(
                 listeners: listeners, server: server, ticker: ticker, opening: opening,

@@ -6,6 +6,7 @@ import NIOCore
 import PeerTransport
 import ReplicaEngine
 import SystemPackage
+import ZnodeTree
 
 /// Requests from `aviaryctl` over the control socket or the client port; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
@@ -32,6 +33,7 @@ extension ZooKeeperServer {
         case .snapshot: return takeSnapshot(request).recover { ControlResponse(.failure("\($0)")) }
         case .compact, .scrub, .jobs: message = JobRequests(engine: engine, eventLoop: eventLoop).answer(to: request)
         case .status: message = done(status())
+        case .clientPorts: message = done(describeClientPorts(request))
         case .cluster: message = done(describeCluster())
         case .changeCluster: message = changeCluster(request)
         case .discardTornWrites: message = done(discardTornWrites(request))
@@ -43,6 +45,19 @@ extension ZooKeeperServer {
         case .reload: message = reload?.run(on: self) ?? done(.failure("an embedded store has no configuration file"))
         }
         return message.recover { .failure("\($0)") }.map { ControlResponse($0) }
+    }
+
+    /// Tells a local tool where to connect, and then whether its session is one of this tree.
+    private func describeClientPorts(_ request: ControlMessage) -> ControlMessage {
+        var fields = clientAddresses.compactMap { address -> (name: String, value: String)? in
+            guard let host = address.ipAddress, let port = address.port else { return nil }
+            let reachable = ["0.0.0.0": "127.0.0.1", "::": "::1"][host] ?? host
+            return ("address", (reachable.contains(":") ? "[\(reachable)]" : reachable) + ":\(port)")
+        }
+        if let id = request["session"].flatMap({ UInt64($0) }) {
+            fields.append(("session", engine.read { $0.session(SessionID(rawValue: id)) } == nil ? "unknown" : "open"))
+        }
+        return ControlMessage(fields)
     }
 
     /// The `mntr` metrics without the `zk_` prefix.

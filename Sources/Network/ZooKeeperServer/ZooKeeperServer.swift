@@ -42,6 +42,8 @@ package final class ZooKeeperServer {
     var growthGuard: GrowthGuard?
     let listings = ListingQueue()
     private(set) var audit: AuditLog?
+    /// The addresses of the client ports, the plain one first.
+    var clientAddresses: [SocketAddress] = []
     private var foreignNote = LogRateLimiter()
     private var rejectNote = LogRateLimiter()
     /// The version of the server list, and when this server first saw it.

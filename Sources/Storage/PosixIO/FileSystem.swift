@@ -36,6 +36,9 @@ package protocol FileSystem: AnyObject, Sendable {
     /// Locks a directory against other processes and other callers in this process, until the lock is released.
     func lockDirectory(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock
 
+    /// Like `lockDirectory`, but leaves an existing lock file unchanged, and needs no permission to write it.
+    func lockDirectoryAnonymously(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock
+
     /// Locks a directory without writing a lock file. This lock is independent of `lockDirectory`, so one caller may
     /// hold both.
     func lockDirectoryItself(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock

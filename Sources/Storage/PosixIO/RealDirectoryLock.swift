@@ -17,6 +17,14 @@ package final class RealDirectoryLock: DirectoryLock {
         descriptor = Atomic(opened)
     }
 
+    /// Opens the file for writing if it can, because a network file system grants the lock only then.
+    init(anonymously directory: FilePath, in fileSystem: RealFileSystem) throws(DirectoryLockError) {
+        let file = directory.appending("LOCK")
+        let isWritable = (try? fileSystem.open(file, [.write, .ensure])) != nil
+        let options: FileOptions = isWritable ? .write : []
+        descriptor = Atomic(try Self.lock(file, options.rawValue, of: directory, in: fileSystem))
+    }
+
     /// Locks the directory instead of a file in it. On a network file system, this excludes only local processes.
     init(itself directory: FilePath, in fileSystem: RealFileSystem) throws(DirectoryLockError) {
         descriptor = Atomic(try Self.lock(directory, AVIARY_OPEN_DIRECTORY, of: directory, in: fileSystem))
@@ -33,7 +41,10 @@ package final class RealDirectoryLock: DirectoryLock {
         }
         let outcome = aviary_lock_exclusively(opened)
         if outcome == 0 { return opened }
-        let owner = owner(opened)
+        // An anonymous holder leaves the name of a process that has ended.
+        let owner = owner(opened).flatMap { name in
+            (try? fileSystem.exists(FilePath("/proc/\(name.drop { !$0.isNumber })"))) == false ? nil : name
+        }
         _ = aviary_close(opened)
         if outcome == -Errno.wouldBlock.rawValue {
             throw DirectoryLockError.inUse(directory: directory, owner: owner)

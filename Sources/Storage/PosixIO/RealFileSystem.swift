@@ -88,6 +88,10 @@ package final class RealFileSystem: FileSystem {
         try RealDirectoryLock(path, in: self)
     }
 
+    package func lockDirectoryAnonymously(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock {
+        try RealDirectoryLock(anonymously: path, in: self)
+    }
+
     package func lockDirectoryItself(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock {
         try RealDirectoryLock(itself: path, in: self)
     }

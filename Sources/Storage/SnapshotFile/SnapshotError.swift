@@ -8,6 +8,10 @@ package struct SnapshotError: Error, Equatable, Sendable, CustomStringConvertibl
         case notASnapshot
         /// The file is a snapshot or a transaction log of ZooKeeper.
         case ofZooKeeper
+        /// The file is compressed with gzip.
+        case compressed
+        /// The file is HTML or JSON.
+        case page
         /// It was written by a newer version of this software.
         case newerVersion(UInt32)
         /// The file ends too early, because it was never finished or was truncated.
@@ -58,8 +62,10 @@ extension SnapshotError.Kind {
     package var text: String {
         switch self {
         case .notASnapshot: "not an Aviary snapshot; check the path"
+        case .compressed: "the file is compressed with gzip; unpack it first"
+        case .page: "this is HTML or JSON, such as the error page of a failed download; read it, and download again"
         case .ofZooKeeper:
-            "this is a file of ZooKeeper; convert the dataDir that holds it with aviaryctl import-zookeeper, and use the new data directory"
+            "this is a file of ZooKeeper; convert it, or the dataDir that holds it, with aviaryctl import-zookeeper, and use the new data directory"
         case .newerVersion(let version):
             """
             format version \(version) is newer than this binary supports (\(SnapshotFormat.version)); upgrade \

@@ -173,6 +173,10 @@ package final class MemoryFileSystem: FileSystem {
         try lock(path.appending("LOCK"), of: path)
     }
 
+    package func lockDirectoryAnonymously(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock {
+        try lockDirectory(path)
+    }
+
     package func lockDirectoryItself(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock {
         try lock(path, of: path)
     }

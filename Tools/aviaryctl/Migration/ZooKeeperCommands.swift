@@ -31,8 +31,8 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             change; then point the clients at the new server. Sessions and ephemeral znodes are not copied. If \
             standard input is already at end of file, the command does not wait for return.
 
-            With --live, container and TTL znodes become permanent unless you add --types-from, because ZooKeeper reports them \
-            to clients as ordinary znodes. An import of its files always keeps their types.
+            With --live, add --types-from, because ZooKeeper reports container and TTL znodes to clients as ordinary znodes. \
+            With --lossy instead, they become permanent. An import of its files always keeps their types.
 
             Examples:
               aviaryctl import-zookeeper --follow /etc/zookeeper/conf/zoo.cfg /var/lib/aviary
@@ -43,7 +43,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     @Argument(
         help: """
             The source, then the data directory to create, which must be empty or absent. The source is the dataDir \
-            of one or more servers; with --follow, ZooKeeper's zoo.cfg; with --live, a comma-separated list of servers.
+            of one or more servers, or one snapshot file; with --follow, ZooKeeper's zoo.cfg; with --live, a comma-separated list of servers.
             """)
     var paths: [String]
     @Flag(help: "Follow a running ZooKeeper until the cutover, with its sessions.")
@@ -72,6 +72,11 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         name: .customLong("log-dir"), help: "A separate directory for the new transaction log (dataLogDir).")
     var logDirectory: String?
     @OptionGroup var scratch: ScratchOptions
+    @Flag(
+        help:
+            "Accept fewer directories than a quorum; with --live, accept that container and TTL znodes become permanent."
+    )
+    var lossy = false
     @Flag(help: "Print one JSON object; with --follow, one every second.")
     var json = false
 
@@ -110,8 +115,10 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             let sources = paths.dropLast().enumerated().map { index, path in
                 ZooKeeperDirectory(path, logSource: logSources.isEmpty ? nil : logSources[index])
             }
-            let report = try ZooKeeperImport(sources, scratch: scratch.path)
-                .run(into: NewDirectory(directory, logDirectory: logDirectory)) { printError($0) }
+            var files = ZooKeeperImport(sources, scratch: scratch.path)
+            files.isLossy = lossy
+            let report = try files.run(into: NewDirectory(directory, logDirectory: logDirectory)) { printError($0) }
+            report.omissions.report()
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
             for warning in report.warnings { printError("warning: \(warning)") }
             if report.digest == .differs {
@@ -140,8 +147,15 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
                 in: try ScratchDirectory(FilePath(scratch.path).appending("aviaryctl-import")))
             // Reject a chroot, because the import copies the whole tree.
             _ = try ServerAddress.parse(source)
+            var omissions = Omissions()
+            if typeSource == nil {
+                omissions.add(
+                    "the types of container and TTL znodes, which ZooKeeper hides from clients",
+                    remedy: "add --types-from, or import ZooKeeper's files without --live")
+            }
             var options = ZooKeeperClient.Options()
             options.credentials = try credentials()
+            try omissions.require(accepted: lossy)
             let types = try typeSource.map {
                 try ZnodeTypeSource(
                     $0, logSource: logSources.first, scratch: scratch.path, credentials: options.credentials)
@@ -233,6 +247,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             ("digest", .text(report.digest.rawValue)), ("base", .text(report.base?.text ?? "")),
             ("first_zxid", report.base.map { .number($0.zxid.next.rawValue) } ?? .none),
             ("source", .text(report.source)), ("warnings", .list(report.warnings.map { .text($0) })),
+            ("lost", .list(report.omissions.losses.map { .text($0) })),
         ]
     }
 }
@@ -258,24 +273,22 @@ struct ExportZooKeeperCommand: ParsableCommand {
     @OptionGroup var place: SourceOptions
     @Argument(help: "ZooKeeper's dataDir, which must not contain data.")
     var target: String
+    @OptionGroup var loss: LossOptions
     @Flag(help: "Print one JSON object.")
     var json = false
 
     func run() throws {
-        try StoreCommand.run(place, allowsEarlierState: false) { tree in
+        try exitingOnEngineError {
+            var source = place.znodes
+            source.mustBeFinal = true
+            source.isLossy = loss.lossy
+            let tree = try source.open()
             var progress = ProgressReporter()
             let total = tree.tree.nodeCount
             let written = try ZooKeeperExport(tree).run(into: target) {
                 progress.note("writing the snapshot", $0, of: total, "znodes")
             }
             let laterCount = place.moment.point == .end ? tree.laterSlotCount : 0
-            if laterCount > 0 {
-                printError(
-                    "warning: \(laterCount) slots are left out, because this server does not know whether they were "
-                        + "committed; unless all servers stopped cleanly and you use all their exports, acknowledged "
-                        + "writes may be missing: start the cluster, stop it cleanly and export again, or use aviaryctl "
-                        + "recover-quorum")
-            }
             let endedCount = tree.tree.sessionCount - written.sessionCount
             if json {
                 return print(

@@ -14,6 +14,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             Creates the missing znodes with their data, ACLs, types and sequence counters. It deletes no znode, and \
             leaves out ephemerals. The source can also be a file from "aviaryctl store dump --json".
 
+            The target is the running server that owns the source directory. For any other source, give --server.
+
             The command is an ordinary client: ACLs and quotas apply, watches fire, and its writes are audited. It is \
             not atomic. If it is interrupted, run it again.
 
@@ -36,6 +38,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     var skipCounters = false
     @Flag(help: "Print the differences, \"+\" for a missing znode and \"~\" for a conflict, and change nothing.")
     var dryRun = false
+    @OptionGroup var loss: LossOptions
     @OptionGroup var server: ServerOptions
     @Flag(help: "Print one JSON object per difference, and one with the totals.") var json = false
 
@@ -77,11 +80,17 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
 
     func run() async throws {
         do {
+            var server = server
+            let owner =
+                server.namedServers == nil ? try await DirectoryServer(of: source.source, usesTLS: server.usesTLS) : nil
+            if let owner { server.givenServers = owner.address }
             var znodes = source.znodes
+            znodes.isLossy = loss.lossy
             var search = DeletionSearch(source: znodes, path: path, json: json)
             if undoDelete { znodes.moment = try search.run() }
             let saved = try SavedSubtree(znodes, at: path, into: into ?? path)
             try await server.run(requestByteCountMax: Limits.frameByteCountCeiling) { client in
+                try await owner?.requireSession(of: client)
                 let plan = try await plan(saved, client)
                 if dryRun { report(plan) }
                 try refuseConflicts(plan, "nothing was changed")

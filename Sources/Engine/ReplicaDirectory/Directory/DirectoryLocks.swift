@@ -10,7 +10,7 @@ struct DirectoryLocks: Sendable {
     private var locks: [any DirectoryLock] = []
     /// For a server, it is anchored, so it reaches the locked directories whatever happens to their names.
     private(set) var fileSystem: any FileSystem
-    /// A tool accepts a read-only file system. The lock on the log's directory needs no write, and still excludes a server
+    /// A tool accepts a directory that it cannot write. The lock on the log's directory needs no write, and still excludes a server
     /// that uses a writable mount of the same files.
     private let isTool: Bool
 
@@ -20,9 +20,10 @@ struct DirectoryLocks: Sendable {
         self.isTool = isTool
         try create(path, isAnchor: true, purpose: "cannot create or access the data directory")
         do throws(DirectoryLockError) {
-            locks.append(try fileSystem.lockDirectory(path))
+            locks.append(try isTool ? fileSystem.lockDirectoryAnonymously(path) : fileSystem.lockDirectory(path))
         } catch {
-            guard isTool, case .failed(let cause) = error, cause.errno == .readOnlyFileSystem else {
+            // A write-protected copy can lack the file.
+            guard isTool, case .failed(let cause) = error, cause.errno == .noSuchFileOrDirectory else {
                 throw EngineError(lock: error, purpose: "cannot lock the data directory")
             }
         }

@@ -9,6 +9,7 @@ package final class JournalComparison {
         var error: ErrorCode
         var zxid: Zxid?
 
+        var isSuccess: Bool { error == .ok && zxid != nil }
         var text: String { error.words + (zxid.map { " (zxid 0x\(String($0.rawValue, radix: 16)))" } ?? " (skipped)") }
     }
 
@@ -59,6 +60,25 @@ package final class JournalComparison {
                 "result differs: slot \(slot.rawValue), \(Self.describe(command: index, in: proposal)): "
                     + "was \(recorded[index]?.text ?? "absent"), is now \(replayed[index]?.text ?? "absent")")
         }
+    }
+
+    /// Describes the commands of a slot that have no effect in a replay with lost slots, unless the journal shows that they
+    /// had none before. Call it for each replayed slot, in order.
+    package func lostWrites(in slot: Slot, proposal: RawSpan, _ output: ApplyOutput) -> [String] {
+        let scratch = scratch
+        scratch.removeAll()
+        ResultRun.append(output, of: slot, to: scratch)
+        let replayed = Self.outcomes(ResultRun.all(in: scratch.bytes))
+        let recorded = recordedRuns(of: slot).map(Self.outcomes)
+        var lines: [String] = []
+        for index in (recorded ?? replayed).keys.sorted() where replayed[index]?.isSuccess != true {
+            guard recorded.map({ $0[index]?.isSuccess == true }) ?? (replayed[index]?.error != .ok) else { continue }
+            lines.append(
+                "the write in slot \(slot.rawValue) (\(Self.describe(command: index, in: proposal))), which "
+                    + (recorded == nil ? "may have succeeded" : "succeeded")
+                    + " but depends on a lost write: \(replayed[index]?.text ?? "skipped")")
+        }
+        return lines
     }
 
     /// The lines for the operator.

@@ -1,10 +1,10 @@
-internal import CoreTypes
+package import CoreTypes
 internal import PosixIO
 internal import SnapshotFile
 package import SystemPackage
 
-/// Writes the bytes of a snapshot to a path that an operator names. The copy replaces an earlier snapshot only after it
-/// is synced and verified, and never replaces another kind of file. Used by one thread.
+/// Writes the bytes of a snapshot to a path that an operator names. The copy replaces only an earlier backup of the same
+/// cluster, and only after it is synced and verified. Used by one thread.
 package final class BackupFile {
     /// Unique, because several processes may write to the same target. Removed unless `finish` succeeds.
     package let temporaryPath: FilePath
@@ -41,13 +41,32 @@ package final class BackupFile {
     }
 
     package func finish() throws(EngineError) {
-        try Self.writing {
+        let header = try Self.writing {
             try file.syncAll()
-            try SnapshotReader(temporaryPath, fileSystem: fileSystem).verify()
+            let reader = try SnapshotReader(temporaryPath, fileSystem: fileSystem)
+            try reader.verify()
+            return reader.header
+        }
+        try Self.requireEarlierBackup(at: path, of: header.cluster, than: header.zxid)
+        try Self.writing {
             try fileSystem.rename(temporaryPath, to: path)
             let directory = path.removingLastComponent()
             try fileSystem.syncDirectory(directory.isEmpty ? "." : directory)
         }
+    }
+
+    /// Throws if the path holds a snapshot that a backup of this cluster and zxid does not supersede. It may be the only copy.
+    package static func requireEarlierBackup(at path: FilePath, of cluster: ClusterID, than zxid: Zxid)
+        throws(EngineError)
+    {
+        guard let former = try? SnapshotReader(path, fileSystem: RealFileSystem()).header,
+            former.cluster != cluster || former.zxid > zxid
+        else { return }
+        let cause = former.cluster == cluster ? "it has later writes" : "it is of another cluster"
+        throw EngineError(
+            .directoryNotUsable,
+            "refusing to replace the backup \(path) from \(former.time.utcText), because \(cause); check that the server has "
+                + "its data, and then move the file away or choose another name")
     }
 
     private static func writing<Value>(_ body: () throws -> Value) throws(EngineError) -> Value {

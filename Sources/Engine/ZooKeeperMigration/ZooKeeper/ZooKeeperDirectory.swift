@@ -10,13 +10,18 @@ package struct ZooKeeperDirectory: Sendable {
     let snapshots: FilePath
     package let logs: FilePath
     private let isLogNamed: Bool
+    /// Set if the source is one snapshot file, such as a download from ZooKeeper's admin server.
+    private let loneSnapshot: FilePath?
     private let fileSystem = RealFileSystem()
 
     /// - Parameters:
-    ///   - source: ZooKeeper's `dataDir`.
+    ///   - source: ZooKeeper's `dataDir`, or one snapshot file.
     ///   - logSource: ZooKeeper's `dataLogDir`, or nil if it is the same as `source`.
     package init(_ source: String, logSource: String?) {
         (name, isLogNamed) = (source, logSource != nil)
+        loneSnapshot = (try? RealFileSystem().readStream(FilePath(source).followingLink(), byteCountMax: 1)).map { _ in
+            FilePath(source).followingLink()
+        }
         (snapshots, logs) = (Self.versioned(source), Self.versioned(logSource ?? source))
     }
 
@@ -43,6 +48,17 @@ package struct ZooKeeperDirectory: Sendable {
     /// Lists the transaction logs, and throws if they seem to be in another directory.
     @discardableResult
     package func requireLogs() throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
+        if let loneSnapshot {
+            let folder = loneSnapshot.removingLastComponent()
+            let names = (try? fileSystem.list(folder.isEmpty ? "." : folder)) ?? []
+            guard loneSnapshot.lastComponent?.string.hasPrefix("snapshot.") == true,
+                isLogNamed || names.contains(where: { $0.hasPrefix("log.") || $0 == "currentEpoch" })
+            else { return [] }
+            throw EngineError(
+                .directoryNotUsable,
+                "\(name): this snapshot alone lacks the later writes in the transaction log; give ZooKeeper's dataDir instead"
+            )
+        }
         let found = try files("log.", in: logs)
         guard found.isEmpty, !isLogNamed, try files("snapshot.", in: snapshots).last != nil else { return found }
         throw EngineError(
@@ -105,7 +121,8 @@ package struct ZooKeeperDirectory: Sendable {
 
     /// Returns the files whose names are `prefix` followed by a zxid, sorted by zxid.
     func files(_ prefix: String, in directory: FilePath) throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
-        try EngineError.ofFiles("ZooKeeper's files cannot be listed") { () throws(FileError) in
+        if let loneSnapshot { return prefix == "snapshot." ? [(path: loneSnapshot, zxid: UInt64(0))] : [] }
+        return try EngineError.ofFiles("ZooKeeper's files cannot be listed") { () throws(FileError) in
             try fileSystem.list(directory).compactMap { name in
                 // Ignore the extension of a compressed file.
                 let number = name.dropFirst(prefix.count).prefix { $0 != "." }

@@ -1,5 +1,5 @@
 package import CoreTypes
-internal import DirectoryTools
+package import DirectoryTools
 package import ReplicaDirectory
 package import SystemPackage
 internal import ZnodeTree
@@ -27,8 +27,11 @@ package struct ZooKeeperImport {
         package var digest = ZooKeeperDigest.Verdict.none
         package var base: RestoredBase?
         package var warnings: [String] = []
+        package var omissions = Omissions()
     }
 
+    /// Whether to import although acknowledged writes may be missing.
+    package var isLossy = false
     private let sources: [ZooKeeperDirectory]
     /// The directory in which compressed snapshots are decompressed.
     private let scratch: FilePath
@@ -66,7 +69,8 @@ package struct ZooKeeperImport {
         let builder = try ZooKeeperTreeBuilder(try ImportedTree(in: storePath))
         try read(source, snapshot, into: builder, &report, onStep)
         (report.lastZxid, report.digest) = (builder.imported.lastZxid, builder.digest.verdict)
-        if source.epoch("currentEpoch") != nil { report.warnings = try check(builder.quorum) }
+        if source.epoch("currentEpoch") != nil { check(builder.quorum, &report) }
+        try report.omissions.require(accepted: isLossy)
         let base = try builder.finish(acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0)
         let tree = builder.imported.stored
         report.znodeCount = tree.tree.nodeCount
@@ -76,19 +80,23 @@ package struct ZooKeeperImport {
         if report.digest != .differs { report.base = base }
     }
 
-    /// Refuses several directories that are known to be less than a quorum. Returns warnings.
-    private func check(_ quorum: ZooKeeperQuorum?) throws(EngineError) -> [String] {
-        let (ids, risk) = (Set(sources.compactMap(\.serverID)), "acknowledged writes may be missing")
+    /// Notes whether the directories of an ensemble are a quorum.
+    private func check(_ quorum: ZooKeeperQuorum?, _ report: inout Report) {
+        let ids = Set(sources.compactMap(\.serverID))
+        let loss = "the acknowledged writes that only other servers have"
         guard let quorum else {
-            return ["\(risk) unless these \(max(ids.count, 1)) servers are a quorum; the files do not list the voters"]
+            if sources.count == 1 {
+                return report.omissions.add(loss, remedy: "give the directories of at least a quorum")
+            }
+            return report.warnings.append(
+                "acknowledged writes may be missing unless these \(sources.count) servers are a quorum; the files do not "
+                    + "list the voters")
         }
         let count = quorum.voters.intersection(ids).count
-        if count >= quorum.size { return [] }
-        let text =
-            "\(risk): by their myid files, the directories are from \(count) of \(quorum.voters.count) voters; import "
-            + "those of at least \(quorum.size)"
-        if sources.count == 1 { return [text] }
-        throw EngineError(.damaged, text + ", or only the most advanced one to accept the risk")
+        if count >= quorum.size { return }
+        report.omissions.add(
+            "\(loss): by their myid files, the directories are from \(count) of \(quorum.voters.count) voters",
+            remedy: "import those of at least \(quorum.size)")
     }
 
     private func mostAdvanced(_ onStep: (String) -> Void) throws(EngineError) -> ZooKeeperDirectory {
@@ -98,6 +106,13 @@ package struct ZooKeeperImport {
         for source in sources.sorted(by: { $0.name < $1.name }) {
             let tail = try ZooKeeperTail(of: source, isStandalone: false, byteCount: 1)
             onStep("\(source.name): currentEpoch \(tail.currentEpoch), zxid \(tail.last.text)")
+            // A server accepts an epoch before it logs any of its transactions.
+            guard tail.last.epoch <= max(tail.acceptedEpoch, tail.currentEpoch) else {
+                throw EngineError(
+                    .damaged,
+                    "\(source.logs) is not the log of \(source.name): it has zxid \(tail.last.text), from an epoch that this "
+                        + "server has not accepted; give --zookeeper-log-dir for each dataDir in the same order")
+            }
             if best?.tail.isBehind(tail) != false { best = (source, tail) }
         }
         return best?.source ?? sources[0]

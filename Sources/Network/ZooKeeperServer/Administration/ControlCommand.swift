@@ -8,13 +8,14 @@ enum ControlCommand: String {
     case discardTornWrites = "discard-torn-writes"
     case okToStop = "ok-to-stop"
     case moveLead = "move-lead"
+    case clientPorts = "client-ports"
 
     init?(_ request: ControlMessage) { self.init(rawValue: request["command"] ?? "") }
 
     /// Whether the request only asks for the state or for a plan.
     func isQuery(_ request: ControlMessage) -> Bool {
         switch self {
-        case .status, .cluster: true
+        case .status, .cluster, .clientPorts: true
         case .jobs: request["cancel"] == nil
         case .changeCluster, .finalize: request["version"] == nil
         case .discardTornWrites: request["slot"] == nil

@@ -5,6 +5,7 @@ import HTTPPort
 import Logging
 import Login
 import NIOCore
+import PosixIO
 import ReplicaEngine
 import TLS
 
@@ -18,6 +19,9 @@ final class HTTPSnapshots {
         static let busy = Refusal(status: 429, reason: "another snapshot request is in progress; try again later")
     }
 
+    /// An election fits into it.
+    private static let confirmationNanoseconds: Int64 = 10_000_000_000
+
     private var isTakingSnapshot = false
     private var passwordCheck: BackgroundResult<UserFile.User>?
     private var failures = FailureBudget()
@@ -28,13 +32,18 @@ final class HTTPSnapshots {
         server.gateway.noteTime()
         let client = ClientAddress(request.client)
         var caller = AdminCaller(user: "", ip: client.ip)
+        let isSent = (request["streaming"] ?? "true").lowercased() == "true"
         return authenticate(request, server).flatMapThrowing { [self] identities in
             let names = identities.proven.filter { $0 != .init("super", "") && !$0.scheme.elementsEqual("ip".utf8) }
             let name = names.first?.id.prefix { $0 != UInt8(ascii: ":") } ?? []
             caller = AdminCaller(user: ClientNames.text(name), ip: client.ip)
             try authorize(identities, server)
         }.flatMap { [self] in
-            takeSnapshot(for: caller, isSent: (request["streaming"] ?? "true").lowercased() == "true", server)
+            isSent ? requireCurrent(server) : server.eventLoop.makeSucceededVoidFuture()
+        }.flatMapThrowing { [self] in
+            if isTakingSnapshot { throw Refusal.busy }
+        }.flatMap { [self] in
+            takeSnapshot(for: caller, isSent: isSent, server)
         }.recover { [self] error in
             let refusal = error as? Refusal ?? Refusal(status: 500, reason: "\(error)")
             server.gateway.endings.note("HTTP snapshot request refused", refusal.reason, client: client.endpoint)
@@ -120,7 +129,19 @@ final class HTTPSnapshots {
         if server.isAuditBehind {
             throw Refusal(status: 503, reason: "the audit log cannot be written; check its disk")
         }
-        if isTakingSnapshot { throw Refusal.busy }
+    }
+
+    /// Waits until the server has every write that the cluster acknowledged before this call.
+    private func requireCurrent(_ server: ZooKeeperServer) -> EventLoopFuture<Void> {
+        let start = MonotonicClock.tick
+        let isCurrent = { (server.engine.unconfirmedMilliseconds(at: start) ?? 0) == 0 }
+        return server.wait(nanoseconds: Self.confirmationNanoseconds, until: isCurrent).assumeIsolated()
+            .flatMapThrowing {
+                if isCurrent() { return }
+                throw Refusal(
+                    status: 503,
+                    reason: "this server is cut off from its cluster or behind it; download from another server")
+            }.nonisolated()
     }
 
     private func takeSnapshot(for caller: AdminCaller, isSent: Bool, _ server: ZooKeeperServer) -> EventLoopFuture<

@@ -1,0 +1,25 @@
+package import ReplicaDirectory
+
+/// The acknowledged writes that a tree may lack. Every command that produces a tree passes its source's omissions to
+/// `require`, before it changes anything.
+package struct Omissions: Sendable {
+    /// One description for each loss.
+    package private(set) var losses: [String] = []
+    private var remedies: [String] = []
+
+    package init() {}
+
+    /// - Parameter remedy: how to get the complete tree instead.
+    package mutating func add(_ loss: String, remedy: String? = nil) {
+        losses.append(loss)
+        if let remedy { remedies.append(remedy) }
+    }
+
+    /// Throws unless nothing is missing, or the operator has accepted the loss. The caller must then report all `losses`.
+    package func require(accepted isLossy: Bool) throws(EngineError) {
+        if losses.isEmpty || isLossy { return }
+        let ways = remedies + ["pass --lossy to accept the loss"]
+        throw EngineError(
+            .damaged, "the result would lack \(losses.joined(separator: ", and ")); \(ways.joined(separator: ", or "))")
+    }
+}
