@@ -5,8 +5,8 @@ internal import ReplicaEngine
 extension MetadataStore {
     /// Writes a snapshot of all acknowledged writes to one file, for use as a backup.
     ///
-    /// The file is synced and verified before the call returns. Writes continue in the meantime. An existing snapshot
-    /// at the path is replaced, but any other file is not. Use `restore` to create a data directory from the snapshot.
+    /// The file is synced and verified before the call returns. Writes continue in the meantime. An earlier backup
+    /// of this store at the path is replaced, but any other file is not. Use `restore` to create a data directory from the snapshot.
     ///
     /// The store takes a snapshot in its own directory, and copies it. If that disk is full, it builds the backup from
     /// its transaction log, which needs space for a copy of the store next to `path`. In a cluster, call `sync` first

@@ -169,9 +169,9 @@ def test_one_snapshot_file_of_zookeeper_imports(server, tmp_path):
     backup = shutil.copy(exported, tmp_path / "monday")
     (tmp_path / "tuesday").write_bytes(gzip.compress(backup.read_bytes()))
     for name in ("monday", "tuesday"):
-        aviaryctl("import-zookeeper", tmp_path / name, tmp_path / f"from-{name}")
+        made = aviaryctl_json("import-zookeeper", tmp_path / name, tmp_path / f"from-{name}")
+        assert made["first_zxid"] > made["last_zxid"] + 2**32, "ZooKeeper went on after its backup"
         assert znodes(tmp_path / f"from-{name}")["/app"] == znodes(server.data)["/app"]
-    (tmp_path / "exported/version-2/log.1").touch()
     assert "dataDir" in aviaryctl("import-zookeeper", exported, tmp_path / "alone", status=UNUSABLE)
 
 

@@ -88,7 +88,17 @@ struct PointInTimeOptions: ParsableArguments {
 
 extension Omissions {
     /// Prints the losses that the operator has accepted.
-    func report() { for loss in losses { printError("LOST: \(loss)") } }
+    func report() {
+        for loss in losses { printError("LOST: \(loss)") }
+        Self.warn(of: notes)
+    }
+
+    /// For a command that only inspects the tree.
+    func warn() { Self.warn(of: losses + notes) }
+
+    private static func warn(of texts: [String]) {
+        for text in texts { printError("aviaryctl: warning: this state lacks \(text); see aviaryctl recover-quorum") }
+    }
 }
 
 extension ExitCode {

@@ -111,8 +111,9 @@ struct DiffSnapshots: ParsableCommand {
                 try ZnodeSource(
                     path: old, scratch: scratch, logDirectory: logDirectory, archive: archive.archive,
                     moment: moment.point
-                ).open(),
-                try ZnodeSource(path: new, scratch: scratch, logDirectory: new == old ? logDirectory : nil).open()
+                ).openForComparison(),
+                try ZnodeSource(path: new, scratch: scratch, logDirectory: new == old ? logDirectory : nil)
+                    .openForComparison()
             )
             let places = (try trees.0.znode(at: Array(path.utf8)), try trees.1.znode(at: Array(path.utf8)))
             isMissing = places.0 == nil && places.1 == nil

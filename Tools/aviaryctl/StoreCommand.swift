@@ -29,9 +29,7 @@ struct StoreCommand: ParsableCommand {
     static func run(_ place: SourceOptions, _ body: (StoppedTree) throws -> Void) throws {
         try exitingOnEngineError {
             let tree = try place.znodes.openAvailable()
-            for loss in tree.omissions(at: place.moment.point, isLossy: false).losses {
-                printError("aviaryctl: warning: this state lacks \(loss); see aviaryctl recover-quorum")
-            }
+            tree.omissions(at: place.moment.point, isLossy: false).warn()
             try body(tree)
             if place.moment.point == .end, tree.isStuck { throw ExitCode.damaged }
         }

@@ -32,6 +32,15 @@ struct ZnodeSource {
         return tree
     }
 
+    /// Like `open`, but only warns of slots that are not known to be committed.
+    func openForComparison() throws(EngineError) -> StoppedTree {
+        let tree = try openAvailable()
+        tree.omissions(at: moment, isLossy: false).warn()
+        guard moment == .end, tree.isStuck else { return tree }
+        throw EngineError(
+            .damaged, "\(path): slot \(tree.slotToRead.rawValue) is corrupt; use another server's directory")
+    }
+
     /// Like `open`, but a stopped server's tree may lack the writes that only its peers can confirm or supply.
     func openAvailable() throws(EngineError) -> StoppedTree {
         guard isDirectory else { return try openSnapshot() }

@@ -5,6 +5,8 @@ package import ReplicaDirectory
 package struct Omissions: Sendable {
     /// One description for each loss.
     package private(set) var losses: [String] = []
+    /// What the tree lacks although the operator has not asked for it.
+    package var notes: [String] = []
     private var remedies: [String] = []
 
     package init() {}

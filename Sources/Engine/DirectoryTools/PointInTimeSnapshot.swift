@@ -52,6 +52,7 @@ package struct PointInTimeSnapshot {
         try EngineError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotWriter.refuseOther(at: target, fileSystem: fileSystem)
         }
+        try BackupFile.requireEarlierBackup(at: target, of: identity.cluster, than: Zxid(rawValue: .max))
         let scratch = try ScratchDirectory(FilePath(target.string + ".scratch"))
         let tree = try state.build(in: scratch, onStep: onStep)
         guard tree.tree.appliedSlot >= requiredSlot else {

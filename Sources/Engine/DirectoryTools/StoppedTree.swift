@@ -53,6 +53,8 @@ package final class StoppedTree {
     }
     /// The later writes that fail, or are skipped, because the replay has skipped a corrupt slot.
     private(set) var dependentWrites: [String] = []
+    private(set) var unlistedWriteCount = 0
+    private static let listedWriteCountMax = 100_000
     private var journal: JournalComparison?
     /// Whether the log is that of a data directory which no server uses.
     var isOfStoppedServer: Bool { directory?.hasStore == true }
@@ -232,7 +234,10 @@ package final class StoppedTree {
         let journal = journal ?? JournalComparison(folder, after: tree.appliedSlot.previous)
         self.journal = journal
         let proposal = proposal
-        dependentWrites += journal.lostWrites(in: tree.appliedSlot, proposal: proposal.bytes, output)
+        let writes = journal.lostWrites(in: tree.appliedSlot, proposal: proposal.bytes, output)
+        let listed = writes.prefix(Self.listedWriteCountMax - dependentWrites.count)
+        dependentWrites += listed
+        unlistedWriteCount += writes.count - listed.count
     }
 
     /// Reads the rest of the log after `advance`, and returns the earliest wall clock of a leader that found its clock

@@ -15,8 +15,8 @@ package struct SubtreeDeletion: Sendable {
     package private(set) var deleteCount = 0
     /// The writes of other sessions in the subtree between the first delete and the last.
     package private(set) var overlappingWriteCount = 0
-    /// The zxid before the first of the deletes, by any session, that led up to this run without a long pause.
-    package private(set) var zxidBeforeSeries: Zxid
+    /// The first of the deletes, by any session, that led up to this run without a long pause.
+    package private(set) var seriesStart: (zxidBefore: Zxid, time: WallClockTime)
     private let writeCountBefore: Int
     /// The zxid of the last delete.
     private var lastZxid: Zxid
@@ -72,7 +72,7 @@ package struct SubtreeDeletion: Sendable {
         var open: [SessionID: Zxid] = [:]
         var lastZxid = Zxid(rawValue: 0)
         var writeCount = 0
-        var series: (zxidBefore: Zxid, lastTime: WallClockTime)?
+        var series: (start: (zxidBefore: Zxid, time: WallClockTime), lastTime: WallClockTime)?
         var pruneCount = 1_024
 
         mutating func add(_ command: LoggedCommand, _ filter: CommandHistory.Filter) {
@@ -86,15 +86,15 @@ package struct SubtreeDeletion: Sendable {
             }
             let before = Zxid(rawValue: zxid.rawValue - 1)
             var run = SubtreeDeletion(
-                first: command, zxidBefore: before, lastTime: command.time, zxidBeforeSeries: before,
+                first: command, zxidBefore: before, lastTime: command.time, seriesStart: (before, command.time),
                 writeCountBefore: writeCount, lastZxid: zxid)
             if let former = open[command.session].flatMap({ all[$0] }), !former.isOver(at: command.time) {
                 run = former
             }
             if let series, command.time.rawValue - series.lastTime.rawValue <= seriesPauseMillisecondsMax {
-                run.zxidBeforeSeries = series.zxidBefore
+                run.seriesStart = series.start
             }
-            series = (run.zxidBeforeSeries, command.time)
+            series = (run.seriesStart, command.time)
             run.lastTime = command.time
             run.lastZxid = zxid
             run.overlappingWriteCount = writeCount - run.writeCountBefore

@@ -36,8 +36,8 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
 
             Examples:
               aviaryctl import-zookeeper --follow /etc/zookeeper/conf/zoo.cfg /var/lib/aviary
-              aviaryctl import-zookeeper /var/lib/zookeeper /var/lib/aviary
-              aviaryctl import-zookeeper --live 10.0.0.1:2181,10.0.0.2:2181 /var/lib/aviary
+              aviaryctl import-zookeeper /backup/zk1 /backup/zk2 /backup/zk3 /var/lib/aviary
+              aviaryctl import-zookeeper --live 10.0.0.1:2181,10.0.0.2:2181 /var/lib/aviary --types-from http://10.0.0.1:8080
             """)
 
     @Argument(

@@ -41,12 +41,14 @@ struct DeletionSearch {
                 "the history has no successful delete in \(shown(path.utf8)); check the path, or give an archive with --archive"
             )
         }
-        guard latest.zxidBeforeSeries == latest.zxidBefore else {
+        guard latest.seriesStart.zxidBefore == latest.zxidBefore else {
             for deletion in deletions { printError("found \(line(deletion))") }
             throw ExitCode(1).printing(
-                "the latest deletion closely follows others, so undoing it could restore only a part; nothing was changed; "
-                    + "replace --undo-delete with --to-zxid \(hexadecimal(latest.zxidBeforeSeries.rawValue)) to undo them all, "
-                    + "or with --to-zxid \(hexadecimal(latest.zxidBefore.rawValue)) for the latest only")
+                "the latest deletion closely follows others since \(TimeText.text(latest.seriesStart.time)), so undoing it "
+                    + "could restore only a part; nothing was changed; "
+                    + "replace --undo-delete with --to-zxid \(hexadecimal(latest.seriesStart.zxidBefore.rawValue)) to undo them all, "
+                    + "or with --to-zxid \(hexadecimal(latest.zxidBefore.rawValue)) for the latest only; "
+                    + "aviaryctl log dump --operation delete lists them")
         }
         if json {
             print(jsonObject([("deletion", .object(members(latest)))]))

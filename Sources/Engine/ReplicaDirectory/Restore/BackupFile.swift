@@ -62,7 +62,9 @@ package final class BackupFile {
         guard let former = try? SnapshotReader(path, fileSystem: RealFileSystem()).header,
             former.cluster != cluster || former.zxid > zxid
         else { return }
-        let cause = former.cluster == cluster ? "it has later writes" : "it is of another cluster"
+        let cause =
+            former.cluster == cluster
+            ? "it has later writes" : "it is of another cluster, or of a lossy or merged recovery"
         throw EngineError(
             .directoryNotUsable,
             "refusing to replace the backup \(path) from \(former.time.utcText), because \(cause); check that the server has "

@@ -14,6 +14,8 @@ package struct ZooKeeperDirectory: Sendable {
     private let loneSnapshot: FilePath?
     private let fileSystem = RealFileSystem()
 
+    var isLoneSnapshot: Bool { loneSnapshot != nil }
+
     /// - Parameters:
     ///   - source: ZooKeeper's `dataDir`, or one snapshot file.
     ///   - logSource: ZooKeeper's `dataLogDir`, or nil if it is the same as `source`.
@@ -51,9 +53,10 @@ package struct ZooKeeperDirectory: Sendable {
         if let loneSnapshot {
             let folder = loneSnapshot.removingLastComponent()
             let names = (try? fileSystem.list(folder.isEmpty ? "." : folder)) ?? []
-            guard loneSnapshot.lastComponent?.string.hasPrefix("snapshot.") == true,
-                isLogNamed || names.contains(where: { $0.hasPrefix("log.") || $0 == "currentEpoch" })
-            else { return [] }
+            let isInDataDirectory =
+                loneSnapshot.lastComponent?.string.hasPrefix("snapshot.") == true
+                && (folder.lastComponent == "version-2" || names.contains { $0.hasPrefix("log.") })
+            guard isLogNamed || isInDataDirectory else { return [] }
             throw EngineError(
                 .directoryNotUsable,
                 "\(name): this snapshot alone lacks the later writes in the transaction log; give ZooKeeper's dataDir instead"

@@ -71,7 +71,8 @@ package struct ZooKeeperImport {
         (report.lastZxid, report.digest) = (builder.imported.lastZxid, builder.digest.verdict)
         if source.epoch("currentEpoch") != nil { check(builder.quorum, &report) }
         try report.omissions.require(accepted: isLossy)
-        let base = try builder.finish(acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0)
+        let base = try builder.finish(
+            acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0, isBackup: source.isLoneSnapshot)
         let tree = builder.imported.stored
         report.znodeCount = tree.tree.nodeCount
         report.sessionCount = tree.tree.sessionCount
@@ -102,6 +103,7 @@ package struct ZooKeeperImport {
     private func mostAdvanced(_ onStep: (String) -> Void) throws(EngineError) -> ZooKeeperDirectory {
         if sources.count == 1 { return sources[0] }
         var best: (source: ZooKeeperDirectory, tail: ZooKeeperTail)?
+        var newest = Zxid.zero
         // Sort, so that the order of the arguments cannot break a tie.
         for source in sources.sorted(by: { $0.name < $1.name }) {
             let tail = try ZooKeeperTail(of: source, isStandalone: false, byteCount: 1)
@@ -113,7 +115,14 @@ package struct ZooKeeperImport {
                     "\(source.logs) is not the log of \(source.name): it has zxid \(tail.last.text), from an epoch that this "
                         + "server has not accepted; give --zookeeper-log-dir for each dataDir in the same order")
             }
+            newest = max(newest, tail.last)
             if best?.tail.isBehind(tail) != false { best = (source, tail) }
+        }
+        if let best, newest > best.tail.last, newest.epoch >= best.tail.currentEpoch {
+            throw EngineError(
+                .damaged,
+                "\(best.source.name) has the latest epoch, but another log has the later zxid \(newest.text); give "
+                    + "--zookeeper-log-dir for each dataDir in the same order")
         }
         return best?.source ?? sources[0]
     }
@@ -125,7 +134,13 @@ package struct ZooKeeperImport {
         let (snapshots, files) = (source.snapshots, try source.requireLogs())
         if let snapshot {
             onStep("reading \(snapshot.name)")
-            try builder.add(ZooKeeperSnapshot(path: snapshot.path), lastZxid: Zxid(rawValue: snapshot.zxid))
+            let digest = try builder.add(
+                ZooKeeperSnapshot(path: snapshot.path), lastZxid: Zxid(rawValue: snapshot.zxid))
+            if source.isLoneSnapshot, let digest, !builder.digest.matches(digest) {
+                report.omissions.add(
+                    "a part of the writes that ran while ZooKeeper took this snapshot, because it does not match its digest",
+                    remedy: "import the dataDir with its transaction log")
+            }
         }
         let first = files.lastIndex { $0.zxid <= snapshot?.zxid ?? 0 } ?? files.startIndex
         // Without a snapshot, the log must start with the first transaction of an epoch.

@@ -35,7 +35,9 @@ final class ZooKeeperTreeBuilder {
     }
 
     /// - Parameter zxid: the last transaction that the snapshot is certain to include.
-    func add(_ snapshot: ZooKeeperSnapshot, lastZxid zxid: Zxid) throws(EngineError) {
+    /// - Returns: the digest that ZooKeeper recorded at the end of the snapshot, if any.
+    @discardableResult
+    func add(_ snapshot: ZooKeeperSnapshot, lastZxid zxid: Zxid) throws(EngineError) -> UInt64? {
         imported.note(zxid)
         let recorded = try snapshot.read { id, timeout throws(EngineError) in
             open(id, timeoutMilliseconds: timeout)
@@ -51,6 +53,7 @@ final class ZooKeeperTreeBuilder {
             try tree.writeCheckpointIfLarge()
         }
         if let recorded, recorded.zxid == zxid, zxid > .zero { digest.expected = recorded.value }
+        return recorded?.zxid == .zero ? nil : recorded?.value
     }
 
     /// The caller writes the checkpoints, so that none holds part of a transaction.
@@ -74,11 +77,13 @@ final class ZooKeeperTreeBuilder {
     /// Finishes the import. Durable on return.
     ///
     /// - Parameter acceptedEpoch: the newest epoch that any server knows of; 0 for a standalone server.
-    func finish(acceptedEpoch: UInt64, offset: UInt32 = 0) throws(EngineError) -> RestoredBase {
+    /// - Parameter isBackup: whether ZooKeeper may have assigned later zxids.
+    func finish(acceptedEpoch: UInt64, offset: UInt32 = 0, isBackup: Bool = false) throws(EngineError) -> RestoredBase {
         try settle()
         try refuseOverlongPaths()
         for session in tree.tree.openSessions where session.isPlaceholder { try close(session.id, imported.lastZxid) }
         try quotas.write(to: imported)
+        if isBackup { return try imported.finish(.writes) }
         let hadElections = acceptedEpoch > 0 || imported.lastZxid.epoch > 0
         return try imported.finish(hadElections ? .elections(acceptedEpoch: acceptedEpoch, offset: offset) : .nothing)
     }
