@@ -266,7 +266,9 @@ def test_a_cut_off_server_gives_a_stale_backup_only_on_request(tmp_path):
         words = ("snapshot", stale.data, "--to", "today")
         refusals = [pool.submit(aviaryctl, *words, *more, status=UNAVAILABLE) for more in ([], ["--lossy"])]
         assert all("--allow-stale" in refusal.result() for refusal in refusals)
+        assert "later writes" in aviaryctl(*words, "--allow-stale", status=73)
         assert "/acknowledged" in znodes("today")
+        os.remove("today")
         aviaryctl(*words, "--allow-stale")
         assert "/acknowledged" not in znodes("today")
         stale.stop()

@@ -78,7 +78,7 @@ def test_servers_are_lost(fallen, tmp_path, left):
     said = aviaryctl_json("recover-quorum", *(old[number].data for number in left), "--to", file)
     assert said["complete"] == (len(left) > 1) and said["voters"] == 3 and said["replicas"] == list(left)
     if len(left) == 1:
-        assert "MAY BE MISSING" in aviaryctl("recover-quorum", old[left[0]].data, "--to", file)
+        assert "MAY BE MISSING" in aviaryctl("recover-quorum", old[left[0]].data, "--to", tmp_path / "again")
     with begin_anew(tmp_path / "new", file) as cluster:
         cluster.start()
         for writer, value in zip(writers, values(cluster, writers)):

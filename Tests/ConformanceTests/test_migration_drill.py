@@ -153,7 +153,7 @@ class Drill(contextlib.ExitStack):
         def export(follower):
             assert follower.new.stop() == 0
             (follower.old.data / "version-2").rename(follower.old.data / "before-aviary")
-            return json.loads(follower.run("export-zookeeper", "--json").stdout)
+            return json.loads(follower.run("export-zookeeper", "--lossy", "--json").stdout)
 
         late = self.connect()
         late.create("/late", ephemeral=True)

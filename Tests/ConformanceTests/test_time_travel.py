@@ -61,7 +61,7 @@ def test_every_moment_comes_back(tmp_path, request, report):
         moments = [0, len(history) - 1] + [generator.randrange(len(history)) for _ in range(count - 2)]
         for number, index in enumerate(moments):
             zxid, moment, there = history[index]
-            file = tmp_path / "past"
+            file = tmp_path / f"past-{number}"
             if number % 2:
                 text = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(moment)) + f".{int(moment * 1000) % 1000:03}"
                 wanted = ("--to-time", text)
