@@ -85,13 +85,14 @@ struct PointInTimeSnapshotTests {
                 #expect(written.zxid.wireValue == (number % 2 == 0 ? state.zxid : last.zxid))
                 let found = try contents(of: file, in: scratch)
                 #expect(found == (number % 2 == 0 ? state.contents : last.contents), "\(moment)")
+                try FileManager.default.removeItem(atPath: file)
             }
             let late = PointInTime.zxid(Zxid(rawValue: UInt64(try #require(history.states.last).zxid) + 5))
             #expect(throws: EngineError.self) {
                 try PointInTimeSnapshot(of: directory, at: late, from: nil, to: FilePath("\(scratch)/late")).run { _ in
                 }
             }
-            #expect(try RealNames(scratch).found == ["past", "store"], "nothing else is left behind")
+            #expect(try RealNames(scratch).found == ["store"], "nothing else is left behind")
         }
     }
 
