@@ -179,7 +179,7 @@ def test_each_restore_has_higher_zxids(server, tmp_path, is_clustered):
     server.kill()
     with Cluster(tmp_path, 3) as cluster:
         group, servers = (cluster, list(cluster)) if is_clustered else (server, [server])
-        for name in ("newer", "newer", "older"):
+        for name in ("newer", "newer", "restored", "restored", "older"):
             for each in servers:
                 shutil.rmtree(each.data, ignore_errors=True)
                 aviaryctl("restore", tmp_path / name, each.data)
@@ -191,6 +191,10 @@ def test_each_restore_has_higher_zxids(server, tmp_path, is_clustered):
                     client.sync("/")
                     assert client.exists("/token").czxid == token
                     last = client.last_zxid
+            with kazoo(servers[0]) as client:
+                client.delete("/token")
+            (tmp_path / "restored").unlink(missing_ok=True)
+            aviaryctl("snapshot", servers[0].data, "--to", tmp_path / "restored")
             for each in servers:
                 each.kill()
 

@@ -281,7 +281,7 @@ def test_empty_pods_bootstrap_no_second_cluster(release):
     release.crash(0, 1, losing_volumes=True)
     release.check_no_bootstrap(0, 1)
     release.shell("kubectl exec aviary-2 -- tar -cSC /data aviary | tar -x --one-top-level=survivor")
-    aviaryctl("recover-quorum", "survivor/aviary", "--to", "survivor.snapshot", cwd=release.folder)
+    aviaryctl("recover-quorum", "survivor/aviary", "--to", "survivor.snapshot", "--lossy", cwd=release.folder)
     assert "/writes/4" in aviaryctl("snapshot", "dump", release.folder / "survivor.snapshot")
     release.crash(2, losing_volumes=True)
     nodes.partition()

@@ -79,9 +79,10 @@ def test_types_from_the_directory_of_a_running_server(zookeeper, tmp_path):
         aviaryctl("verify", server.data)
 
 
-def test_znodes_that_are_newer_than_the_snapshot_are_reported(zookeeper, tmp_path):
-    output = aviaryctl(*live(zookeeper, tmp_path / "data", zookeeper.snapshot))
-    assert "warning: 2 znodes, such as /late, /reused, are not in the files" in output
+def test_znodes_that_are_newer_than_the_snapshot_are_refused(zookeeper, tmp_path):
+    words = live(zookeeper, tmp_path / "data", zookeeper.snapshot)
+    assert "2 znodes, such as /late, /reused" in aviaryctl(*words, status=65) and not (tmp_path / "data").exists()
+    assert "LOST: the container or TTL types of 2 znodes" in aviaryctl(*words, "--lossy")
     assert types(tmp_path / "data") == {"/locks": "container", "/lease": TTL}
 
 
@@ -93,7 +94,7 @@ def test_types_from_the_admin_server(zookeeper, tmp_path):
         assert "all permissions on /" in aviaryctl(*live(zookeeper, data, url, "--auth-file", login), status=1)
         assert not data.exists()
         login.write_text("digest:super:test\n")
-        aviaryctl(*live(zookeeper, data, url, "--auth-file", login))
+        aviaryctl(*live(zookeeper, data, url, "--auth-file", login, "--lossy"))
     assert types(data) == {"/locks": "container", "/lease": TTL}
 
 

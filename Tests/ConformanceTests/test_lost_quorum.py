@@ -75,10 +75,12 @@ def values(cluster, writers) -> list[int]:
 def test_servers_are_lost(fallen, tmp_path, left):
     old, writers = fallen
     file = tmp_path / "left"
-    said = aviaryctl_json("recover-quorum", *(old[number].data for number in left), "--to", file)
-    assert said["complete"] == (len(left) > 1) and said["voters"] == 3 and said["replicas"] == list(left)
+    words = ["recover-quorum", *(old[number].data for number in left), "--to", file]
     if len(left) == 1:
-        assert "MAY BE MISSING" in aviaryctl("recover-quorum", old[left[0]].data, "--to", tmp_path / "again")
+        assert "only the lost servers" in aviaryctl(*words, status=65) and not file.exists()
+        words.append("--lossy")
+    said = aviaryctl_json(*words)
+    assert said["complete"] == (len(left) > 1) and said["voters"] == 3 and said["replicas"] == list(left)
     with begin_anew(tmp_path / "new", file) as cluster:
         cluster.start()
         for writer, value in zip(writers, values(cluster, writers)):

@@ -213,9 +213,12 @@ def test_history_yields_its_space_to_a_rebuild(tmp_path, snapshot_count):
         disk.fill(leaving=2 << 20)
         newest = snapshots(view)[-1]
         assert "oldest files" in aviaryctl("inspect", server.data, status=DAMAGED, wrapper=disk.wrapper)
+        server.settings["aviary.archiveDir"] = tmp_path / "archive"
         server.start(wrapper=disk.wrapper)
         assert has_last_write(server) and newest.exists()
         assert "because the new store needed their space" in server.output
+        server.stop()
+        aviaryctl("store", "get", tmp_path / "archive", "/1", "--to-zxid", 5, "--json")
 
 
 @pytest.mark.parametrize("lists_itself", [True, False])

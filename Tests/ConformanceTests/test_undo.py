@@ -189,12 +189,10 @@ def test_undoing_a_delete_finds_the_latest_successful_run(server):
         for _ in range(6):
             with other.Lock("/locks"):
                 pass
-        # The first delete was only a moment earlier, so the operator chooses.
-        assert "the last of /config, at " in restore(server, server.data, "/", "--undo-delete", status=1)
-        said = restore(server, server.data, "/config", "--undo-delete", status=1)
-        assert "found 4 deletes, the last of /config, at " in said and "from 127.0.0.1 as digest:alice" in said
-        assert "found delete of /config/a" in said
-        latest = ("--to-zxid", re.search(r"--to-zxid (\w+) for the latest only", said)[1])
+        said = restore(server, server.data, "/config", "--undo-delete", "--dry-run")
+        assert "undoing 4 deletes, the last of /config, at " in said and "from 127.0.0.1 as digest:alice" in said
+        assert "not undoing the earlier delete of /config/a" in said
+        latest = ("--undo-delete",)
         assert "+ /config/a" in restore(server, server.data, "/config", *latest, "--dry-run")
         assert not client.exists("/config")
         restore(server, server.data, "/config", *latest)

@@ -4,6 +4,7 @@ import gzip
 import os
 import shutil
 import subprocess
+import tarfile
 import time
 import urllib.error
 import urllib.request
@@ -29,12 +30,15 @@ def test_a_crashed_member_gives_no_tree_without_its_undecided_slots(tmp_path):
     with Cluster(tmp_path, 3) as cluster:
         leader = cluster.start().leader()
         create(leader, "/acknowledged")
+        assert "/acknowledged" in znodes(leader.data)
         with open_session(leader) as wire:
             for follower in cluster.followers():
                 follower.pause()
             wire.submit(*multi_create("/undecided"))
             segments = list(leader.data.glob("log/log-*"))
             wait_until(lambda: any(b"/undecided" in file.read_bytes() for file in segments), 10, "it is logged")
+            assert "a server that has a quorum" in aviaryctl("store", "dump", leader.data, status=DAMAGED)
+            aviaryctl("store", "get", leader.data, "/")
             leader.kill()
     data, target = leader.data, tmp_path / "target"
     for words in (
@@ -154,7 +158,11 @@ def test_an_inspection_changes_nothing_and_needs_no_write_access(server, tmp_pat
 
 def test_arguments_are_read_as_meant_or_refused(server):
     create(server.start(), "/app")
-    assert "--file" in aviaryctl("set", "/app", os.fsdecode(b"Z\xfcrich"), "-s", server.hosts, status=USAGE)
+    latin = os.fsdecode(b"Z\xfcrich")
+    aviaryctl("set", "/app", latin, "-s", server.hosts)
+    with open_session(server) as wire:
+        assert wire.get("/app").body[0] == b"Z\xfcrich"
+    assert "not UTF-8" in aviaryctl("create", f"/{latin}", latin, "-s", server.hosts, status=USAGE)
     later = time.time() + 60
     for text in (int(later), int(later * 1000), time.strftime("%Y-%m-%d %H:%M:%S,123", time.gmtime(later))):
         assert "/app" in aviaryctl("log", "dump", server.data, "--until", text)
@@ -175,7 +183,11 @@ def test_one_snapshot_file_of_zookeeper_imports(server, tmp_path):
     assert "dataDir" in aviaryctl("import-zookeeper", exported, tmp_path / "alone", status=UNUSABLE)
 
 
-@pytest.mark.parametrize("contents, kind", [(gzip.compress(b"x", mtime=0), "gzip"), (b'{"error": 1}', "error page")])
+@pytest.mark.parametrize(
+    "contents, kind",
+    [(gzip.compress(b"x", mtime=0), "gzip"), (b'{"error": 1}', "error page"), (tarfile.TarInfo("a").tobuf(), "tar archive")],
+    ids=["gzip", "page", "tar"],
+)
 def test_a_file_that_is_no_snapshot_is_named(tmp_path, contents, kind):
     (tmp_path / "today").write_bytes(contents)
     assert kind in aviaryctl("restore", tmp_path / "today", tmp_path / "new", status=DAMAGED)

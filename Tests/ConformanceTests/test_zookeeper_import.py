@@ -102,9 +102,9 @@ def test_a_live_import_warns_that_containers_and_ttl_znodes_become_permanent(tmp
         wire.create_ttl("/ttl", 10_000_000)
         # ZooKeeper gives a client no way to tell.
         assert [wire.exists(path).body.ephemeral_owner for path in ("/container", "/ttl")] == [0, 0]
-        warning = "container and TTL znodes become permanent"
+        warning = "the types of container and TTL znodes"
         output = aviaryctl("import-zookeeper", "--lossy", "--live", zookeeper.hosts, tmp_path / "text")
-        assert output.count(warning) == 2, "before the first pass, and with the result"
+        assert f"LOST: {warning}" in output
         made = aviaryctl_json("import-zookeeper", "--lossy", "--live", zookeeper.hosts, tmp_path / "json")
         assert warning in made["warnings"][0]
     # The remedy works.
@@ -136,3 +136,24 @@ def test_a_volume_with_only_a_filers_folders_counts_as_empty(server, tmp_path, c
         wire.connect()
         assert wire.exists("/kept").error == 0
     assert all(folder.is_dir() for folder in folders)
+
+
+def test_exchanged_log_directories_are_refused(tmp_path):
+    settings = {"initLimit": 10, "syncLimit": 5, "standaloneEnabled": "false", "preAllocSize": 64}
+    with Side(tmp_path, Theirs, settings) as ensemble:
+        member = ensemble[1]
+        member.named = [member]
+        member.settings["dataLogDir"] = tmp_path / "log"
+        for name in ("early", "late"):
+            launch_ensemble_of_one(member)
+            with Wire(member.port) as wire:
+                wire.connect()
+                assert wire.create(f"/{name}").error == 0
+            member.kill()
+            shutil.copytree(member.data, tmp_path / name)
+            shutil.copytree(tmp_path / "log", tmp_path / f"{name}-log")
+    words = ["import-zookeeper", "early", "late", "new", "--zookeeper-log-dir"]
+    said = aviaryctl(*words, "late-log", "--zookeeper-log-dir", "early-log", cwd=tmp_path, status=CORRUPT)
+    assert "in the same order" in said and not (tmp_path / "new").exists()
+    aviaryctl(*words, "early-log", "--zookeeper-log-dir", "late-log", cwd=tmp_path)
+    assert "late" in aviaryctl("store", "ls", tmp_path / "new")

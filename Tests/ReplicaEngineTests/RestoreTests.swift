@@ -104,11 +104,16 @@ struct RestoreTests {
             from: Identifier128(high: 7, low: .max))
         #expect(cluster.value == Identifier128(high: 0xE90C_E90C_0000_0007, low: 0xFFFF_F000_0000_0005))
         #expect(RestoreEpoch(of: ClusterID(Identifier128(high: 7, low: 5))) == nil)
-        for (zxid, first) in [(0x1_0000_0000_0009, 0x2_0000_0000_1400), (9, 9)] as [(UInt64, UInt64)] {
+        // The bases of an import, of release 0.6, of this release, and of a backup that is ahead of the clock.
+        let cases: [(zxid: UInt64, first: UInt64, mask: UInt8)] = [
+            (9, 9, 0), (0x1_0000_0000_0009, 0x2_0000_0000_1400, 0xFF), (0x10_0000_0000_0009, 0x10_0000_0000_1400, 0x55),
+            (0x10_0000_0000_1400, 0x11_0000_0000_1400, 0x55),
+        ]
+        for (zxid, first, mask) in cases {
             let base = RestoredBase(slot: Slot(rawValue: 1), zxid: Zxid(rawValue: zxid), digest: 0)
             #expect(RestoreEpoch(of: cluster)?.lastZxid(after: base).rawValue == first)
             let bytes = BootstrapFacts(configuredVoters: [], founding: nil, base: base).bytes
-            #expect(bytes.last == (zxid == first ? 0 : 0xFF), "a release without epochs must see another digest")
+            #expect(bytes.last == mask, "a release with another epoch must see another digest")
         }
     }
 

@@ -122,7 +122,8 @@ struct TermTests {
         try driver.createLease()
         driver.wall += 600
         #expect(try driver.reaps(after: 0) == false)
-        (driver.version, driver.wall) = (CommandVersion.terms, 1 << 40)
+        driver.version = CommandVersion.terms
+        driver.wall = 1 << 40
         #expect(try driver.reaps(after: 0) == false)
         #expect(try driver.reaps(after: 400) == false)
         #expect(try driver.reaps(after: 1))

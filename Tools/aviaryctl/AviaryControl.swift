@@ -10,7 +10,7 @@ import ToolOutput
 enum Main {
     static func main() async {
         ProcessExit.install()
-        requireUTF8Arguments()
+        RawArguments.requireText()
         // Each segment of the history takes a descriptor.
         DescriptorLimit.raise()
         let reporters = Mutex<[String: ProgressReporter]>([:])
@@ -18,16 +18,6 @@ enum Main {
             reporters.withLock { $0[activity, default: ProgressReporter()].note(activity, done, of: total, unit) }
         }
         await AviaryControl.main(SystemProperty.separate(in: CommandLine.arguments.dropFirst()))
-    }
-
-    /// `CommandLine.arguments` replaces other bytes with U+FFFD.
-    private static func requireUTF8Arguments() {
-        for index in 1..<Int(CommandLine.argc)
-        where CommandLine.unsafeArgv[index].map({ String(validatingCString: $0) == nil }) == true {
-            printError(
-                "aviaryctl: argument \(index) is not UTF-8; convert it with iconv, or pass a znode's data with --file")
-            AviaryControl.exit(withError: ExitCode.validationFailure)
-        }
     }
 }
 

@@ -107,7 +107,7 @@ struct DataOptions: ParsableArguments {
     var file: String?
 
     func read() throws -> [UInt8]? {
-        guard let file else { return data.map { Array($0.utf8) } }
+        guard let file else { return data.map(RawArguments.bytes) }
         guard data == nil else { throw ValidationError("give either the data or --file") }
         do {
             return try InputFile.bytes(of: file)

@@ -72,6 +72,7 @@ struct PointInTimeOptions: ParsableArguments {
         var past = PointInTimeSnapshot(
             of: directory, at: moment.point, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
         past.requiredSlot = slot
+        if slot == .none, moment.point == .end { try directory.awaitAcceptedSlots() }
         let written = try past.run { printError($0) }
         written.omissions.report()
         return written

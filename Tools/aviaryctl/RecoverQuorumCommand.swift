@@ -13,7 +13,7 @@ struct RecoverQuorumCommand: ParsableCommand {
         discussion: """
             Stop all remaining servers and list their data directories. They may be corrupt in different places. \
             Their logs are merged as a new leader would merge them. With a majority of the voters, every \
-            acknowledged write is recovered. With fewer, the command warns that the newest writes may be missing.
+            acknowledged write is recovered. With fewer, the newest writes may be missing, so the command needs --lossy.
 
             The directories are not changed. Restore the snapshot into an empty directory on every server of the \
             new cluster. The old servers cannot join the new cluster by accident.
@@ -30,8 +30,9 @@ struct RecoverQuorumCommand: ParsableCommand {
         help:
             "The transaction log directory (dataLogDir), if it is separate. Give one per data directory, in order.")
     var logDirectories: [String] = []
-    @Option(name: .customLong("to"), help: "Where to write the snapshot. An existing snapshot there is replaced.")
+    @Option(name: .customLong("to"), help: "Where to write the snapshot. The file must not hold another backup.")
     var target: String
+    @OptionGroup var loss: LossOptions
     @Flag(help: "Print one JSON object.")
     var json = false
 
@@ -49,7 +50,8 @@ struct RecoverQuorumCommand: ParsableCommand {
                 let log = logDirectories.isEmpty ? nil : logDirectories[index]
                 opened.append(try StoppedDirectory(directory, logDirectory: log))
             }
-            let report = try QuorumRecovery(opened).run(to: FilePath(target)) { printError($0) }
+            let report = try QuorumRecovery(opened).run(to: FilePath(target), isLossy: loss.lossy) { printError($0) }
+            report.omissions.report()
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
         } catch {
             printError("aviaryctl: \(error)")
@@ -60,17 +62,6 @@ struct RecoverQuorumCommand: ParsableCommand {
     private func lines(_ report: QuorumRecovery.Report) -> [String] {
         let names = report.replicas.map { "\($0.rawValue)" }.joined(separator: ", ")
         var lines = ["remaining replicas: \(names), of \(report.voterCount) voters"]
-        if !report.isQuorum {
-            lines.append("MAY BE MISSING: the newest writes, if only the lost servers had them")
-        }
-        if !report.damagedSlots.isEmpty {
-            let slots = report.damagedSlots.prefix(10).map { "\($0.rawValue)" }.joined(separator: ", ")
-            lines.append(
-                "MAY BE MISSING: the newest values of slots \(slots), which are corrupt in every remaining copy")
-        }
-        if report.isLogIncomplete {
-            lines.append("MAY BE MISSING: one of the logs cannot be read to its end, or was written without syncs")
-        }
         if report.unconfirmedSlotCount > 0 {
             lines.append(
                 """
@@ -79,7 +70,7 @@ struct RecoverQuorumCommand: ParsableCommand {
                 """
             )
         }
-        if report.isComplete { lines.append("every acknowledged write was recovered") }
+        if report.omissions.losses.isEmpty { lines.append("every acknowledged write was recovered") }
         let written = report.written
         lines.append(
             "\(target): \(written.znodeCount) znodes up to zxid \(hexadecimal(written.zxid.rawValue)), "
@@ -89,7 +80,7 @@ struct RecoverQuorumCommand: ParsableCommand {
 
     private func members(_ report: QuorumRecovery.Report) -> [(name: String, value: JSONValue)] {
         [
-            ("file", .text(target)), ("complete", .flag(report.isComplete)), ("quorum", .flag(report.isQuorum)),
+            ("file", .text(target)), ("complete", .flag(report.omissions.losses.isEmpty)), ("quorum", .flag(report.isQuorum)),
             ("replicas", .list(report.replicas.map { .number(UInt64($0.rawValue)) })),
             ("voters", .number(UInt64(report.voterCount))),
             ("unconfirmed_slots", .number(UInt64(report.unconfirmedSlotCount))),

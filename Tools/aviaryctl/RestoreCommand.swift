@@ -42,10 +42,10 @@ struct RestoreCommand: ParsableCommand {
     @Option(
         name: .customLong("skip-zxids"),
         help: """
-            How many zxids to skip, so that none is reused. This must exceed the number that the old cluster \
-            assigned after the snapshot. Use the same value on every server.
+            Skip at least this many zxids. Only a cluster that was started with a wrong clock needs it. Use the same \
+            value on every server.
             """)
-    var skippedZxidCount = DirectoryRestore.skippedZxidCountMin
+    var skippedZxidCount: UInt64?
     @OptionGroup var past: PointInTimeOptions
     @Option(
         name: .customLong("source-log-dir"),
@@ -57,7 +57,7 @@ struct RestoreCommand: ParsableCommand {
     var json = false
 
     func validate() throws {
-        guard skippedZxidCount >= DirectoryRestore.skippedZxidCountMin else {
+        guard skippedZxidCount ?? .max >= DirectoryRestore.skippedZxidCountMin else {
             throw ValidationError("--skip-zxids must be at least \(DirectoryRestore.skippedZxidCountMin)")
         }
         let isFile = source == "-" || !isSourceDirectory && access(source, F_OK) == 0
@@ -109,7 +109,7 @@ struct RestoreCommand: ParsableCommand {
     private func makeRestore(of snapshot: String) -> DirectoryRestore {
         var (lines, step) = (ProgressReporter(), DirectoryRestore.Progress.Step.verifying)
         return DirectoryRestore(
-            snapshot: snapshot, to: directory, logDirectory: logDirectory, skippedZxidCount: skippedZxidCount
+            snapshot: snapshot, to: directory, logDirectory: logDirectory, skippedZxidCount: skippedZxidCount ?? 0
         ) { progress in
             if progress.step != step { (lines, step) = (ProgressReporter(), progress.step) }
             let things = step == .endingSessions ? "sessions" : nil

@@ -25,7 +25,7 @@ struct ZnodeSource {
 
     /// Throws if the tree may lack acknowledged writes, unless `isLossy` is set.
     func open() throws(EngineError) -> StoppedTree {
-        let tree = try openAvailable()
+        let tree = try openAvailable(awaitsAcceptedSlots: moment == .end)
         let omissions = tree.omissions(at: moment, isLossy: isLossy)
         try omissions.require(accepted: isLossy)
         omissions.report()
@@ -42,11 +42,12 @@ struct ZnodeSource {
     }
 
     /// Like `open`, but a stopped server's tree may lack the writes that only its peers can confirm or supply.
-    func openAvailable() throws(EngineError) -> StoppedTree {
+    func openAvailable(awaitsAcceptedSlots: Bool = false) throws(EngineError) -> StoppedTree {
         guard isDirectory else { return try openSnapshot() }
         let directory = try StoppedDirectory.history(
             at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
         if mustBeFinal { try directory.requireFinalState(at: moment) }
+        if awaitsAcceptedSlots { try directory.awaitAcceptedSlots() }
         if directory.hasStore, moment == .end, !isLossy || !directory.isSoleVoter {
             let tree = try directory.openTree()
             try tree.advance()

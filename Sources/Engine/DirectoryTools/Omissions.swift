@@ -9,6 +9,9 @@ package struct Omissions: Sendable {
     package var notes: [String] = []
     private var remedies: [String] = []
 
+    /// Keeps a refusal readable.
+    private static let namedCountMax = 10
+
     package init() {}
 
     /// - Parameter remedy: how to get the complete tree instead.
@@ -21,7 +24,9 @@ package struct Omissions: Sendable {
     package func require(accepted isLossy: Bool) throws(EngineError) {
         if losses.isEmpty || isLossy { return }
         let ways = remedies + ["pass --lossy to accept the loss"]
+        var named = Array(losses.prefix(Self.namedCountMax))
+        if losses.count > named.count { named.append("\(losses.count - named.count) more") }
         throw EngineError(
-            .damaged, "the result would lack \(losses.joined(separator: ", and ")); \(ways.joined(separator: ", or "))")
+            .damaged, "the result would lack \(named.joined(separator: ", and ")); \(ways.joined(separator: ", or "))")
     }
 }

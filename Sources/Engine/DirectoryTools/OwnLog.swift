@@ -49,12 +49,14 @@ final class OwnLog: ProposalSource {
         return max(min(recovered.highestSlot, chosen), recovered.baseSlot)
     }
 
+    var wasCleanStop: Bool { recovered.report.wasCleanStop }
+
     var hasLost: Bool { !lostSlots.isEmpty }
 
     /// Whether records after the last slot may have been lost.
     var isEndDoubtful: Bool {
         recovered.lostEnd != nil || recovered.mayMissRecords || recovered.mayHaveLostLastGroup
-            || recovered.report.wasUnsafeNoSync
+            || recovered.report.wasUnsafeNoSync && !recovered.report.wasCleanStop
     }
 
     /// The number of slots after `lastSlot` that this replica accepted but does not know to be chosen.

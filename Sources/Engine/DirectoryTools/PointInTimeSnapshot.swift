@@ -46,7 +46,7 @@ package struct PointInTimeSnapshot {
     ///   - onStep: called with a description of each step before it starts.
     ///   - onState: called with the tree before it is written.
     package func run(
-        onStep: (String) -> Void, onState: (StoppedTree) -> Void = { _ in }
+        onStep: (String) -> Void, onState: (StoppedTree) throws(EngineError) -> Void = { _ in }
     ) throws(EngineError) -> Written {
         let identity = try state.identity()
         try EngineError.ofSnapshots { () throws(SnapshotError) in
@@ -61,7 +61,7 @@ package struct PointInTimeSnapshot {
                 "\(target) was not written: the log ends at slot \(tree.tree.appliedSlot.rawValue), but the server has "
                     + "applied slot \(requiredSlot.rawValue); try again, or take the backup on another server")
         }
-        onState(tree)
+        try onState(tree)
         try tree.writeCheckpoint()
         onStep("writing \(target)")
         var written = Written(tree, state)

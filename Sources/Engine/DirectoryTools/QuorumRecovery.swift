@@ -27,8 +27,21 @@ package struct QuorumRecovery {
         package var isLogIncomplete = false
         package var written: PointInTimeSnapshot.Written
 
-        /// Whether every acknowledged write is certain to have been recovered.
-        package var isComplete: Bool { isQuorum && damagedSlots.isEmpty && !isLogIncomplete }
+        package var omissions: Omissions {
+            var omissions = Omissions()
+            if !isQuorum {
+                omissions.add(
+                    "the newest writes, if only the lost servers had them",
+                    remedy: "add the directories of a majority of the \(voterCount) voters")
+            }
+            for slot in damagedSlots {
+                omissions.add("the newest value of slot \(slot.rawValue), which is corrupt in every remaining copy")
+            }
+            if isLogIncomplete {
+                omissions.add("the writes in a log that cannot be read to its end, or was written without syncs")
+            }
+            return omissions
+        }
     }
 
     private let directories: [StoppedDirectory]
@@ -57,18 +70,25 @@ package struct QuorumRecovery {
     }
 
     /// Writes the snapshot, without changing the directories.
-    package func run(to target: FilePath, onStep: (String) -> Void) throws(EngineError) -> Report {
+    ///
+    /// - Parameter isLossy: whether the operator accepts a snapshot that may lack acknowledged writes.
+    package func run(to target: FilePath, isLossy: Bool, onStep: (String) -> Void) throws(EngineError) -> Report {
         var failure = EngineError(.directoryNotUsable, "no directory was specified")
         for (number, start) in starts(onStep).enumerated() {
+            var report: Report?
             do throws(EngineError) {
                 let past = PointInTimeSnapshot(
                     of: start.directory, at: .end, from: start.snapshot, to: target, survivors: directories)
-                var report: Report?
-                let written = try past.run(onStep: onStep) { tree in report = self.report(tree) }
+                let written = try past.run(onStep: onStep) { tree throws(EngineError) in
+                    report = self.report(tree)
+                    try report?.omissions.require(accepted: isLossy)
+                }
                 guard var report else { continue }
                 report.written = written
                 return report
             } catch {
+                // An older starting state needs more of the same logs.
+                try report?.omissions.require(accepted: isLossy)
                 onStep("\(error)")
                 if number == 0 { failure = error }
                 // Try the next starting state, unless the disk is full, which would make that fail too.

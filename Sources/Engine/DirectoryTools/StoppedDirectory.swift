@@ -24,6 +24,9 @@ package final class StoppedDirectory {
     /// Holds the stand-in data directory of an archive.
     private var scratch: ScratchDirectory?
 
+    /// The last slot that a running member had accepted when `awaitAcceptedSlots` was called.
+    private(set) var awaitedSlot = Slot.none
+
     /// Whether a server is using the directory. Only its snapshots and its log can then be read.
     package var isRunning: Bool { directory.access == .unlocked }
     /// Whether the directory's own store can be read.
@@ -274,6 +277,19 @@ package final class StoppedDirectory {
         guard isRunning, (try? directory.fileSystem.exists(segment.path)) == false else { return }
         throw EngineError(
             .directoryInUse, "the server recycled \(segment.path) while it was being read; run the command again")
+    }
+
+    /// Gives a running member five seconds to record that the slots in its log are chosen. They may have been acknowledged.
+    package func awaitAcceptedSlots() throws(EngineError) {
+        guard isRunning, hasLog, !isSoleVoter else { return }
+        func scan() throws(EngineError) -> RecoveredLog {
+            try openLog(firstSlotNeeded: Slot(rawValue: .max), tolerance: .salvaging).recovered
+        }
+        awaitedSlot = try scan().highestSlot
+        for _ in 0..<50 {
+            if try scan().chosenThrough >= awaitedSlot { return }
+            _ = WakeSignal().wait(nanoseconds: 100_000_000)
+        }
     }
 
     /// Throws if the point is the end of a log that a server is still extending.

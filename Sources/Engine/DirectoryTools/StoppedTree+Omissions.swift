@@ -12,16 +12,30 @@ extension StoppedTree {
         }
         for write in dependentWrites { omissions.add(write) }
         if unlistedWriteCount > 0 { omissions.add("\(unlistedWriteCount) more writes that fail without a lost one") }
-        let reason = lostLog.map { "\($0)" } ?? (isLossy && loss.isEndDoubtful ? "the end of the log is corrupt" : nil)
         let later = "any writes after slot \(tree.appliedSlot.rawValue)"
-        if let reason { omissions.add("\(later): \(reason)") }
+        // The end of an archive or of a running server's log is being written.
+        let mayBeCut = loss.isEndDoubtful && (isLossy || moment == .end && isOfStoppedServer)
+        if let lostLog {
+            omissions.add("\(later): \(lostLog)")
+        } else if mayBeCut {
+            omissions.add("\(later): the end of the log is corrupt, or was written without syncs")
+        }
+        guard moment == .end else { return omissions }
         let remedy = "merge the servers' directories with aviaryctl recover-quorum"
-        if moment == .end, isStuck {
+        func undecided(_ count: UInt64) -> String {
+            "up to \(count) slots that this server accepted but does not know to be committed"
+        }
+        if isStuck {
             omissions.add("\(later), because slot \(slotToRead.rawValue) is corrupt on this server", remedy: remedy)
-        } else if moment == .end, laterSlotCount > 0 {
-            let slots = "up to \(laterSlotCount) slots that this server accepted but does not know to be committed"
-            // A running server or an archive never has the newest writes, so the operator has not asked for those.
-            if isOfStoppedServer { omissions.add(slots, remedy: remedy) } else { omissions.notes.append(slots) }
+        } else if let awaited = directory?.awaitedSlot, awaited > lastSlot {
+            omissions.add(undecided(awaited.rawValue - lastSlot.rawValue), remedy: "use a server that has a quorum")
+        } else if laterSlotCount > 0, isOfStoppedServer {
+            omissions.add(undecided(laterSlotCount), remedy: remedy)
+        } else if isOfStoppedServer, directory?.isSoleVoter == false, (source as? OwnLog)?.wasCleanStop == false {
+            omissions.add("\(later) that only other servers have, because this member has crashed", remedy: remedy)
+        } else if laterSlotCount > 0, directory?.isArchiveOnly == true {
+            // An archive never has the newest writes, so the operator has not asked for those.
+            omissions.notes.append(undecided(laterSlotCount))
         }
         return omissions
     }

@@ -23,7 +23,7 @@ package final class StoppedTree {
     private static let residentByteCountMax = 64 * 1_048_576
 
     /// The data directory whose log is applied to this tree. Nil for a tree that was read from a snapshot alone.
-    private let directory: StoppedDirectory?
+    let directory: StoppedDirectory?
     private let scratchDirectory: ScratchDirectory?
     package let store: ZnodeStore
     /// Whether the store is a temporary copy that may be written.

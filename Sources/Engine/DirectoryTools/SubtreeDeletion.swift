@@ -15,15 +15,16 @@ package struct SubtreeDeletion: Sendable {
     package private(set) var deleteCount = 0
     /// The writes of other sessions in the subtree between the first delete and the last.
     package private(set) var overlappingWriteCount = 0
-    /// The first of the deletes, by any session, that led up to this run without a long pause.
+    /// The first of the deletes, by any session, that led up to this run. A series ends with a long pause, or when all its znodes
+    /// exist again.
     package private(set) var seriesStart: (zxidBefore: Zxid, time: WallClockTime)
     private let writeCountBefore: Int
     /// The zxid of the last delete.
     private var lastZxid: Zxid
 
     private static let pauseMillisecondsMax: Int64 = 5_000
-    /// A script can start a program for each delete.
-    private static let seriesPauseMillisecondsMax: Int64 = 30_000
+    /// A script can start a program for each delete, and wait in between.
+    private static let seriesPauseMillisecondsMax: Int64 = 3_600_000
     /// A replica that catches up logs slots out of order, so this many commands wait to be sorted.
     private static let waitingCountMax = 100_000
 
@@ -64,6 +65,26 @@ package struct SubtreeDeletion: Sendable {
         return (runs.latest(), doubtfulSlot)
     }
 
+    private struct Series {
+        let start: (zxidBefore: Zxid, time: WallClockTime)
+        var lastTime: WallClockTime
+        /// The hashes of the paths that it has deleted, and that were not created again. Nil if they are too many, or unknown.
+        var missing: Set<Int>? = []
+
+        func continues(at time: WallClockTime) -> Bool {
+            missing?.isEmpty != true && time.rawValue - lastTime.rawValue <= seriesPauseMillisecondsMax
+        }
+
+        mutating func note(_ command: LoggedCommand, _ filter: CommandHistory.Filter) {
+            for operation in command.operations where filter.wants(path: operation) {
+                if operation.isRecursive { missing = nil }
+                if operation.name == "delete" { missing?.insert(operation.path.hashValue) }
+                if operation.name == "create" { missing?.remove(operation.path.hashValue) }
+            }
+            if missing?.count ?? 0 > waitingCountMax { missing = nil }
+        }
+    }
+
     private struct Runs {
         let keptCount: Int
         /// By the zxid before the run.
@@ -72,7 +93,7 @@ package struct SubtreeDeletion: Sendable {
         var open: [SessionID: Zxid] = [:]
         var lastZxid = Zxid(rawValue: 0)
         var writeCount = 0
-        var series: (start: (zxidBefore: Zxid, time: WallClockTime), lastTime: WallClockTime)?
+        var series: Series?
         var pruneCount = 1_024
 
         mutating func add(_ command: LoggedCommand, _ filter: CommandHistory.Filter) {
@@ -82,6 +103,7 @@ package struct SubtreeDeletion: Sendable {
             let deletes = command.operations.filter { $0.name == "delete" && filter.wants(path: $0) }
             guard let last = deletes.last else {
                 writeCount += 1
+                series?.note(command, filter)
                 return open[command.session] = nil
             }
             let before = Zxid(rawValue: zxid.rawValue - 1)
@@ -91,10 +113,12 @@ package struct SubtreeDeletion: Sendable {
             if let former = open[command.session].flatMap({ all[$0] }), !former.isOver(at: command.time) {
                 run = former
             }
-            if let series, command.time.rawValue - series.lastTime.rawValue <= seriesPauseMillisecondsMax {
-                run.seriesStart = series.start
+            if series?.continues(at: command.time) != true {
+                series = Series(start: run.seriesStart, lastTime: command.time)
             }
-            series = (run.seriesStart, command.time)
+            series?.lastTime = command.time
+            series?.note(command, filter)
+            run.seriesStart = series?.start ?? run.seriesStart
             run.lastTime = command.time
             run.lastZxid = zxid
             run.overlappingWriteCount = writeCount - run.writeCountBefore

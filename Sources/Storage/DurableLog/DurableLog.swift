@@ -76,7 +76,7 @@ package final class DurableLog: @unchecked Sendable {
         probe = parts.probe
         startsSmall = parts.shared.options.segmentDoublingCount > 0
         reader = LogReader(parts.shared)
-        let archiver = SegmentArchiver(parts.shared)
+        let archiver = parts.shared.options.archive.map { SegmentArchiver(parts.shared, to: $0) }
         self.archiver = archiver
         guard parts.shared.options.runsOwnThreads else {
             writerThread = nil

@@ -44,9 +44,9 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
             return "transaction log: \(path) has format version \(version), but this binary reads only up to "
                 + "\(Layout.version); use the version that wrote it"
         case .damaged(let damage):
-            return "transaction log: \(damage); nothing was changed; " + Self.replacementRemedy
+            return "transaction log: \(damage); " + Self.replacementRemedy
         case .missingSegment(let path):
-            return "transaction log: segment \(path) is missing; nothing was changed; put it back; "
+            return "transaction log: segment \(path) is missing; put it back; "
                 + Self.replacementRemedy
         case .missingSlots(let directory, let first, let last):
             return "transaction log: \(directory) has no proposals for slots \(first.rawValue) to \(last.rawValue), "

@@ -10,6 +10,8 @@ package struct SnapshotError: Error, Equatable, Sendable, CustomStringConvertibl
         case ofZooKeeper
         /// The file is compressed with gzip.
         case compressed
+        /// The file is an archive of tar.
+        case tarArchive
         /// The file is HTML or JSON.
         case page
         /// It was written by a newer version of this software.
@@ -63,6 +65,7 @@ extension SnapshotError.Kind {
         switch self {
         case .notASnapshot: "not an Aviary snapshot; check the path"
         case .compressed: "the file is compressed with gzip; unpack it first"
+        case .tarArchive: "this is a tar archive; unpack it, and use the snapshot or the data directory in it"
         case .page: "this is HTML or JSON, such as the error page of a failed download; read it, and download again"
         case .ofZooKeeper:
             "this is a file of ZooKeeper; convert it, or the dataDir that holds it, with aviaryctl import-zookeeper, and use the new data directory"

@@ -67,11 +67,19 @@ extension SnapshotHeader {
         return path.lastComponent?.string.hasPrefix("snapshot.") == true && (magic.first == 0x1F || magic.first == 0x82)
     }
 
+    /// Also covers the magic number of tar, which follows the name of its first file.
+    static let examinedByteCount = 262
+
     /// Decodes a header, and returns it with its checksum.
     static func read(_ bytes: RawSpan, in path: FilePath) throws(SnapshotError) -> (SnapshotHeader, checksum: UInt32) {
         if isOfZooKeeper(bytes, path) { throw SnapshotError(.ofZooKeeper, path, offset: 0, field: "magic") }
         let start = [UInt8](copying: bytes.extracting(first: 2))
         if start == [0x1F, 0x8B] { throw SnapshotError(.compressed, path, field: "magic") }
+        if bytes.byteCount >= examinedByteCount, bytes.integer(at: 0) != SnapshotFormat.magic,
+            [UInt8](copying: bytes.extracting(examinedByteCount - 5..<examinedByteCount)).elementsEqual("ustar".utf8)
+        {
+            throw SnapshotError(.tarArchive, path, field: "magic")
+        }
         if "<{".utf8.contains(start.first ?? 0) { throw SnapshotError(.page, path, field: "magic") }
         guard bytes.byteCount >= SnapshotFormat.headerByteCount else {
             throw SnapshotError(.truncated, path, offset: UInt64(bytes.byteCount), field: "header")

@@ -56,7 +56,7 @@ package final class SnapshotReader {
         }
         let input = AlignedBuffer(byteCount: AlignedBuffer.alignment)
         self.input = input
-        let headerCount = try Self.read(file, SnapshotFormat.headerByteCount, at: 0, into: input)
+        let headerCount = try Self.read(file, SnapshotHeader.examinedByteCount, at: 0, into: input)
         (header, headerChecksum) = try SnapshotHeader.read(input.bytes(0..<headerCount), in: path)
         guard fileByteCount >= UInt64(SnapshotFormat.headerByteCount + SnapshotFormat.footerByteCount) else {
             throw SnapshotError(.truncated, path, offset: fileByteCount, field: "footer")

@@ -36,12 +36,12 @@ struct ZnodeTypeSource {
         admin = (server, "digest \(login.secret)")
     }
 
-    /// Reads which znodes are containers or have a TTL. A failure aborts the import and discards all copied znodes, so
+    /// Gives the copy's containers and TTL znodes their types. A failure aborts the import and discards all copied znodes, so
     /// an operator at a terminal is first offered a retry.
-    func read() throws -> ZnodeTypes {
+    func restoreTypes(in mirror: MirroredTree, isLossy: Bool) throws -> ZnodeTypes.Report {
         while true {
             do {
-                return try readOnce()
+                return try mirror.restore(read(), isLossy: isLossy)
             } catch {
                 guard isatty(STDIN_FILENO) == 1 else { throw error }
                 tcflush(STDIN_FILENO, TCIFLUSH)
@@ -51,7 +51,7 @@ struct ZnodeTypeSource {
         }
     }
 
-    private func readOnce() throws -> ZnodeTypes {
+    private func read() throws -> ZnodeTypes {
         printError("reading the znode types from \(source)")
         guard let admin else {
             return try ZnodeTypes(source: source, logSource: logSource, scratch: scratch) { printError($0) }
@@ -61,17 +61,5 @@ struct ZnodeTypeSource {
         let file = directory.path.appending("downloaded-snapshot")
         try admin.server.downloadSnapshot(to: file, authorization: admin.authorization)
         return try ZnodeTypes(source: file.string, logSource: nil, scratch: scratch) { printError($0) }
-    }
-}
-
-extension ZnodeTypes.Report {
-    /// A warning that some znodes may have lost their container or TTL type. Nil if the type of every znode is known.
-    var warning: String? {
-        guard unknownCount > 0 else { return nil }
-        let examples = unknownExamples.map { shown($0) }.joined(separator: ", ")
-        return
-            "\(unknownCount) znodes, such as \(examples), are not in the files of --types-from, so any container or TTL "
-            + "znode among them has become permanent; to keep their types, import again with a snapshot that is taken after "
-            + "the writers have stopped, or with ZooKeeper's dataDir and --zookeeper-log-dir"
     }
 }

@@ -135,10 +135,6 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         try await FollowProcess(source).run(into: new, json: json)
     }
 
-    private static let liveWarning =
-        "container and TTL znodes become permanent, because ZooKeeper reports them to clients as ordinary znodes; to keep "
-        + "their types, add --types-from, or import ZooKeeper's files instead (without --live)"
-
     private func copyLive() async throws {
         do throws(any Error) {
             let new = NewDirectory(directory, logDirectory: logDirectory)
@@ -163,13 +159,13 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             let client = try await MetadataStore.withTimeout(.seconds(10)) {
                 try await ZooKeeperClient.connect(source, options: options)
             }
-            if types == nil { printError("warning: \(Self.liveWarning)") }
             let last = try await LiveImport(client: client, mirror: mirror).follow()
             let zxid = Zxid(rawValue: UInt64(bitPattern: client.lastZxid))
-            let restored = try types.map { try mirror.restore($0.read()) }
-            let warning = restored == nil ? Self.liveWarning : restored?.warning
+            let restored = try types.map { try $0.restoreTypes(in: mirror, isLossy: lossy) }
+            omissions = restored?.omissions ?? omissions
             let base = try mirror.finish(new, lastZxid: zxid)
             try? await client.close()
+            omissions.report()
             if json {
                 return print(
                     jsonObject([
@@ -178,14 +174,13 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
                         ("last_zxid", .number(base.zxid.rawValue)), ("base", .text(base.text)),
                         ("containers", .number(UInt64(restored?.containerCount ?? 0))),
                         ("ttl_znodes", .number(UInt64(restored?.ttlCount ?? 0))),
-                        ("warnings", .list(warning.map { [.text($0)] } ?? [])),
+                        ("warnings", .list(omissions.losses.map { .text("the result lacks \($0)") })),
                     ]))
             }
             print("\(mirror.znodeCount) znodes copied; the last pass found no changes")
             if let restored {
                 print("\(restored.containerCount) containers and \(restored.ttlCount) TTL znodes kept their types")
             }
-            if let warning { print("warning: \(warning)") }
             print("\(directory): imported; start the server and point the clients at it; base \(base.text)")
         } catch let error as EngineError {
             throw ExitCode(error).printing("\(error)")

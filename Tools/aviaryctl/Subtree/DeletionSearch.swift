@@ -44,7 +44,7 @@ struct DeletionSearch {
         guard latest.seriesStart.zxidBefore == latest.zxidBefore else {
             for deletion in deletions { printError("found \(line(deletion))") }
             throw ExitCode(1).printing(
-                "the latest deletion closely follows others since \(TimeText.text(latest.seriesStart.time)), so undoing it "
+                "the latest deletion follows others since \(TimeText.text(latest.seriesStart.time)), so undoing it "
                     + "could restore only a part; nothing was changed; "
                     + "replace --undo-delete with --to-zxid \(hexadecimal(latest.seriesStart.zxidBefore.rawValue)) to undo them all, "
                     + "or with --to-zxid \(hexadecimal(latest.zxidBefore.rawValue)) for the latest only; "

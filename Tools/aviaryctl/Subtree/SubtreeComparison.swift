@@ -47,7 +47,8 @@ struct SubtreeComparison {
         do throws(AviaryError) {
             let present = try await client.get(saved.path)
             if present.stat.ephemeralOwner != 0 { return .ephemeral }
-            let (data, acl) = (present.data != saved.data, try await client.acl(of: saved.path))
+            let data = present.data != saved.data
+            let acl = try await client.acl(of: saved.path)
             guard data || acl != saved.acl else { return .same }
             return .changed(present.stat, data: data, acl: acl == saved.acl ? nil : acl)
         } catch {

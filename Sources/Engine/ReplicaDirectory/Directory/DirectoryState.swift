@@ -29,8 +29,9 @@ package enum DirectoryState: Equatable, Sendable {
     /// The format version for a member that has an extended server ID (one that differs from its one-byte replica
     /// number), or whose cluster had such an ID among its initial members.
     private static let versionOfServerIDs = 5
-    /// Keeps releases without a `RestoreEpoch` out of a directory that may have taken part in a bootstrap with one.
+    /// Keep releases that would compute another `RestoreEpoch` out of a directory that may have taken part in a bootstrap.
     private static let epochLine = "epoch pending"
+    private static let clockEpochLine = "clock epoch pending"
     /// A longer file is not a valid identity. The largest membership, with the longest IDs, needs three fifths of this size.
     package static let byteCountMax = 8_192
 
@@ -72,7 +73,9 @@ package enum DirectoryState: Equatable, Sendable {
         case .restored(_, let base):
             version = DirectoryState.versionOfRestored
             more = ["base \(base?.text ?? "none")"]
-            if identity.replica != .none, base?.needsEpoch == true { more.append(DirectoryState.epochLine) }
+            if identity.replica != .none, let base, base.needsEpoch {
+                more.append(base.followsClock ? DirectoryState.clockEpochLine : DirectoryState.epochLine)
+            }
         }
         let lines =
             [
@@ -144,7 +147,8 @@ package enum DirectoryState: Equatable, Sendable {
         }
         let own = ReplicaIdentity(replica: ReplicaID(rawValue: replica), incarnation: Incarnation(incarnation))
         if version == DirectoryState.versionOfRestored {
-            guard cluster == "none", lines.count == 4 || lines.dropFirst(4) == [DirectoryState.epochLine],
+            guard cluster == "none", lines.count >= 4,
+                [[], [DirectoryState.epochLine], [DirectoryState.clockEpochLine]].contains(lines.dropFirst(4)),
                 let text = DirectoryState.value("base", lines[3])
             else {
                 return nil

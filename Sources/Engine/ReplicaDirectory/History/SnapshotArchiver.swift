@@ -38,6 +38,23 @@ package final class SnapshotArchiver: ArchiveSupplement {
         lastSlotAtStart = Mutex(lastSlot)
     }
 
+    /// Archives the full segments of a directory whose log is not open, and the snapshot that they need.
+    ///
+    /// - Returns: a notice of the failure.
+    package func archiveHistory(of directory: DataDirectory, _ owner: DirectoryIdentity, to place: FilePath) -> String? {
+        let failure: String?
+        do {
+            let log = try StoppedLog(
+                fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
+                policy: owner.policy, firstSlotNeeded: Slot(rawValue: .max))
+            let oldest = try snapshots.slots().last { $0 >= log.extent.start }
+            failure = log.archive(to: place, with: self, snapshot: oldest ?? .none)
+        } catch {
+            failure = "\(error)"
+        }
+        return failure.map { "the history could not be archived first: \($0)" }
+    }
+
     package func note(moveID id: UInt32) { moveID.store(id, ordering: .relaxed) }
 
     /// A directory that has moved may be a copy, so it uses only a folder that it has created itself, or that an operator has marked.

@@ -11,6 +11,8 @@ package import SystemPackage
 /// repeats the rebuild.
 package struct DirectoryRecovery {
     package var surveyor: DirectorySurveyor
+    /// Called before history is removed. Returns a notice.
+    package var archiveHistory: () -> String? = { nil }
     /// What was done, except for the rebuild.
     package private(set) var notices: [String] = []
     /// Nil unless the store was rebuilt.
@@ -42,7 +44,7 @@ package struct DirectoryRecovery {
             var isComplete = true
             for step in plan.steps {
                 guard case .rebuildStore(let base) = step else {
-                    notices.append(try directory.perform(step))
+                    try perform(step)
                     continue
                 }
                 isComplete = try rebuildStore(from: base, survey)
@@ -50,6 +52,11 @@ package struct DirectoryRecovery {
             if isComplete { return analysis }
             surveyor.storeFault = survey.rebuildCause
         }
+    }
+
+    private mutating func perform(_ step: RecoveryStep) throws(EngineError) {
+        if case .removeHistory = step, let notice = archiveHistory() { notices.append(notice) }
+        notices.append(try directory.perform(step))
     }
 
     /// Steps outdate the analysis, and its open files would keep the space of removed segments.
@@ -92,7 +99,7 @@ package struct DirectoryRecovery {
                 }
                 throw EngineError(.directoryNotUsable, (parts + notices).joined(separator: "; "))
             }
-            notices.append(try directory.perform(.removeHistory(left)))
+            try perform(.removeHistory(left))
             return false
         }
     }

@@ -22,7 +22,8 @@ package enum RecoveryStep: Sendable, Equatable, CustomStringConvertible {
         case .setAsideSegments(let files, let first):
             "move \(files.count) obsolete segments aside, with the history before slot \(first.rawValue)"
         case .removeHistory(let files):
-            "remove the \(files.count) oldest files of the history (\(files.byteCount >> 20) MiB), because the new store needs their space"
+            "remove the \(files.count) oldest files of the history (\(files.byteCount >> 20) MiB), because the new store needs their space; "
+                + "only a start of the server copies them to its archive first"
         case .rebuildStore(.peers): "replace the store with an empty one, which the other servers will fill"
         case .rebuildStore: "rebuild the store from the snapshot and the log"
         }

@@ -34,8 +34,8 @@ package struct DirectoryRestore {
         fileprivate var checksum: UInt64
     }
 
-    /// The default and minimum number of zxids to skip, which covers those that the old cluster may have assigned after
-    /// the snapshot. At a million commands per second, using this many takes nine years.
+    /// The least number of zxids to skip where the clock cannot be used. It covers those that the old cluster may have assigned
+    /// after the snapshot. At a million commands per second, using this many takes nine years.
     package static let skippedZxidCountMin: UInt64 = 1 << 48
 
     private let snapshot: FilePath
@@ -47,15 +47,15 @@ package struct DirectoryRestore {
     /// - Parameters:
     ///  - path: an empty or missing directory.
     ///   - logDirectory: a separate directory for the log, which must be empty too.
-    ///   - skippedZxidCount: at least `skippedZxidCountMin`.
+    ///   - skippedZxidCount: the least number of zxids to skip.
     ///   - onProgress: called many times a second.
     package init(
         snapshot: String, to path: String, logDirectory: String? = nil,
-        skippedZxidCount: UInt64 = DirectoryRestore.skippedZxidCountMin, onProgress: @escaping (Progress) -> Void
+        skippedZxidCount: UInt64 = 0, onProgress: @escaping (Progress) -> Void
     ) {
         self.snapshot = FilePath(snapshot).followingLink()
         directory = NewDirectory(path, logDirectory: logDirectory)
-        self.skippedZxidCount = max(skippedZxidCount, Self.skippedZxidCountMin)
+        self.skippedZxidCount = skippedZxidCount
         self.onProgress = onProgress
     }
 

@@ -1,8 +1,8 @@
 package import CoreTypes
 package import ZnodeTree
 
-/// The point at which the zxids of a restored cluster begin. It grows with the time of the cluster's first start, so
-/// two restores of one backup never share a zxid. The article *Restore* has the safety argument.
+/// The point at which the zxids of a restored cluster begin. It depends on the time of the cluster's first start, so a later
+/// restore has higher zxids, whichever backup it uses. The article *Restore* has the safety argument.
 package struct RestoreEpoch: Equatable, Sendable {
     /// The time of the first start, in milliseconds since `origin`.
     private let milliseconds: UInt64
@@ -14,6 +14,10 @@ package struct RestoreEpoch: Equatable, Sendable {
     /// The upper 32 bits of a cluster ID that carries an epoch.
     private static let tag: UInt64 = 0xE90C_E90C
     private static let zxidCountPerMillisecond: UInt64 = 1_024
+    /// The zxid of `origin`. Zxids stay below 2^53, and so exact in JSON, for more than a century.
+    static let originZxid: UInt64 = 1 << 52
+
+    package var zxid: Zxid { Zxid(rawValue: Self.originZxid + milliseconds * Self.zxidCountPerMillisecond) }
 
     package init(at time: WallClockTime) {
         milliseconds = min(UInt64(max(time.rawValue, Self.origin) - Self.origin), Self.mask)
@@ -32,10 +36,11 @@ package struct RestoreEpoch: Equatable, Sendable {
         return ClusterID(Identifier128(high: high, low: random.low & ~Self.mask | milliseconds))
     }
 
-    /// The zxid after which a cluster with this base begins. Rounding gives different backups of one cluster the same
-    /// origin, so that the later start has the higher zxids even if its backup is older.
+    /// The zxid after which a cluster with this base begins.
     func lastZxid(after base: RestoredBase) -> Zxid {
         guard base.needsEpoch else { return base.zxid }
+        if base.followsClock, base.zxid < zxid { return zxid }
+        // The clock is behind the backup, the operator has skipped zxids, or release 0.6 has restored the directory.
         let gap = DirectoryRestore.skippedZxidCountMin
         return Zxid(rawValue: (base.zxid.rawValue / gap + 1) * gap + milliseconds * Self.zxidCountPerMillisecond)
     }
@@ -67,7 +72,9 @@ package struct RestoreEpoch: Equatable, Sendable {
 }
 
 extension RestoredBase {
-    /// Whether the first start moves the zxids to a `RestoreEpoch`. That is so after the gap that every restore leaves,
-    /// unless too few zxids remain. An import from ZooKeeper leaves no such gap.
+    /// Whether the first start moves the zxids to a `RestoreEpoch`. That is so after every restore, unless too few zxids
+    /// remain. An import of ZooKeeper's directories continues their zxids.
     package var needsEpoch: Bool { (DirectoryRestore.skippedZxidCountMin..<1 << 61).contains(zxid.rawValue) }
+    /// Whether the first zxid can depend on the clock alone. Release 0.6 would compute another one.
+    package var followsClock: Bool { needsEpoch && zxid.rawValue >= RestoreEpoch.originZxid }
 }

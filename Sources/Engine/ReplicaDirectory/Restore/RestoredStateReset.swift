@@ -13,13 +13,16 @@ struct RestoredStateReset: ~Copyable {
     /// The number of sessions expired per proposal.
     private static let sessionCountPerSlot = 1_024
 
-    /// Skips `count` zxids, drops the server list and expires all sessions. Durable on return.
+    /// Moves the zxid to the epoch of the last write, drops the server list and expires all sessions. Durable on return.
     ///
-    /// - Parameter onProgress: called with the number of expired sessions and the total number.
+    /// - Parameters:
+    ///   - count: the least number of zxids to skip.
+    ///   - onProgress: called with the number of expired sessions and the total number.
     package mutating func begin(
         skippingZxids count: UInt64, onProgress: (_ done: Int, _ total: Int) -> Void
     ) throws -> RestoredBase {
-        guard tree.resetForNewCluster(skippingZxids: count) else {
+        let distance = max(RestoreEpoch(at: tree.lastTime).zxid, tree.lastZxid).rawValue - tree.lastZxid.rawValue
+        guard tree.resetForNewCluster(skippingZxids: max(count, distance)) else {
             throw EngineError(
                 .directoryNotUsable, "too few zxids remain after \(tree.lastZxid.rawValue); skip fewer")
         }

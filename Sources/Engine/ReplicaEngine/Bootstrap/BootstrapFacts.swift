@@ -12,7 +12,7 @@ internal import ZooKeeperWire
 /// voters times:
 ///   u8  replica
 /// version 2:
-///   u64 slot, zxid and digest of the base; the digest is inverted if the base needs a `RestoreEpoch`
+///   u64 slot, zxid and digest of the base; `masked` changes the digest
 /// the rest: the bootstrap record; empty if there is none
 /// ```
 package struct BootstrapFacts: Hashable, Sendable {
@@ -43,10 +43,11 @@ extension BootstrapFacts {
         return [UInt8](copying: builder.bytes) + (founding?.bytes ?? [])
     }
 
-    /// Inverts the digest of a base that needs a `RestoreEpoch`, for sending and again after receiving. That is part of
-    /// the wire format.
+    /// Inverts bits of the digest, for sending and again after receiving, so that a release which would compute another
+    /// `RestoreEpoch` sees another base. That is part of the wire format.
     private static func masked(_ base: RestoredBase) -> RestoredBase {
-        RestoredBase(slot: base.slot, zxid: base.zxid, digest: base.needsEpoch ? ~base.digest : base.digest)
+        let mask: UInt64 = base.followsClock ? 0x5555_5555_5555_5555 : base.needsEpoch ? .max : 0
+        return RestoredBase(slot: base.slot, zxid: base.zxid, digest: base.digest ^ mask)
     }
 
     /// Decodes the output of `bytes`.

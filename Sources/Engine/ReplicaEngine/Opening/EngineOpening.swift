@@ -98,6 +98,7 @@ struct EngineOpening {
         -> ReplicaEngine
     {
         var recovery = DirectoryRecovery(DirectorySurveyor(directory, of: known, store: closedStore))
+        recovery.archiveHistory = { archiveHistory(of: directory, known) }
         while true {
             let analysis = try recovery.run(for: .start(commandVersionMax: options.commandVersionMax))
             _ = try directory.repairIdentity()
@@ -111,6 +112,20 @@ struct EngineOpening {
                 recovery.surveyor.storeFault = error
             }
         }
+    }
+
+    private func archiveHistory(of directory: DataDirectory, _ known: DirectoryIdentity) -> String? {
+        guard let place = options.log.archive else { return nil }
+        let archiver = SnapshotArchiver(
+            identity: directory.identityCopyPath, snapshots: directory.snapshots, lastSlot: Slot(rawValue: .max),
+            retentionMilliseconds: nil, wallClock: wallClock)
+        if let cluster = options.cluster, let servers = cluster.servers {
+            var addresses = AddressHistory(
+                record: AddressRecord.read(in: directory), configured: servers, own: options.replica, hadData: true)
+            addresses.adopt(nil, voters: cluster.voters)
+            archiver.note(moveID: addresses.moveID)
+        }
+        return archiver.archiveHistory(of: directory, known, to: place)
     }
 
     private func open(_ start: Start) throws(EngineError) -> ReplicaEngine {

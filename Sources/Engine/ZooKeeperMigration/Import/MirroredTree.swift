@@ -54,7 +54,9 @@ package final class MirroredTree {
 
     /// Converts the copied znodes that `types` identifies as containers or TTL znodes to those types. Call it after the
     /// last change to the copy.
-    package func restore(_ types: ZnodeTypes) throws(EngineError) -> ZnodeTypes.Report {
+    ///
+    /// - Parameter isLossy: whether znodes of an unknown type may stay persistent. Otherwise they make it throw, without a change.
+    package func restore(_ types: ZnodeTypes, isLossy: Bool) throws(EngineError) -> ZnodeTypes.Report {
         var report = ZnodeTypes.Report()
         var reapables: [(path: [UInt8], owner: ZnodeOwner)] = []
         var walk = try ZnodeWalk(tree, from: [UInt8(ascii: "/")])
@@ -68,6 +70,7 @@ package final class MirroredTree {
                 if report.unknownExamples.count < 3 { report.unknownExamples.append(place.path) }
             }
         }
+        try report.omissions.require(accepted: isLossy)
         for (path, owner) in reapables {
             try imported.makeReapable(path, owner: owner)
             try tree.writeCheckpointIfLarge()

@@ -1,5 +1,5 @@
 internal import CoreTypes
-internal import DirectoryTools
+package import DirectoryTools
 internal import PosixIO
 package import ReplicaDirectory
 internal import SystemPackage
@@ -30,13 +30,25 @@ package struct ZnodeTypes {
         package var ttlCount = 0
         /// The number of copied znodes that ZooKeeper's files do not contain. Their type is unknown, so they stay
         /// persistent.
-        package var unknownCount = 0
-        package var unknownExamples: [[UInt8]] = []
+        var unknownCount = 0
+        var unknownExamples: [[UInt8]] = []
+
+        package var omissions: Omissions {
+            var omissions = Omissions()
+            guard unknownCount > 0 else { return omissions }
+            omissions.add(
+                "the container or TTL types of \(unknownCount) znodes, such as \(unknownExamples.map(\.pathText).joined(separator: ", ")), "
+                    + "which are not in the files of --types-from",
+                remedy:
+                    "use a snapshot that is taken after the writers have stopped, or ZooKeeper's dataDir and --zookeeper-log-dir"
+            )
+            return omissions
+        }
     }
 
     private var reapables: [Creation: ZnodeOwner] = [:]
     /// Hashes of the znodes that are neither containers nor TTL znodes. Only hashes are kept, because there may be very
-    /// many. A collision can only hide the warning that a znode's type is unknown.
+    /// many. A collision can only hide that a znode's type is unknown.
     private var others: Set<Int> = []
 
     /// - Parameters:

@@ -53,9 +53,7 @@ final class SegmentArchiver: Sendable {
     private let claim: Mutex<ArchiveClaim>
     private let ended = WakeSignal()
 
-    /// Returns nil if archiving is off.
-    init?(_ shared: LogShared) {
-        guard let place = shared.options.archive else { return nil }
+    init(_ shared: LogShared, to place: FilePath) {
         self.shared = shared
         archive = LogArchive(place, shared.identity.incarnation, fileSystem: shared.fileSystem)
         claim = Mutex(ArchiveClaim(archive, logDirectory: shared.directory, fileSystem: shared.fileSystem))
@@ -92,6 +90,34 @@ final class SegmentArchiver: Sendable {
     func finish() -> Bool {
         state.withLock { ($0.phase, $0.progressTick) = (.finishing, MonotonicClock.tick) }
         shared.archiverWake.signal()
+        return waitForThread()
+    }
+
+    /// Archives the full segments of a log that is not open, and lets the supplement cover them. Must be the only use.
+    ///
+    /// - Parameter snapshot: the replica's oldest snapshot from which its log continues.
+    /// - Returns: the failure, if the archive is not writable or hangs.
+    func copyFullSegments(_ supplement: any ArchiveSupplement, snapshot: Slot) -> String? {
+        attach(supplement, snapshot: snapshot)
+        state.withLock { $0.progressTick = MonotonicClock.tick }
+        let thread = DedicatedThread(name: "log-archiver") { [self] in
+            while step() {}
+            do {
+                if failure == nil, let active = shared.locked({ shared.catalog.live.last }) {
+                    try takeClaim()
+                    try update(supplement, snapshot: snapshot, through: active)
+                }
+            } catch {
+                state.withLock { $0.synchronizationFailure = "\(error)" }
+            }
+            release()
+            ended.signal()
+        }
+        if waitForThread() { thread.join() } else { thread.detach() }
+        return failure
+    }
+
+    private func waitForThread() -> Bool {
         repeat {
             if ended.wait(nanoseconds: Self.retryMilliseconds * 1_000_000) { return true }
         } while !state.withLock({ $0.isHung })
@@ -164,22 +190,27 @@ final class SegmentArchiver: Sendable {
             state.due = start.adding(milliseconds: shared.options.archiveIntervalMilliseconds)
             return (state.supplement, state.snapshot)
         }
-        let (active, unusedByteCount, group, base) = shared.locked {
+        let (active, unusedByteCount, group) = shared.locked {
             let active = shared.catalog.live.last
             let unused = active?.ordinal == shared.activeOrdinal ? shared.activeByteCountLeft : 0
-            return (active, unused, shared.durableGroup, shared.base?.slot ?? .none)
+            return (active, unused, shared.durableGroup)
         }
         do {
             try takeClaim()
             if let active, try copyLog(through: active, unusedByteCount) {
-                let logStart = max(base, state.withLock { $0.run.start }, try archive.logStart(before: active))
-                try supplement?.update(archive, logStart: logStart, snapshot: snapshot, while: proceed)
+                try update(supplement, snapshot: snapshot, through: active)
                 return state.withLock { ($0.synchronized, $0.synchronizationFailure) = ((group, start), nil) }
             }
         } catch {
             state.withLock { $0.synchronizationFailure = "\(error)" }
         }
         state.withLock { $0.due = min($0.due, MonotonicClock.tick.adding(milliseconds: Self.retryMilliseconds)) }
+    }
+
+    private func update(_ supplement: (any ArchiveSupplement)?, snapshot: Slot, through active: LiveSegment) throws {
+        let base = shared.locked { shared.base?.slot ?? .none }
+        let logStart = max(base, state.withLock { $0.run.start }, try archive.logStart(before: active))
+        try supplement?.update(archive, logStart: logStart, snapshot: snapshot, while: proceed)
     }
 
     /// Copies the full segments before `active`, and then its durable groups. Returns false if that must be retried.

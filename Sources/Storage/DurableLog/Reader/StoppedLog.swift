@@ -68,6 +68,14 @@ package final class StoppedLog {
 
     package var extent: LogExtent { shared.locked { LogExtent(shared) } }
 
+    /// Copies the full segments to an archive, as the open log would.
+    ///
+    /// - Parameter snapshot: the replica's oldest snapshot from which its log continues.
+    /// - Returns: the failure, if the archive is not writable or hangs.
+    package func archive(to place: FilePath, with supplement: any ArchiveSupplement, snapshot: Slot) -> String? {
+        SegmentArchiver(shared, to: place).copyFullSegments(supplement, snapshot: snapshot)
+    }
+
     /// Creates a reader that returns the effective record of each slot.
     package func makeReader() -> LogReader { LogReader(shared) }
 
