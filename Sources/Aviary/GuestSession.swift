@@ -112,6 +112,10 @@ public final class GuestSession: CoordinationStore {
     public func close() async throws(AviaryError) { try await session.close() }
 }
 
+extension GuestSession: ScheduledWriter {
+    package var transactions: TransactionScheduler { session.store.transactions }
+}
+
 extension MetadataStore {
     /// Opens a session whose operations are checked against ACLs.
     ///

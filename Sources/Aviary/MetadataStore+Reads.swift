@@ -5,7 +5,7 @@ internal import ZnodeTree
 internal import ZooKeeperWire
 
 /// Reads are synchronous and run on the caller's thread against the local replica. A read needs at most O(depth)
-/// lookups, and only one if the parent path was read before.
+/// lookups, and only one if the parent path was read before. A replica that is too far behind throws `notReady`.
 extension MetadataStore {
     /// Returns the data and Stat of a znode.
     ///
@@ -115,7 +115,10 @@ extension MetadataStore {
             }
         }
         guard let isTaken else { throw CallLimit.error("sync") }
-        if isTaken { return }
+        if isTaken {
+            await driver.staleness?.awaitConfirmation()
+            return
+        }
         throw isClosed.load(ordering: .acquiring) ? .closed : AviaryError(.stopped, "sync: the store has stopped")
     }
 
@@ -124,6 +127,7 @@ extension MetadataStore {
         _ path: String, _ need: LookupList.Need, _ body: (RawSpan) throws(TreeFailure) -> Value
     ) throws(AviaryError) -> Value {
         if isClosed.load(ordering: .acquiring) { throw .closed }
+        try driver.staleness?.check(path)
         let bytes = Array(path.utf8)
         tree.load(bytes.span.bytes, need)
         do throws(TreeFailure) {

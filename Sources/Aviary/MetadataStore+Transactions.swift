@@ -6,12 +6,13 @@ package import ZooKeeperWire
 extension MetadataStore: TransactionalStore {
     /// Opens a view of the local replica at its current zxid. Prefer `read`, which also closes the view.
     ///
-    /// - Throws: `AviaryError`: `closed`.
+    /// - Throws: `AviaryError`: `closed`; `notReady` if the replica is too far behind.
     /// - Complexity: O(1).
     public func openView() throws(AviaryError) -> ReadView {
         if isClosed.load(ordering: .acquiring) { throw .closed }
-        let view = tree.withViewLock { viewLimits.open(in: &$0) }
-        return ReadView(EmbeddedView(store: self, view: LocalView(view, of: tree)), in: driver.transactions.attempt)
+        try driver.staleness?.check("a view")
+        let view = LocalView(tree.withViewLock { viewLimits.open(in: &$0) }, of: tree)
+        return ReadView(EmbeddedView(owner: self, view: view, history: driver.history), in: driver.transactions.attempt)
     }
 
     /// Runs a serializable transaction, and returns after its writes are synced and applied.
@@ -31,7 +32,7 @@ extension MetadataStore: TransactionalStore {
     /// commit. A direct write that changes what the closure has read throws `badArguments`, as does a nested `write`.
     /// A value or a view from before the closure is not validated, so do not compute an update from it.
     ///
-    /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `commit`.
+    /// - Throws: the error that `body` throws, or `cancelled`, in which cases nothing was written; or the errors of `commit`.
     @discardableResult
     public nonisolated(nonsending) func write<Value>(
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
@@ -72,49 +73,6 @@ extension MetadataStore: TransactionHost {
             let completion = TrackedWrite().completion(resuming: nil)
             let request = WriteRequest(kind: operation.rawValue, session: own, bytes: 0..<0, completion: completion)
             gateway.submit(request, body: body.span.bytes, to: engine)
-        }
-    }
-}
-
-private struct EmbeddedView: ViewBackend {
-    /// Retained, so that the store stays open.
-    let store: MetadataStore
-    let view: LocalView
-
-    var zxid: Int64 { view.zxid }
-    var history: Int64 { store.driver.history }
-    var isRemote: Bool { false }
-
-    func znode(at path: String, wantsData: Bool) throws(AviaryError) -> ViewedZnode? {
-        try read(path) { path throws(ViewFailure) in try view.znode(at: path, wantsData: wantsData) }
-    }
-
-    func children(of path: String, in range: ChildRange) throws(AviaryError) -> ViewedPage {
-        try read(path) { path throws(ViewFailure) in try view.children(of: path, in: range) }
-    }
-
-    /// The embedding program may read every child.
-    func values(of path: String, in range: ChildRange) throws(AviaryError) -> ViewedPage {
-        try children(of: path, in: range)
-    }
-
-    func values(of path: String, named names: ArraySlice<[UInt8]>) throws(AviaryError) -> [ViewedZnode?] {
-        try read(path) { path throws(ViewFailure) in try view.children(of: path, named: names) }
-    }
-
-    func count(of path: String, in range: ChildRange) throws(AviaryError) -> (count: Int, resumeKey: [UInt8]?) {
-        try read(path) { path throws(ViewFailure) in try view.count(of: path, in: range) }
-    }
-
-    func close() { view.close() }
-
-    private func read<Value>(_ path: String, _ body: ([UInt8]) throws(ViewFailure) -> Value) throws(AviaryError)
-        -> Value
-    {
-        do throws(ViewFailure) {
-            return try body(Array(path.utf8))
-        } catch {
-            throw store.isClosed.load(ordering: .acquiring) ? .closed : AviaryError(error, path: path)
         }
     }
 }

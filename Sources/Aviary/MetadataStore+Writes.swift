@@ -4,7 +4,8 @@ internal import ZooKeeperWire
 /// A write returns after it is synced to disk and applied locally. Concurrent writes share one sync.
 ///
 /// A write that throws was not applied, unless the code is `stopped` or `outcomeUnknown`. Any write in a cluster or
-/// inside `withTimeout` can throw `outcomeUnknown`.
+/// inside `withTimeout` can throw `outcomeUnknown`. A write waits while 64 MiB of earlier ones are in flight. In a cancelled task, it
+/// throws `cancelled`.
 extension MetadataStore {
     /// Creates a znode.
     ///
@@ -35,6 +36,9 @@ extension MetadataStore {
     func set(_ path: String, _ data: [UInt8]?, version: Int32?, in session: LocalSession) async throws(AviaryError)
         -> NodeStat
     {
+        if isFenced {
+            return try await commit(Transaction(.set(path, data, version ?? -1)), in: session).onlyResult(at: path).stat
+        }
         try checkSize(data, path)
         let body = try await write(.setData, path, in: session) { bytes in
             bytes.append(setDataRequest: path, data: data, version: version ?? -1)
@@ -50,7 +54,11 @@ extension MetadataStore {
     }
 
     func delete(_ path: String, version: Int32?, in session: LocalSession) async throws(AviaryError) {
-        _ = try await write(.delete, path, in: session) { $0.append(deleteRequest: path, version: version ?? -1) }
+        if isFenced {
+            _ = try await commit(Transaction(.delete(path, version ?? -1)), in: session)
+        } else {
+            _ = try await write(.delete, path, in: session) { $0.append(deleteRequest: path, version: version ?? -1) }
+        }
     }
 
     /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
@@ -68,17 +76,26 @@ extension MetadataStore {
     func setACL(_ path: String, _ access: [AccessRule], version: Int32?, in session: LocalSession)
         async throws(AviaryError) -> NodeStat
     {
-        let body = try await write(.setACL, path, in: session) { bytes in
-            bytes.append(setACLRequest: path, acl: ACL(access), version: version ?? -1)
+        func send(_ version: Int32) async throws(AviaryError) -> NodeStat {
+            let body = try await write(.setACL, path, in: session) { bytes in
+                bytes.append(setACLRequest: path, acl: ACL(access), version: version)
+            }
+            return try stat(body)
         }
-        return try stat(body)
+        guard let fence = transactions.fence else { return try await send(version ?? -1) }
+        return try await fence.setACL(of: path, version: version, in: self, with: send)
     }
 
     // MARK: Internals
 
+    private var isFenced: Bool { driver.transactions.fence != nil }
+
     func create(
         _ path: String, _ data: [UInt8]?, mode: NodeMode, access: [AccessRule], in session: LocalSession
     ) async throws(AviaryError) -> (path: String, stat: NodeStat) {
+        if isFenced {
+            return try await commit(Transaction(.create(path, data, mode, access)), in: session).onlyResult(at: path)
+        }
         try checkSize(data, path)
         let body = try await write(mode.operation, path, mode: mode, in: session) { bytes in
             bytes.append(
@@ -120,6 +137,7 @@ extension MetadataStore {
     func submit(
         _ operation: OpCode, _ path: String, in session: LocalSession, _ fill: (ByteBuilder) -> Void
     ) async throws(AviaryError) -> WriteOutcome {
+        if operation != .closeSession, Task.isCancelled || driver.mailbox.isFull { try await waitForRoom(path) }
         if isReplica || CallLimit.isSet { return try await submitLimited(operation, path, in: session, fill) }
         var shouldYield = false
         let outcome = await withUnsafeContinuation { writer in
@@ -143,7 +161,17 @@ extension MetadataStore {
                 kind: operation.rawValue, session: session, completion: .limited(call), mayDrive: mayDrive, body: fill)
         }
         if shouldYield { await driver.yield() }
+        if case .applied = result { await driver.staleness?.awaitConfirmation() }
         return result ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")
+    }
+
+    /// Returns once the writes in flight leave room for another one.
+    @inline(never)
+    package func waitForRoom(_ name: String) async throws(AviaryError) {
+        if !Task.isCancelled, driver.mailbox.isFull {
+            _ = await LimitedCall.run(grace: .zero) { driver.mailbox.waitForRoom($0) }
+        }
+        if CallLimit.isGivenUp { throw CallLimit.error(name.short) }
     }
 
     func checkSize(_ data: [UInt8]?, _ path: String) throws(AviaryError) {
@@ -178,6 +206,13 @@ extension MetadataStore {
     }
 
     func commit(_ transaction: Transaction, in session: LocalSession) async throws(AviaryError) -> [Transaction.Outcome]
+    {
+        guard let fence = transactions.fence else { return try await send(transaction, in: session) }
+        return try await fence.commit(transaction) { all throws(AviaryError) in try await send(all, in: session) }
+    }
+
+    private func send(_ transaction: Transaction, in session: LocalSession) async throws(AviaryError)
+        -> [Transaction.Outcome]
     {
         for case .create(let path, let data, _, _) in transaction.operations { try checkSize(data, path) }
         for case .set(let path, let data, _) in transaction.operations { try checkSize(data, path) }

@@ -27,7 +27,7 @@ internal import ZnodeTree
 /// **In a cluster**, any replica accepts writes. A write returns after a majority of the voters has synced it and the
 /// local replica has applied it. It is applied exactly once, even across leader changes and failures. Without a quorum,
 /// a write waits. Reads are local: they see this replica's own writes, but can briefly miss writes made through other
-/// replicas, or miss them for as long as this replica is cut off (see `ClusterStatus.stalenessMilliseconds`). A read
+/// replicas. Once they could miss one for a third of the session timeout, they throw `notReady`; see ``ReadConsistency``. A read
 /// after `sync` sees every write acknowledged before the `sync`.
 public final class MetadataStore: Sendable {
     let directory: String
@@ -82,7 +82,7 @@ public final class MetadataStore: Sendable {
     /// that cluster and replica number.
     ///
     /// - Parameters:
-    ///   - directory: the data directory, which is created if it is missing.
+    ///   - directory: the data directory, which is created if it is missing. Its parent must exist.
     ///   - cluster: the cluster to run a replica of, or nil for a standalone store.
     ///   - options: size limits, and checkpoint and snapshot settings.
     /// - Throws: `AviaryError`, and the store is not open:
@@ -114,6 +114,7 @@ public final class MetadataStore: Sendable {
                 driver?.join()
                 return .failure(error)
             case .opened(let driver, let tree, let own):
+                await driver.staleness?.awaitConfirmation()
                 return .success(
                     MetadataStore(
                         directory, driver: driver, tree: tree, options: options, own: own, isReplica: cluster != nil))
@@ -210,9 +211,9 @@ extension MetadataStore {
     /// A call that misses the deadline throws `timedOut` if it was not applied and never will be. It throws
     /// `outcomeUnknown` if it may have been applied or may be applied later.
     ///
-    /// Cancelling the task has the same effect, with `cancelled` in place of `timedOut`. So that it can clean up, a
-    /// cancelled task still receives results that arrive within 100 ms, or within one second for writes. A cancelled
-    /// write still waits for the local disk. Only a timeout ends that wait.
+    /// Cancelling the task has the same effect, with `cancelled` in place of `timedOut`. A cancelled task submits no further
+    /// write, except in `withCleanup`. It still receives results that arrive within 100 ms, or within one second for writes. A
+    /// submitted write still waits for the local disk. Only a timeout ends that wait.
     ///
     /// - Parameters:
     ///   - timeout: the time from now until the deadline. An earlier enclosing deadline still applies.

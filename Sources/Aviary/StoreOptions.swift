@@ -6,7 +6,12 @@ internal import ReplicaEngine
 internal import SystemPackage
 
 /// The options for opening a store. The defaults are safe.
+///
+/// The retention of snapshots, of the recovery window and of the change feed belongs to the directory. An option that the program
+/// has not set keeps the value that an earlier open has set.
 public struct StoreOptions: Sendable {
+    /// Whether `open` throws `directoryNotUsable` instead of creating an empty store.
+    public var requiresExistingStore = false
     /// The transaction log directory, for keeping the log on a separate disk. Nil keeps the log in the data directory.
     public var logDirectory: String?
     /// The maximum size of a znode's data, in bytes. Larger writes are rejected. The upper limit is 16 MiB minus 4 KiB.
@@ -23,21 +28,21 @@ public struct StoreOptions: Sendable {
     public var snapshotIntervalSeconds = 24 * 3_600
     /// The number of verified snapshots to retain. The recovery window can need more.
     ///
-    /// Unless this or the recovery window is set, a standalone store keeps older snapshots only within 1 MiB, and the last three
+    /// Unless this is set, a standalone store without an archive keeps older snapshots only within 1 MiB, and the last three
     /// that the program has asked for since opening.
     public var snapshotCountKept: Int {
         get { givenSnapshotCount ?? 3 }
         set { givenSnapshotCount = newValue }
     }
     /// How far back every point in time can be restored without an archive. Zero disables the window.
-    ///
-    /// Unless this or ``recoveryWindowByteCount`` is set, the window of a standalone store without an archive follows the store's
-    /// size: it needs only the last 1 MiB of log, or a sixteenth of the store if that is more.
     public var recoveryWindowSeconds: Int {
         get { givenWindowSeconds ?? 3_600 }
         set { givenWindowSeconds = newValue }
     }
-    /// The disk space for the recovery window, in bytes. The oldest history is removed to stay within it.
+    /// The disk space for the recovery window, in bytes. The oldest history is removed to stay within it, except for the state
+    /// before a burst that deleted a tenth of the znodes.
+    ///
+    /// Unless it is set, the budget grows from 64 MiB to twice the store and two snapshots.
     public var recoveryWindowByteCount: Int {
         get { givenWindowByteCount ?? 64 * 1_048_576 }
         set { givenWindowByteCount = newValue }
@@ -50,9 +55,15 @@ public struct StoreOptions: Sendable {
     /// How far back the archive must allow recovery. Older files are removed. Zero keeps everything.
     public var archiveRetentionDays = 0
     /// How long the change feed retains changes. Zero disables the feed.
-    public var feedRetentionSeconds = 0
+    public var feedRetentionSeconds: Int {
+        get { givenFeedSeconds ?? 0 }
+        set { givenFeedSeconds = newValue }
+    }
     /// The disk space for the change feed, in bytes, and at least 1 MiB. The oldest changes are removed to stay within it.
-    public var feedRetentionByteCount = 1 << 30
+    public var feedRetentionByteCount: Int {
+        get { givenFeedByteCount ?? 1 << 30 }
+        set { givenFeedByteCount = newValue }
+    }
     /// Whether to reject writes that exceed a hard quota. In a cluster, the leader's setting applies. Quotas are stored
     /// under `/zookeeper/quota`, as in ZooKeeper.
     public var enforcesQuotas = false
@@ -85,6 +96,8 @@ public struct StoreOptions: Sendable {
     private var givenSnapshotCount: Int?
     private var givenWindowSeconds: Int?
     private var givenWindowByteCount: Int?
+    private var givenFeedSeconds: Int?
+    private var givenFeedByteCount: Int?
 
     /// Creates the default options.
     public init() {}
@@ -133,6 +146,14 @@ extension StoreOptions {
         return limits
     }
 
+    private var statedRetention: Set<RetentionRecord.Setting> {
+        let given: [RetentionRecord.Setting: Int?] = [
+            .windowMilliseconds: givenWindowSeconds, .windowByteCount: givenWindowByteCount,
+            .snapshotCount: givenSnapshotCount, .feedMilliseconds: givenFeedSeconds, .feedByteCount: givenFeedByteCount,
+        ]
+        return Set(given.compactMapValues { $0 }.keys)
+    }
+
     /// The equivalent engine options.
     var engineOptions: EngineOptions {
         func milliseconds(_ seconds: Int) -> UInt64 { UInt64(min(max(seconds, 1), Self.secondsMax)) * 1_000 }
@@ -148,17 +169,17 @@ extension StoreOptions {
         made.snapshotIntervalMilliseconds = milliseconds(snapshotIntervalSeconds)
         made.snapshotCountKept = snapshotCountKept
         made.recoveryWindowMilliseconds = recoveryWindowSeconds > 0 ? milliseconds(recoveryWindowSeconds) : 0
-        made.recoveryWindowByteCount = max(recoveryWindowByteCount, 0)
+        made.recoveryWindowByteCount = givenWindowByteCount.map { max($0, 0) }
+        made.recoveryWindowByteCountMin = Self().recoveryWindowByteCount
+        made.keepsStateBeforeDeletions = true
+        made.statedRetention = statedRetention
         made.log.archive = archiveDirectory.map { FilePath($0) }
         made.log.archiveIntervalMilliseconds = milliseconds(archiveIntervalSeconds)
         if archiveRetentionDays > 0 {
             made.log.archiveRetentionMilliseconds = UInt64(min(archiveRetentionDays, 36_500)) * 86_400_000
         }
-        if feedRetentionSeconds > 0 {
-            made.journal = JournalOptions()
-            made.journal?.retentionMilliseconds = milliseconds(feedRetentionSeconds)
-            made.journal?.byteCountMax = max(feedRetentionByteCount, 1_048_576)
-        }
+        made.feedRetentionMilliseconds = feedRetentionSeconds > 0 ? milliseconds(feedRetentionSeconds) : 0
+        made.feedByteCountMax = max(feedRetentionByteCount, 1_048_576)
         made.holdsUpgrades = holdsUpgrades
         made.enforcesQuotas = enforcesQuotas
         made.reservesDiskSpace = reservesDiskSpace
@@ -166,7 +187,7 @@ extension StoreOptions {
         return made
     }
 
-    /// The engine options of a standalone store. No peer needs its log, so the log stays about as small as the store.
+    /// The engine options of a standalone store. No peer needs its log.
     var standaloneEngineOptions: EngineOptions {
         var made = engineOptions
         (made.log.trimsOnClose, made.log.retainedTailByteCount) = (true, 4 * 1_048_576)
@@ -177,9 +198,8 @@ extension StoreOptions {
             (made.log.segmentDoublingCount, made.log.retainedTailByteCount) = (1, 0)
             (made.logByteCountPerSnapshot, made.snapshotCountKept) = (8 * 1_048_576, 1)
             made.recoveryWindowMilliseconds = 0
-        } else if archiveDirectory == nil, givenWindowSeconds == nil, givenWindowByteCount == nil {
-            made.sizesHistoryByStore = true
-            made.recoveryWindowByteCount = nil
+        } else if archiveDirectory == nil {
+            made.keepsFilesSmall = true
             made.log.keepsSegmentsSmall = true
             made.log.retainedTailByteCount = 0
             if givenSnapshotCount == nil { made.olderSnapshotByteCountMax = 1_048_576 }

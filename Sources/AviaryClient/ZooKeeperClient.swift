@@ -281,6 +281,9 @@ public final class ZooKeeperClient: Sendable {
     public func create(
         _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .persistent, access: [AccessRule] = [.open]
     ) async throws(AviaryError) -> (path: String, stat: NodeStat) {
+        if transactions.fence != nil {
+            return try await commit(Transaction(.create(path, data, mode, access))).onlyResult(at: path)
+        }
         let body = try await write(mode.operation, path, mode: mode) { bytes, path in
             bytes.append(
                 createRequest: path, data: data, acl: ACL(access), mode: mode.createMode,
@@ -295,6 +298,9 @@ public final class ZooKeeperClient: Sendable {
     /// Sets the data of a znode if its version matches. A nil `version` matches any version. See `MetadataStore.set`.
     @discardableResult
     public func set(_ path: String, _ data: [UInt8]?, version: Int32? = nil) async throws(AviaryError) -> NodeStat {
+        if transactions.fence != nil {
+            return try await commit(Transaction(.set(path, data, version ?? -1))).onlyResult(at: path).stat
+        }
         let body = try await write(.setData, path) { bytes, path in
             bytes.append(setDataRequest: path, data: data, version: version ?? -1)
         }
@@ -304,7 +310,11 @@ public final class ZooKeeperClient: Sendable {
     /// Deletes a childless znode if its version matches. A nil `version` matches any version. See
     /// `MetadataStore.delete`.
     public func delete(_ path: String, version: Int32? = nil) async throws(AviaryError) {
-        _ = try await write(.delete, path) { $0.append(deleteRequest: $1, version: version ?? -1) }
+        if transactions.fence != nil {
+            try await commit(Transaction(.delete(path, version ?? -1)))
+        } else {
+            _ = try await write(.delete, path) { $0.append(deleteRequest: $1, version: version ?? -1) }
+        }
     }
 
     /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
@@ -312,10 +322,14 @@ public final class ZooKeeperClient: Sendable {
     public func setACL(
         _ path: String, _ access: [AccessRule], version: Int32? = nil
     ) async throws(AviaryError) -> NodeStat {
-        let body = try await write(.setACL, path) { bytes, path in
-            bytes.append(setACLRequest: path, acl: ACL(access), version: version ?? -1)
+        func send(_ version: Int32) async throws(AviaryError) -> NodeStat {
+            let body = try await write(.setACL, path) {
+                $0.append(setACLRequest: $1, acl: ACL(access), version: version)
+            }
+            return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
         }
-        return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
+        guard let fence = transactions.fence else { return try await send(version ?? -1) }
+        return try await fence.setACL(of: path, version: version, in: self, with: send)
     }
 
     /// Builds and commits a transaction: all of its operations take effect, or none. See `MetadataStore.transaction`.
@@ -333,6 +347,11 @@ public final class ZooKeeperClient: Sendable {
     /// Commits a transaction atomically. See `transaction`.
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
+        guard let fence = transactions.fence else { return try await send(transaction) }
+        return try await fence.commit(transaction) { all throws(AviaryError) in try await send(all) }
+    }
+
+    private func send(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         let bytes = ByteBuilder()
         try chroot.serverTransaction(transaction).encode(into: bytes)
         let outcome = try await send(.multi, bytes, "transaction")
@@ -390,7 +409,7 @@ public final class ZooKeeperClient: Sendable {
         if transactions.checksWrites {
             direct = try await transactions.admit(operation, to: self) { $0.append(bytes.bytes) }
         }
-        if CallLimit.isOver { throw CallLimit.error(name.short) }
+        if CallLimit.isGivenUp { throw CallLimit.error(name.short) }
         let outcome = await session.call(operation, isRead: false, [UInt8](copying: bytes.bytes))
         switch outcome {
         case .reply(let error, let reply, _): direct?.finish(error, reply)

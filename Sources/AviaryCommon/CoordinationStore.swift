@@ -73,9 +73,11 @@ public protocol CoordinationSession: AnyObject, Sendable {
 
 /// The consistency level of a read.
 public enum ReadConsistency: Hashable, Sendable {
-    /// Reads the local copy without waiting. The read can miss recent writes made through other replicas. See
-    /// `ClusterStatus.unconfirmedMilliseconds`.
+    /// Reads the local copy without waiting. The read can miss the writes that were made through other replicas during
+    /// the last third of the session timeout. An embedded replica that is further behind throws `notReady`.
     case local
+    /// Reads an embedded replica however far behind it is, for example while it is cut off. On a client, this is `local`.
+    case stale
     /// Sees every write that was acknowledged before the read began. This needs a round trip to a quorum, unless the
     /// replica holds a lease or is standalone.
     case linearizable
@@ -86,19 +88,25 @@ extension CoordinationStore {
     ///
     /// - Throws: the errors of `get` and `sync`.
     public func get(_ path: String, _ consistency: ReadConsistency) async throws(AviaryError) -> Znode {
-        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
-        return try await get(path)
+        try await reading(consistency) { () throws(AviaryError) in try await get(path) }
     }
 
     /// Returns the Stat of a znode at the given consistency level, or nil if the znode does not exist.
     ///
     /// - Throws: the errors of `exists` and `sync`.
     public func exists(_ path: String, _ consistency: ReadConsistency) async throws(AviaryError) -> NodeStat? {
-        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
-        return try await exists(path)
+        try await reading(consistency) { () throws(AviaryError) in try await exists(path) }
     }
 
-    func catchUp() async throws(AviaryError) {
+    nonisolated(nonsending) func reading<Value>(
+        _ consistency: ReadConsistency, _ read: nonisolated(nonsending) () async throws(AviaryError) -> Value
+    ) async throws(AviaryError) -> Value {
+        guard consistency != .local, readsMayBeStale else { return try await read() }
+        if consistency == .linearizable { try await catchUp() }
+        return try await Safeguards.skipping(read)
+    }
+
+    private func catchUp() async throws(AviaryError) {
         if let store = self as? any LeaseReading { try await store.sync(mayUseLease: true) } else { try await sync() }
     }
 
@@ -115,6 +123,22 @@ extension CoordinationStore {
     ) async rethrows -> Value {
         try await CallLimit.run(timeout, body)
     }
+
+    /// Lets a closure write although the calling task is cancelled, or its deadline has passed.
+    ///
+    /// ```swift
+    /// try await MetadataStore.withCleanup { try await store.delete("/uploads/7") }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - timeout: the deadline of the closure's calls, as in `withTimeout`.
+    ///   - body: the closure to run. An enclosing lock still fences its writes.
+    @discardableResult
+    public static func withCleanup<Value: Sendable>(
+        timeout: Duration = .seconds(10), _ body: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        try await CallLimit.runCleanup(timeout, body)
+    }
 }
 
 /// A store that can serve a linearizable read under a lease, without a round trip to a quorum.
@@ -130,8 +154,7 @@ extension CoordinationStore {
     public func childNames(
         of path: String, limit: Int, _ consistency: ReadConsistency
     ) async throws(AviaryError) -> [String] {
-        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
-        return try await childNames(of: path, limit: limit)
+        try await reading(consistency) { () throws(AviaryError) in try await childNames(of: path, limit: limit) }
     }
 
     /// Creates a znode with the open ACL.

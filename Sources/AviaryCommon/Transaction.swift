@@ -62,10 +62,13 @@ public struct Transaction: Sendable {
 }
 
 extension Transaction {
-    /// The transaction with a first operation that requires a znode to exist.
-    func checking(_ path: String) -> Transaction {
+    /// A transaction of one operation, which a fence can extend.
+    package init(_ operation: Operation) { operations = [operation] }
+
+    /// The transaction with first operations that require znodes to exist.
+    func checking(_ paths: [String]) -> Transaction {
         var checked = self
-        checked.operations.insert(.check(path, -1), at: 0)
+        checked.operations.insert(contentsOf: paths.map { .check($0, -1) }, at: 0)
         return checked
     }
 

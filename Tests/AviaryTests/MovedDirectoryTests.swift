@@ -7,6 +7,7 @@ struct MovedDirectoryTests {
     func successor() async throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "aviary-moved-\(UUID())").path
         defer { try? FileManager.default.removeItem(atPath: folder) }
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
         let old = try await MetadataStore.open(folder + "/data")
         try await old.put("/owner", "old")
         try FileManager.default.moveItem(atPath: folder + "/data", toPath: folder + "/moved")

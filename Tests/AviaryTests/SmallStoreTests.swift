@@ -45,14 +45,14 @@ struct SmallStoreTests {
         }
     }
 
-    @Test("the files of a small store stay small, unless the program has set the window", arguments: [false, true])
-    func size(setsWindow: Bool) async throws {
+    @Test("the files of a small store stay small without a recovery window", arguments: [false, true])
+    func size(hasWindow: Bool) async throws {
         try await withScratchDirectory { directory in
             var options = StoreOptions()
-            if setsWindow { options.recoveryWindowSeconds = 3_600 }
+            if !hasWindow { options.recoveryWindowSeconds = 0 }
             try await setOneValue(in: directory, options: options)
             let byteCount = try byteCount(of: directory + "/data")
-            #expect(setsWindow ? byteCount > 16_000_000 : byteCount < 8 << 20, "\(byteCount) bytes")
+            #expect(hasWindow ? byteCount > 16_000_000 : byteCount < 8 << 20, "\(byteCount) bytes")
             try FileManager.default.removeItem(atPath: directory + "/data/store")
             let rebuilt = try await MetadataStore.open(directory + "/data", options: options)
             #expect(try rebuilt.get("/value").text == "3999")

@@ -167,7 +167,17 @@ def test_collections_match_their_model(tmp_path, seed, server, count, remote, mo
             programs.start(number)
         programs.wait_for_more("rebuilt", 1)
         programs.stop()
-    assert programs.lines("failed") == []
+    assert programs.lines("failed") == [] and (remote or programs.lines("past"))
+
+
+@pytest.mark.parametrize("count, seconds", [(3_000, 1), pytest.param(100_000, 60, marks=pytest.mark.campaign)])
+def test_a_program_undoes_its_mistake_while_it_serves(tmp_path, report, count, seconds):
+    program = Aviary.find().with_name("sample-programs")
+    journal = tmp_path / "journal"
+    with subprocess.Popen([program, "undo", tmp_path / "data", journal, f"{count}x{seconds}"], stdin=subprocess.PIPE) as run:
+        assert run.wait(600) == 0
+    report(journal.read_text())
+    assert f"restored {count} " in journal.read_text()
 
 
 def test_an_embedded_cluster_holds_its_upgrade_until_it_is_finalized(server, tmp_path, monkeypatch):

@@ -85,7 +85,7 @@ struct RestoreTests {
     @Test("a first start that crashed after it moved the zxid is repeated")
     func interruptedEpoch() throws {
         let base = try restore(to: "new")
-        let epoch = RestoreEpoch(at: WallClockTime(rawValue: WallClock.now.rawValue - 60_000))
+        let epoch = RestoreEpoch(at: WallClock.now)
         let directory = try DataDirectory.existing(path("new"), logDirectory: nil)
         let store = try DiskStore(directory, byteCountMax: 1 << 30)
         var tree = try ZnodeTree.open(store)

@@ -56,21 +56,61 @@ struct RetentionTests {
         #expect(plan(files, window: 0, count: 2) == (40, [10, 20]))
     }
 
-    @Test("a window that follows the store advances, and always has its log")
-    func sufficientLog() {
-        var snapshots: [UInt64] = []
-        var start: UInt64 = 0
-        var policy = RetentionPolicy(windowMilliseconds: 1_000, byteCountMax: 100_000, snapshotCountKept: 1)
-        policy.sufficientLog = (byteCount: 50, slot: nil)
-        policy.requestedSnapshots = [Slot(rawValue: 7)]
-        for now in UInt64(1)...60 {
-            snapshots.append(now)
-            let plan = policy.plan(files(snapshots, logStart: start), newest: Slot(rawValue: now), now: point(now).time)
-            start = plan.logStart.rawValue
-            snapshots.removeAll { plan.obsoleteSnapshots.contains(Slot(rawValue: $0)) }
-            #expect((min(now, 5)...10).contains(now - start) && snapshots.count <= 4)
+    @Test("the budget does not take the state before a deletion, but the time and the writes do")
+    func protectedState() {
+        var policy = RetentionPolicy(windowMilliseconds: 1_000, byteCountMax: 50, snapshotCountKept: 1)
+        func start(now: UInt64 = 40, _ shortage: RetentionPolicy.Shortage = .init()) -> UInt64 {
+            policy.plan(files([10, 20, 30, 40]), newest: Slot(rawValue: 40), now: point(now).time, shortage: shortage)
+                .logStart.rawValue
         }
-        #expect(snapshots.contains(7))
+        #expect(start() == 40)
+        policy.protectedSlot = Slot(rawValue: 25)
+        #expect(start() == 20 && start(now: 1_035) == 30 && start(.init(dataByteCount: 1_000)) == 40)
+    }
+
+    @Test(
+        "a burst begins at the last peak",
+        arguments: [
+            ([1_000, 950, 901], nil), ([1_000, 1_000, 950, 951, 900], 1), ([10, 1_000, 0, 5, 0, 5, 0], 1),
+            ([1_000, 0, 1_000, 800], 2), ([100, 0, 60, 0], 2),
+        ] as [([UInt64], UInt64?)])
+    func bursts(counts: [UInt64], protected: UInt64?) {
+        var bursts = DeletionBursts(at: .none, znodeCount: counts[0])
+        for (slot, count) in zip(UInt64(0)..., counts).dropFirst() {
+            bursts.note(Slot(rawValue: slot), znodeCount: count, at: point(slot).time)
+        }
+        #expect(bursts.protectedSlot(since: 0)?.rawValue == protected && bursts.protectedSlot(since: 10) == nil)
+    }
+
+    @Test("a long pause ends a burst, whose record has a fixed format")
+    func burstRecord() {
+        var bursts = DeletionBursts(at: .none, znodeCount: 1_000)
+        for (slot, count, time) in [(1, 500, 1), (2, 400, 600_001), (3, 350, 1_200_002)] as [(UInt64, UInt64, Int64)] {
+            bursts.note(Slot(rawValue: slot), znodeCount: count, at: WallClockTime(rawValue: time))
+        }
+        #expect(bursts.text == "0 600 600001\n2 50 1200002\n")
+        #expect(
+            DeletionBursts(at: .none, znodeCount: 0, text: bursts.text).protectedSlot(since: 600_001)?.rawValue == 2)
+    }
+
+    @Test("the retention record has a fixed format")
+    func retentionRecord() {
+        var options = EngineOptions()
+        options.statedRetention = Set(RetentionRecord.Setting.allCases)
+        var record = RetentionRecord()
+        record.exchange(with: &options)
+        let text = """
+            aviary-retention 1
+            window-ms 86400000
+            window-bytes-min 4294967296
+            snapshots 3
+            feed-ms 0
+            feed-bytes 1073741824
+            crc32c be5f5a7f
+
+            """
+        #expect(record.text == text && RetentionRecord(parsing: text) == record)
+        #expect(RetentionRecord(parsing: text.replacing("864", with: "865")) == nil)
     }
 
     @Test("the log for peers is not charged when a full disk turns it into history")

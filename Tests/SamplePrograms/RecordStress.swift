@@ -66,6 +66,7 @@ struct RecordStress: Sendable {
         }
         try await withThrowingDiscardingTaskGroup { group in
             group.addTask { try await verify() }
+            group.addTask { try await verifyPast() }
             for task in 0..<4 {
                 group.addTask { try await change(as: "\(name)-\(round)-\(task)", task < 3 ? .init() : .concurrent) }
             }
@@ -132,8 +133,32 @@ struct RecordStress: Sendable {
         model.values.filter { $0.tag ?? -1 >= tag }.sorted { $0.tag ?? 0 < $1.tag ?? 0 }
     }
 
+    private func check(_ isSame: Bool, _ subject: String) throws { if !isSame { throw Difference(subject: subject) } }
+
+    /// Compares the state after an earlier transaction with the model of the log up to it.
+    private func verifyPast() async throws {
+        guard let store = store as? MetadataStore else { return }
+        let log = try await store.read(.linearizable) { try await $0.children(of: "/log") }
+            .sorted { $0.znode.stat.createdZxid < $1.znode.stat.createdZxid }
+        let earlier = log.prefix(max(log.count - 7, 1))
+        guard let zxid = earlier.last?.znode.stat.createdZxid else { return }
+        var model: [Int: Item] = [:]
+        for call in try earlier.flatMap({ try $0.znode.decoded([Call].self) }) { _ = Self.perform(call, on: &model) }
+        let past: ReadView
+        do throws(AviaryError) {
+            past = try await store.history.openView(at: .zxid(zxid))
+        } catch {
+            // A replica that has caught up from a snapshot has a gap in its history.
+            guard store.readsMayBeStale, error.code == .directoryNotUsable else { throw error }
+            return
+        }
+        let logged = KeyRange(before: Self.unloggedIDs.lowerBound)
+        try check(await Self.items.records(logged, in: past) == model.values.sorted { $0.id < $1.id }, "past records")
+        try check(await Self.items.records(by: Self.byTag, in: past) == Self.tagged(model, from: 0), "past index")
+        journal.write("past \(zxid)")
+    }
+
     private func verify() async throws {
-        func check(_ isSame: Bool, _ subject: String) throws { if !isSame { throw Difference(subject: subject) } }
         let lines = try String(contentsOfFile: journalPath, encoding: .utf8).split(separator: "\n").dropLast()
         let acknowledged = lines.filter { $0.hasPrefix("committed ") }.map { String($0.dropFirst(10)) }
         try await store.read(.linearizable) { view in

@@ -4,6 +4,7 @@
 //   sample-programs jobs|records|settings|scheduler HOST:PORT JOURNAL NAME
 //   sample-programs deploys|migrate-records DIRECTORY|HOST:PORT JOURNAL NAME
 //   sample-programs bursts DIRECTORY JOURNAL TASKSxWRITESxBYTES
+//   sample-programs undo DIRECTORY JOURNAL RECORDSxSECONDS
 //   sample-programs backup DIRECTORY JOURNAL FILE
 //   sample-programs stores DIRECTORY JOURNAL COUNT
 //   sample-programs hold|finalize DIRECTORY JOURNAL NAME [NUMBER PORT...]
@@ -44,6 +45,7 @@ let work = Task {
     switch program {
     case "backup": _ = try await (store as? MetadataStore)?.snapshot(to: name)
     case "bursts": try await Bursts(store: store, journal: journal).run(name)
+    case "undo": try await (store as? MetadataStore).map { MistakenDelete(store: $0, journal: journal) }?.run(name)
     case "stores": try await ManyStores(journal: journal).run(count: Int(name) ?? 0)
     case "hold": for await _ in AsyncStream(Void.self, { _ in }) {}
     case "finalize": try await (store as? MetadataStore)?.cluster.finalizeUpgrade()

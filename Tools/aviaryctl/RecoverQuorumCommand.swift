@@ -80,7 +80,8 @@ struct RecoverQuorumCommand: ParsableCommand {
 
     private func members(_ report: QuorumRecovery.Report) -> [(name: String, value: JSONValue)] {
         [
-            ("file", .text(target)), ("complete", .flag(report.omissions.losses.isEmpty)), ("quorum", .flag(report.isQuorum)),
+            ("file", .text(target)), ("complete", .flag(report.omissions.losses.isEmpty)),
+            ("quorum", .flag(report.isQuorum)),
             ("replicas", .list(report.replicas.map { .number(UInt64($0.rawValue)) })),
             ("voters", .number(UInt64(report.voterCount))),
             ("unconfirmed_slots", .number(UInt64(report.unconfirmedSlotCount))),

@@ -99,10 +99,9 @@ struct Settings {
 
     private static func applyRetention(_ file: ConfigurationFile?, to engine: inout EngineOptions) {
         engine.journal = JournalOptions()
-        if let minutes = file?.feedRetentionMinutes, minutes > 0 {
-            engine.journal?.retentionMilliseconds = UInt64(minutes) * 60_000
-            engine.journal?.byteCountMax = (file?.feedRetentionMegabytes ?? 1_024) * 1_048_576
-        }
+        engine.statedRetention = Set(RetentionRecord.Setting.allCases)
+        engine.feedRetentionMilliseconds = UInt64(file?.feedRetentionMinutes ?? 0) * 60_000
+        engine.feedByteCountMax = (file?.feedRetentionMegabytes ?? 1_024) * 1_048_576
         if let count = file?.snapshotCountKept { engine.snapshotCountKept = count }
         if let minutes = file?.recoveryWindowMinutes { engine.recoveryWindowMilliseconds = UInt64(minutes) * 60_000 }
         engine.recoveryWindowByteCount = file?.recoveryWindowMegabytes.map { $0 * 1_048_576 }

@@ -47,7 +47,11 @@ final class EmbeddedGateway: ClientGateway {
     /// installation, so barriers and requests to open a session must be submitted again.
     var needsResubmit = false
     /// Writes whose session has ended. They are submitted once a replacement session has been opened.
-    private var held: [HeldWrite] = []
+    private var held: [HeldWrite] = [] {
+        didSet { heldByteCount = held.last.map { heldByteCount + $0.body.count } ?? 0 }
+    }
+    /// `held` grows by one write at a time, and is emptied at once.
+    private(set) var heldByteCount = 0
     var watches: [AttachmentID: LocalWatch] = [:]
     /// Results that have not been delivered yet. Only one thread uses this, so run-time exclusivity checks are disabled
     /// for speed.

@@ -36,7 +36,9 @@ final class EngineDriver: @unchecked Sendable {
     /// See `ClusterID.history`.
     let history: Int64
     let journal: Journal?
-    private let mailbox = Mailbox()
+    let mailbox = Mailbox()
+    /// Nil for a standalone store.
+    let staleness: StalenessBound?
     private let wake: EngineWake
     private let thread = Mutex<DedicatedThread?>(nil)
     /// Whether a task that submits a write may run the driver's iteration on its own thread, which saves a thread hop.
@@ -78,8 +80,8 @@ final class EngineDriver: @unchecked Sendable {
     /// How long closing waits for results that depend on other replicas.
     private static let drainMilliseconds: UInt64 = 10_000
     /// The store size, and the log written since opening, at which a standalone store shrinks its files when it closes.
-    private static let closingSnapshotStoreByteCountMax = 128 * 1_048_576
-    private static let closingSnapshotLogByteCountMin = 24 * 1_048_576
+    private static let closingCompactionStoreByteCountMax = 128 * 1_048_576
+    private static let closingCompactionLogByteCountMin = 24 * 1_048_576
     /// The disk sync latency above which a writing task does not act as the driver. It would block one of the few
     /// threads that run the program's tasks for the whole sync, and handing the write to another thread is cheap
     /// compared with such a slow sync.
@@ -100,8 +102,9 @@ final class EngineDriver: @unchecked Sendable {
     /// - Parameter wake: the signal that the engine's background threads raise.
     init(
         engine: ReplicaEngine, gateway: EmbeddedGateway, wake: EngineWake, replica: EmbeddedReplica? = nil,
-        options: StoreOptions, directory: String
+        staleness: StalenessBound? = nil, options: StoreOptions, directory: String
     ) throws(AviaryError) {
+        self.staleness = staleness
         reporter = StoreReporter(options, directory: directory)
         reporter?.opened(engine.status)
         do throws(AviaryError) {
@@ -263,21 +266,17 @@ final class EngineDriver: @unchecked Sendable {
         reporter?.closed()
     }
 
-    /// After many writes, compacts the store and takes a snapshot to release the log, if the store is small enough for
+    /// After many writes, compacts the store, if the store is small enough for
     /// that to be quick. A failure only leaves the files larger.
     private func shrinkFiles() {
         let status = engine.status
-        guard status.storeByteCount <= Self.closingSnapshotStoreByteCountMax, status.shortage == nil,
-            status.log.writtenByteCount > Self.closingSnapshotLogByteCountMin, engine.options.log.archive == nil
+        guard status.storeByteCount <= Self.closingCompactionStoreByteCountMax, status.shortage == nil,
+            status.log.writtenByteCount > Self.closingCompactionLogByteCountMin, engine.options.log.archive == nil
         else { return }
         let deadline = MonotonicClock.tick.adding(milliseconds: Self.drainMilliseconds)
-        let (compacted, saved) = (OneShotValue<Bool>(), OneShotValue<Bool>())
+        let compacted = OneShotValue<Bool>()
         engine.requestCompaction { _ in compacted.set(true) }
         run(until: compacted, deadline)
-        // Such a window is short already, and would keep its own snapshot beside the new one.
-        guard !engine.options.sizesHistoryByStore else { return }
-        engine.requestSnapshot { _ in saved.set(true) }
-        run(until: saved, deadline)
     }
 
     private func run(until done: OneShotValue<Bool>, _ deadline: Tick) {
@@ -348,6 +347,9 @@ final class EngineDriver: @unchecked Sendable {
         let isGathering = replica == nil && isDiskFast && gathering.waits(afterReleasing: resumedCount)
         releasedCount = isGathering ? resumedCount : 0
         passTime()
+        // Further writes fail at once on such a replica, so they need no room.
+        let refusesWrites = engine.stopReason != nil || replica != nil && engine.isLeftOut
+        mailbox.note(backlogByteCount: refusesWrites ? 0 : engine.unappliedByteCount + gateway.heldByteCount)
     }
 
     /// Takes all work out of the mailbox, and runs the jobs and submits the writes in their order.
@@ -425,6 +427,7 @@ final class EngineDriver: @unchecked Sendable {
         tick = now
         gateway.keepSessionsAlive(on: engine, at: now)
         DriverTurn(tick: now).run(on: engine)
+        staleness?.follow(engine)
         engine.watchHealth()
         reporter?.report(engine, watchCount: gateway.watches.count, now: now)
     }

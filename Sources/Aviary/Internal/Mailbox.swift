@@ -1,14 +1,24 @@
 internal import CoreTypes
+internal import DequeModule
 internal import PosixIO
 internal import ReplicaEngine
+internal import Synchronization
 
 /// The queue through which other threads pass work to the driver.
 ///
 /// It is a separate object, so that writers do not share cache lines with the driver's private state.
 final class Mailbox: @unchecked Sendable {
-    // Sendable because `inbox` is only accessed while `lock` is held.
+    // Sendable because the variables are only accessed while `lock` is held.
     private let lock = Lock()
     private var inbox = Inbox()
+    /// The size of the writes that the driver has taken, and that are not applied yet.
+    private var backlogByteCount = 0
+    /// The writers that wait for room, oldest first.
+    private var waiting: Deque<LimitedCall<Bool>> = []
+    private let isFullFlag = Atomic(false)
+
+    /// Each running thread can exceed it by one write.
+    static let byteCountMax = 64 * 1_048_576
 
     /// The result of appending a write.
     enum Outcome {
@@ -43,9 +53,46 @@ final class Mailbox: @unchecked Sendable {
             inbox.writes.append(
                 WriteRequest(
                     kind: kind, session: session, bytes: offset..<inbox.bytes.count, completion: completion))
+            admitNext(&inbox)
             return inbox.isPolled ? .willBeSeen : .needsWaking
         }
     }
+
+    // MARK: Room
+
+    /// Whether a writer must call `waitForRoom` before it appends.
+    var isFull: Bool { isFullFlag.load(ordering: .relaxed) }
+
+    /// Ends the call when it is its turn to append one write.
+    func waitForRoom(_ call: LimitedCall<Bool>) {
+        locked { inbox in
+            // Writers that have timed out would otherwise accumulate during an outage.
+            while waiting.first?.isOver == true { waiting.removeFirst() }
+            waiting.append(call)
+            admitNext(&inbox)
+        }
+    }
+
+    /// Called by the driver after each iteration.
+    func note(backlogByteCount count: Int) {
+        locked { inbox in
+            backlogByteCount = count
+            admitNext(&inbox)
+        }
+    }
+
+    /// Resumes one writer if there is room. Its append resumes the next.
+    @inline(__always)
+    private func admitNext(_ inbox: inout Inbox) {
+        let hasRoom = inbox.bytes.count + backlogByteCount < Self.byteCountMax
+        if hasRoom, !isFull, waiting.isEmpty { return }
+        while hasRoom || inbox.stop != nil, let next = waiting.popFirst() {
+            if next.end(true), inbox.stop == nil { break }
+        }
+        isFullFlag.store(!hasRoom || !waiting.isEmpty, ordering: .relaxed)
+    }
+
+    // MARK: Jobs and the driver
 
     /// - Returns: false if the store is closed, in which case the job is not queued.
     func append(job: @escaping @Sendable (ReplicaEngine, EmbeddedGateway) -> Void) -> Bool {
@@ -63,6 +110,7 @@ final class Mailbox: @unchecked Sendable {
         locked { inbox in
             guard inbox.stop == nil else { return false }
             inbox.stop = done
+            admitNext(&inbox)
             return true
         }
     }
@@ -77,6 +125,7 @@ final class Mailbox: @unchecked Sendable {
     func takeAll(into taken: inout Inbox) {
         lock.lock()
         inbox.isPolled = true
+        backlogByteCount += inbox.bytes.count
         taken.takeAll(from: &inbox)
         lock.unlock()
     }

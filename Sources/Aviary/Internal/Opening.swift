@@ -3,6 +3,7 @@ internal import DurableLog
 internal import PosixIO
 internal import ReplicaEngine
 internal import Synchronization
+internal import SystemPackage
 
 /// The result of opening a store.
 enum Opened: Sendable {
@@ -71,10 +72,29 @@ final class Opening: Sendable {
         // still hold the directory lock, the peer port or its replica number in an in-process network.
         DroppedStores.wait(for: directory, before: number) { isGivenUp.load(ordering: .relaxed) }
         do throws(AviaryError) {
+            try checkPaths()
             if let cluster { try openReplica(of: cluster, done) } else { try openStandalone(done) }
         } catch {
             done(.failed(error, nil))
         }
+    }
+
+    /// A mistyped path must not look like a store that has lost its data.
+    private func checkPaths() throws(AviaryError) {
+        for path in [directory, options.logDirectory].compactMap(\.self) {
+            let parent = FilePath(path).removingLastComponent()
+            guard !parent.isEmpty, (try? RealFileSystem().exists(parent)) == false else { continue }
+            throw AviaryError(
+                .directoryNotUsable, "\(path): its parent directory does not exist; check the path, or create \(parent)"
+            )
+        }
+        guard options.requiresExistingStore, (try? DataDirectory.exists(at: FilePath(directory))) == false else {
+            return
+        }
+        throw AviaryError(
+            .directoryNotUsable,
+            "\(directory) holds no store, and requiresExistingStore is set; check the path, and that its volume is mounted"
+        )
     }
 
     // MARK: Standalone
@@ -129,6 +149,7 @@ final class Opening: Sendable {
         let tree = engine.shared
         let driver = try EngineDriver(
             engine: engine, gateway: gateway, wake: wake, replica: replica,
+            staleness: StalenessBound(sessionTimeoutMilliseconds: cluster.sessionTimeoutMilliseconds),
             options: options, directory: directory)
         driver.start()
         switch openOwnSession(driver, cluster, until: deadline) {

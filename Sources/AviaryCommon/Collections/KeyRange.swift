@@ -12,6 +12,13 @@ public struct KeyRange<Key: OrderedKey>: Sendable {
 
     private init(prefix: EncodedKey) { names.narrow(after: prefix.lowerBound, before: prefix.upperBound) }
 
+    /// The keys that are also in another range, such as those with a prefix after a marker.
+    public func clamped(to other: KeyRange) -> KeyRange {
+        var both = self
+        both.names.narrow(after: other.names.after, before: other.names.before)
+        return both
+    }
+
     /// All keys.
     public static var all: KeyRange { KeyRange() }
 

@@ -113,6 +113,20 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         try await queries.find(key.encodedKey, by: nil, in: reader).first
     }
 
+    /// Returns whether there is a record with a primary key, even one that cannot be decoded.
+    public nonisolated(nonsending) func contains(_ key: Key, in reader: some ZnodeReader) async throws -> Bool {
+        try await queries.contains(key.encodedKey, in: reader)
+    }
+
+    /// Returns the primary keys in a range, without reading their records.
+    ///
+    /// - Throws: `damaged` if a stored name is not a `Key`.
+    public nonisolated(nonsending) func keys(
+        _ range: KeyRange<Key> = .all, limit: Int = .max, descending: Bool = false, in reader: some ZnodeReader
+    ) async throws -> [Key] where Key: DecodableKey {
+        try await queries.keys(RecordQuery(bounds: range.names, isDescending: descending), limit: limit, in: reader)
+    }
+
     /// Returns the first record with a key in an index, or nil.
     ///
     /// - Throws: `notReady` if the index is not built.
@@ -167,7 +181,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         in store: any TransactionalStore
     ) -> RecordScan<Record> {
         let query = RecordQuery(bounds: range.names, isDescending: descending)
-        return RecordScan(reader: queries, query: query, start: token, store: store)
+        return RecordScan(reader: queries, query: query, start: token, source: .store(store))
     }
 
     /// Like `scan`, for a range of an index.
@@ -176,7 +190,24 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         descending: Bool = false, in store: any TransactionalStore
     ) -> RecordScan<Record> {
         let query = RecordQuery(bounds: range.names, index: index.definition, isDescending: descending)
-        return RecordScan(reader: queries, query: query, start: token, store: store)
+        return RecordScan(reader: queries, query: query, start: token, source: .store(store))
+    }
+
+    /// Like `scan`, at the one zxid of a view.
+    public func scan(
+        _ range: KeyRange<Key> = .all, after token: PageToken? = nil, descending: Bool = false, in view: ReadView
+    ) -> RecordScan<Record> {
+        let query = RecordQuery(bounds: range.names, isDescending: descending)
+        return RecordScan(reader: queries, query: query, start: token, source: .view(view))
+    }
+
+    /// Like `scan`, for a range of an index at the one zxid of a view.
+    public func scan<IndexKey>(
+        _ range: KeyRange<IndexKey> = .all, by index: RecordIndex<Record, IndexKey>, after token: PageToken? = nil,
+        descending: Bool = false, in view: ReadView
+    ) -> RecordScan<Record> {
+        let query = RecordQuery(bounds: range.names, index: index.definition, isDescending: descending)
+        return RecordScan(reader: queries, query: query, start: token, source: .view(view))
     }
 
     /// Returns the records in a range, and then again whenever they change. To observe any other query, pass it to

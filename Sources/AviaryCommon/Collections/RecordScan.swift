@@ -22,13 +22,18 @@ public struct PageToken: RawRepresentable, Hashable, Codable, Sendable {
 
 /// The records in a range of a ``RecordCollection``, each with the token that continues after it.
 ///
-/// Each page of 128 records is read from a new view, so a scan can take any time. A record whose keys change meanwhile can
-/// appear twice, or not at all.
+/// A scan of a store reads each page of 128 records from a new view, so it can take any time. A record whose keys change meanwhile
+/// can appear twice, or not at all.
 public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
+    enum Source {
+        case store(any TransactionalStore)
+        case view(ReadView)
+    }
+
     let reader: CollectionReader<Record>
     let query: RecordQuery
     let start: PageToken?
-    let store: any TransactionalStore
+    let source: Source
 
     /// An iterator that holds one page.
     public struct Iterator: AsyncIteratorProtocol {
@@ -64,9 +69,7 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
                 }
                 if position != nil { await Task.yield() }
                 if Task.isCancelled { throw CallLimit.error(layout.path.short) }
-                let view = try await scan.store.openView()
-                defer { view.close() }
-                page = try await scan.reader.page(scan.query, after: position, count: 128, in: view)
+                page = try await scan.page(after: position)
                 nextIndex = 0
                 position = page.end
                 hasEnded = position == nil
@@ -74,6 +77,16 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
             guard nextIndex < page.records.count else { return nil }
             defer { nextIndex += 1 }
             return (page.records[nextIndex], PageToken(page.places[nextIndex].position, order: order))
+        }
+    }
+
+    private nonisolated(nonsending) func page(after position: EncodedKey?) async throws -> CollectionReader<Record>.Page
+    {
+        let count = 128
+        switch source {
+        case .view(let view): return try await reader.page(query, after: position, count: count, in: view)
+        case .store(let store):
+            return try await store.read { try await reader.page(query, after: position, count: count, in: $0) }
         }
     }
 

@@ -28,10 +28,13 @@ package final class CallLimit: Sendable {
 
     /// How long a cancelled task still waits for a result. A healthy store responds within this time.
     package static let grace = Duration.milliseconds(100)
-    /// The grace period for writes. It is long enough for a cancelled caller to clean up during a leader election.
+    /// The grace period for writes. It is long enough for a cancelled caller to learn a result during a leader election.
     package static let writeGrace = Duration.seconds(1)
 
     package static var isOver: Bool { deadline.map { $0 <= .now } ?? false }
+
+    /// Whether the current task may submit no further write.
+    package static var isGivenUp: Bool { Task.isCancelled || isSet && isOver }
 
     /// Whether the current task has a `deadline`. Use this instead of `deadline != nil` on the write path: the size of
     /// a clock instant is known only at run time, and handling one in the caller would add 0.2 µs to each write.
@@ -53,6 +56,13 @@ package final class CallLimit: Sendable {
     package nonisolated(nonsending) static func runEnding<Value>(_ body: () async -> Value) async -> Value {
         guard let deadline, deadline < .now + .seconds(1) else { return await body() }
         return await $current.withValue(CallLimit(.seconds(1), within: nil), operation: body)
+    }
+
+    /// Runs a closure in a task that the caller's cancellation and deadline do not reach.
+    static func runCleanup<Value: Sendable>(
+        _ timeout: Duration, _ body: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        try await Task { try await $current.withValue(nil) { try await run(timeout, body) } }.value
     }
 
     /// The reason why the call stopped waiting.

@@ -78,6 +78,8 @@ package final class LimitedCall<Value: Sendable>: Sendable {
         if let result { continuation.resume(returning: result) }
     }
 
+    package var isOver: Bool { state.withLock { if case .over = $0 { true } else { false } } }
+
     /// Completes the call.
     ///
     /// - Returns: false if the call was already complete.

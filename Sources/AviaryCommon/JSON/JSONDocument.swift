@@ -7,6 +7,8 @@ final class JSONDocument {
     let text: [UInt8]
     let tokens: [JSONToken]
     private let rootPath: [any CodingKey]
+    /// Set to find out which members a type decodes.
+    let lookups: MemberLookups?
 
     private static let foundation = JSONDecoder()
 
@@ -15,14 +17,16 @@ final class JSONDocument {
         text = Array("null".utf8)
         tokens = [JSONToken(kind: .null, range: 0..<4, next: 1)]
         rootPath = path
+        lookups = nil
     }
 
     /// Returns nil if the text is malformed, or is not UTF-8.
-    init?(_ text: [UInt8]) {
+    init?(_ text: [UInt8], lookups: MemberLookups? = nil) {
         guard let tokens = JSONToken.all(in: text) else { return nil }
         self.text = text
         self.tokens = tokens
         rootPath = []
+        self.lookups = lookups
     }
 
     /// Gives the same result as a `JSONDecoder` with default settings.

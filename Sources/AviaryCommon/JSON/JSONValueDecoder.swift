@@ -60,7 +60,9 @@ private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func contains(_ key: Key) -> Bool { find(key.stringValue) != nil }
 
     private func find(_ name: String) -> Int? {
-        if let indexes { indexes[name] } else { document.member(named: name, of: index) }
+        let member = if let indexes { indexes[name] } else { document.member(named: name, of: index) }
+        if let lookups = document.lookups, let member { lookups.members.insert(member) }
+        return member
     }
 
     private func member(_ key: Key) throws -> Int {

@@ -1,8 +1,6 @@
-internal import ZooKeeperWire
-
 /// Writes that commit only while no conflicting holder can have the lock. The store checks that in the same transaction.
 ///
-/// A write on the store itself has no such check. It can wait in a partition, and replace the data of the next holder.
+/// A write on the store itself has that check only within the closure of `withLock`, `withSharedLock` or `lead`, and its tasks.
 extension ZnodeLock.Holding {
     /// Sets the data of a znode, unless the lock is lost or released.
     ///
@@ -23,11 +21,7 @@ extension ZnodeLock.Holding {
     {
         var own = Transaction()
         try build(&own)
-        do throws(AviaryError) {
-            return Array(try await store.commit(own.checking(path)).dropFirst())
-        } catch {
-            throw error.message == AviaryError(ErrorCode.noNode, path: path).message ? lost : error
-        }
+        return try await Fence(paths: [path]).commit(own) { all throws(AviaryError) in try await store.commit(all) }
     }
 
     /// Like `TransactionalStore.write`, but commits only if the lock is neither lost nor released.
@@ -43,12 +37,8 @@ extension ZnodeLock.Holding {
                 .unsupported, "\(type(of: store)) has no read-write transactions; use transaction instead")
         }
         return try await store.write(options) { transaction in
-            guard try await transaction.exists(path) else { throw lost }
+            try await Fence(paths: [path]).check(in: transaction)
             return try await body(transaction)
         }
-    }
-
-    private var lost: AviaryError {
-        AviaryError(.sessionExpired, "\(path.short): not written, because the lock is no longer held; acquire it again")
     }
 }

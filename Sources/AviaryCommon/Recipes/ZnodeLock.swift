@@ -14,8 +14,8 @@ internal import Synchronization
 /// ephemeral znode with its own session. It is released when its program ends, or has been partitioned for longer than
 /// the session timeout.
 ///
-/// No lock can stop a suspended program from resuming after it has lost the lock, or a delayed write from arriving. So write to the
-/// store through the ``Holding``, and make any other resource reject a `fencingToken` that is lower than one it has already seen.
+/// No lock can stop a suspended program from resuming after it has lost the lock, or a delayed write from arriving. So the closure's
+/// writes to the lock's store commit only while the lock is held, as do those through the ``Holding``. Make any other resource reject a `fencingToken` that is lower than one it has already seen.
 ///
 /// The znodes are named like those of kazoo's locks, so kazoo clients can share the lock.
 public struct ZnodeLock: Sendable {
@@ -165,10 +165,11 @@ public struct ZnodeLock: Sendable {
 
     /// A handle for an acquired lock.
     public final class Holding: Sendable {
-        let session: any CoordinationSession
+        package let session: any CoordinationSession
         let store: any CoordinationStore
         /// The znode, which exists until the lock passes on.
         let path: String
+        package let scope: LockScope
         private let isReleased = Atomic<Bool>(false)
 
         /// The fencing token, which is higher than that of every earlier holder.
@@ -179,6 +180,7 @@ public struct ZnodeLock: Sendable {
             self.session = session
             self.path = path
             self.fencingToken = fencingToken
+            scope = LockScope(path, in: store)
         }
 
         deinit { session.closeSoon() }
@@ -197,6 +199,7 @@ public struct ZnodeLock: Sendable {
         /// - Throws: the same errors as `Session.close`. The lock is released even then, at the latest after the
         ///   session timeout.
         public func release() async throws(AviaryError) {
+            if session.isOpen { scope.lift() }
             isReleased.store(true, ordering: .relaxed)
             do throws(AviaryError) {
                 try await session.close()
@@ -221,7 +224,7 @@ public struct ZnodeLock: Sendable {
             _ body: @escaping @Sendable (Holding) async throws -> Value
         ) async -> Result<Value, any Error>? {
             let result = await session.run(unless: { [self] in isReleased.load(ordering: .relaxed) }) { [self] in
-                try await body(self)
+                try await scope.run { try await body(self) }
             }
             if isReleased.load(ordering: .relaxed) { return result }
             guard session.isOpen else {

@@ -60,8 +60,8 @@ public struct ZnodeQueue: Sendable {
     /// Returns the number of jobs, including those in progress.
     public func count() async throws(AviaryError) -> Int { try await store.exists(entries)?.childCount ?? 0 }
 
-    /// Waits for a job and passes it to a closure. If the closure returns, the job is removed. If it throws, the job
-    /// becomes available again.
+    /// Waits for a job and passes it to a closure. If the closure returns, the job is removed. If it throws, or its
+    /// task is cancelled, the job becomes available again.
     ///
     /// - Parameter body: processes the job. Its task is cancelled if the claim is lost.
     /// - Throws: the error that `body` throws; `sessionExpired` if the claim was lost before the job finished;
@@ -78,7 +78,12 @@ public struct ZnodeQueue: Sendable {
         defer { session.closeSoon() }
         let value: Value
         do {
-            value = try await session.run { try await body(job) }.get()
+            value = try await session.run { [path] in
+                let value = try await body(job)
+                // Cancellation ends a loop over a stream without an error, so the job may be unfinished.
+                if Task.isCancelled { throw CallLimit.error(path.short) }
+                return value
+            }.get()
         } catch {
             let isCancellation = error is CancellationError || AviaryError.Code.cancelled ~= error
             throw isCancellation && !session.isOpen && !Task.isCancelled ? lostClaim(on: job) : error

@@ -5,7 +5,6 @@ struct ConflictHistory {
     /// The paths of the latest conflicts, oldest first.
     private(set) var paths: [[UInt8]] = []
     private var hasConflictedWithItself = false
-    var isRetry = false
     /// Whether the next view must include the commits in flight.
     var awaitsCommits = false
     var expiries = ViewExpiries()

@@ -71,13 +71,15 @@ package final class OpenAttempt: Sendable {
 
     func end() { state.withLock { $0.transaction = nil } }
 
-    /// Runs the library's own reads, which reveal nothing to the closure.
+    /// Runs the library's own reads, which reveal nothing to the closure, and may be stale.
     package static func ignoring<Value>(
         _ body: () async throws(AviaryError) -> Value
     ) async throws(AviaryError) -> Value {
-        guard innermost != nil else { return try await body() }
+        guard innermost != nil else { return try await Safeguards.skipping(body) }
         return try await $innermost.withValue(nil) { () -> Result<Value, AviaryError> in
-            do throws(AviaryError) { return .success(try await body()) } catch { return .failure(error) }
+            do throws(AviaryError) { return .success(try await Safeguards.skipping(body)) } catch {
+                return .failure(error)
+            }
         }.get()
     }
 

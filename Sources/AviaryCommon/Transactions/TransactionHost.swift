@@ -2,8 +2,7 @@ package import CoreTypes
 package import ZooKeeperWire
 
 /// What transactions need from an embedded store or a client.
-package protocol TransactionHost: Sendable {
-    var transactions: TransactionScheduler { get }
+package protocol TransactionHost: ScheduledWriter, Sendable {
     var dataByteCountMax: Int { get }
 
     func sync() async throws(AviaryError)

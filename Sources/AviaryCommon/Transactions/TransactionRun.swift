@@ -51,9 +51,7 @@ final class TransactionRun: @unchecked Sendable {
 
     /// Starts an attempt. Returns nil if the caller must return to its actor, and call this again.
     func begin() async throws(AviaryError) -> WriteTransaction? {
-        if CallLimit.isSet && CallLimit.isOver || history.isRetry && Task.isCancelled {
-            throw CallLimit.error("transaction")
-        }
+        if CallLimit.isGivenUp { throw CallLimit.error("transaction") }
         let backend = try host.makeAttempt()
         defer { if state.stage != .running { move(to: .idle) } }
         if state.turnMilliseconds > 0,
@@ -64,7 +62,6 @@ final class TransactionRun: @unchecked Sendable {
         }
         move(to: .opening)
         let transaction = try await backend.begin(isInTurn: state.hasTurn, awaitsCommits: history.awaitsCommits)
-        history.isRetry = true
         current = (backend, history.count + 1 >= TicketQueue.conflictCount ? scheduler.now : nil)
         move(to: .running)
         return transaction
@@ -104,7 +101,7 @@ final class TransactionRun: @unchecked Sendable {
         }
         if !commit.checks.isEmpty { duration = start.map { scheduler.now - $0 } }
         if conflicting == nil {
-            if CallLimit.isSet, CallLimit.isOver { throw CallLimit.error("transaction") }
+            if CallLimit.isGivenUp { throw CallLimit.error("transaction") }
             if !state.hasTurn { move(to: .committing) }
             let (reply, zxid) = try await backend.commit(
                 transaction, as: commit.body, isReadOnly: commit.request.writes.isEmpty,

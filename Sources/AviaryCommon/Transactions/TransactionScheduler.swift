@@ -81,6 +81,9 @@ package final class TransactionScheduler: Sendable {
     /// The attempt inside whose closure the calling task runs.
     package var attempt: OpenAttempt? { OpenAttempt.current(of: self) }
 
+    /// The locks of this store under which the calling task writes; nil if there are none.
+    package var fence: Fence? { LockScope.fence(of: self) }
+
     /// Runs a closure until it commits.
     package func run<Value>(
         on host: any TransactionHost, _ options: TransactionOptions, isolation: isolated (any Actor)? = #isolation,
@@ -98,6 +101,7 @@ package final class TransactionScheduler: Sendable {
             turnMilliseconds: min(options.lockMilliseconds, viewLifetimeMilliseconds))
         let run = TransactionRun(initial, scheduler: self, host: host, retryLimit: options.retryLimit)
         defer { run.end() }
+        let fence = fence
         while true {
             guard let transaction = try await run.begin() else { continue }
             let attempt = OpenAttempt(transaction, number: initial.number, of: self)
@@ -106,6 +110,7 @@ package final class TransactionScheduler: Sendable {
                 result = .success(
                     try await OpenAttempt.$innermost.withValue(attempt) {
                         _ = isolation
+                        try await fence?.check(in: transaction)
                         return try await body(transaction)
                     })
             } catch {
@@ -113,6 +118,12 @@ package final class TransactionScheduler: Sendable {
             }
             attempt.end()
             transaction.end(&result)
+            if Task.isCancelled {
+                run.move(to: .preparing)
+                // Cancellation ends a loop over a stream without an error, so the closure may have done only a part.
+                if case .failure(let error as CancellationError) = result { throw error }
+                throw CallLimit.error("transaction")
+            }
             if try await run.commit(transaction, attempt) { return try result.get() }
         }
     }
@@ -121,7 +132,7 @@ package final class TransactionScheduler: Sendable {
     ///
     /// - Returns: false if nothing was written. The caller then uses `run`, which also finds the precise error.
     func commit(_ request: CommitRequest, on host: any TransactionHost) async throws(AviaryError) -> Bool {
-        guard !checksWrites, !hasReservation.load(ordering: .relaxed),
+        guard !checksWrites, fence == nil, !Task.isCancelled, !hasReservation.load(ordering: .relaxed),
             request.operationCount <= Limits.multiOperationCountMax
         else {
             return false

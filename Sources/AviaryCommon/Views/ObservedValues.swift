@@ -51,13 +51,24 @@ public struct ObservedValues<Value: Equatable & Sendable>: AsyncSequence, Sendab
             }
         }
 
+        /// Waits for an embedded replica that is too far behind.
+        private func openView() async throws(AviaryError) -> ReadView {
+            let store = values.store
+            do throws(AviaryError) {
+                return try await store.openView()
+            } catch {
+                guard error.code == .notReady else { throw error }
+                return try await store.reading(.linearizable) { () throws(AviaryError) in try await store.openView() }
+            }
+        }
+
         /// Repeats the read until the watch that was set before it covers everything that it used.
         private mutating func read() async throws -> Value {
             var expiries = ViewExpiries()
             while true {
                 if let root, events == nil { events = try await values.store.watch(root, .subtree).makeAsyncIterator() }
                 let region = ReadRegion()
-                var view = try await values.store.openView()
+                var view = try await openView()
                 defer { view.close() }
                 (view.region, view.attempt) = (region, nil)
                 do {

@@ -51,8 +51,7 @@ extension TransactionalStore {
     public nonisolated(nonsending) func read<Value>(
         _ consistency: ReadConsistency = .local, _ body: nonisolated(nonsending) (ReadView) async throws -> Value
     ) async throws -> Value {
-        if consistency == .linearizable, readsMayBeStale { try await catchUp() }
-        let view = try await openView()
+        let view = try await reading(consistency) { () throws(AviaryError) in try await openView() }
         defer { view.close() }
         return try await body(view)
     }

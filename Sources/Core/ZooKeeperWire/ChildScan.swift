@@ -2,13 +2,17 @@ internal import CoreTypes
 
 /// Collects a range of children in the byte order of their names, from pages in key order.
 ///
-/// The two orders differ only among names that *tie*: they share their first 486 bytes. A scan therefore reads all names
-/// that tie with a bound or with its last result, and sorts them.
+/// The two orders differ only among names that *tie*: they share their first 486 bytes. A scan therefore asks its source
+/// for the names that tie with its start or its last result, in their own order. From a source that cannot supply those, it reads
+/// them all and sorts them.
 package struct ChildScan: Sendable {
     private let range: ChildRange
     /// The page to read next, or nil if `children` is complete.
     package private(set) var next: ChildRange?
     package private(set) var children: [(name: [UInt8], znode: ViewedZnode?)] = []
+    /// The answers to `next.tie` so far.
+    private var tied: [(name: [UInt8], znode: ViewedZnode?)] = []
+    private var lastTiedPrefix: [UInt8]?
 
     /// - Parameter range: its bounds are names.
     package init(_ range: ChildRange) {
@@ -17,9 +21,12 @@ package struct ChildScan: Sendable {
             after: range.after.map { $0.mayTie ? $0.orderedPrefix : $0 },
             before: range.before.map { $0.mayTie ? $0.orderedPrefix + [.max] : $0 }, limit: range.limit,
             isDescending: range.isDescending, detail: range.detail)
+        if let start = range.start, start.mayTie { askForNames(tiedWith: start) }
     }
 
     package mutating func add(_ page: ViewedPage) {
+        if page.isOfTie, let tie = next?.tie { return add(page, of: tie) }
+        next?.tie = nil
         let range = range
         if range.hasTiedBound {
             children += page.children.lazy.filter { range.contains(key: $0.name) }
@@ -37,7 +44,43 @@ package struct ChildScan: Sendable {
         let limit = key.mayTie ? Int.max : range.limit - children.count
         next?.advance(past: key)
         next?.limit = limit
+        if key.mayTie, key.orderedPrefix != lastTiedPrefix { askForNames(tiedWith: key) }
     }
+
+    private mutating func askForNames(tiedWith name: [UInt8]) {
+        let limit = range.limit - children.count { !$0.name.ties(with: name) }
+        guard limit > 0 else { return }
+        tied = []
+        lastTiedPrefix = name.orderedPrefix
+        next?.tie = TiedRange(
+            prefix: name.orderedPrefix, start: range.start, end: range.isDescending ? range.after : range.before,
+            limit: limit)
+    }
+
+    private mutating func add(_ page: ViewedPage, of tie: TiedRange) {
+        tied += page.children
+        if let name = page.resumeKey, page.children.count < tie.limit {
+            next?.tie?.start = name
+            next?.tie?.limit -= page.children.count
+            return
+        }
+        // The names of this tie that were read in key order are an arbitrary part of it.
+        children.removeAll { $0.name.ties(with: tie.prefix + [0]) }
+        children += tied
+        next?.tie = nil
+        next?.advance(past: tie.prefix + [range.isDescending ? 0 : .max])
+        next?.limit = range.limit - children.count
+        if next?.limit == 0 { add(ViewedPage()) }
+    }
+}
+
+/// The first children, in the order of their names, among those that are longer than a prefix of 486 bytes and begin with it.
+package struct TiedRange: Hashable, Sendable {
+    package let prefix: [UInt8]
+    /// The exclusive bounds, in the direction of the `ChildRange`.
+    package fileprivate(set) var start: [UInt8]?
+    package let end: [UInt8]?
+    package fileprivate(set) var limit: Int
 }
 
 extension ChildRange {

@@ -98,6 +98,8 @@ package struct ChildRange: Hashable, Sendable {
     package var limit: Int
     package let isDescending: Bool
     package let detail: Detail
+    /// Asks for names that tie, in their own order, instead of this range. A source may ignore it, and it is not encoded.
+    package var tie: TiedRange?
 
     package init(
         after: [UInt8]? = nil, before: [UInt8]? = nil, limit: Int = .max, isDescending: Bool = false,
@@ -196,6 +198,8 @@ package struct ViewedPage: Sendable {
     package var children: [(name: [UInt8], znode: ViewedZnode?)] = []
     /// The last key that was examined, or nil if the range has ended.
     package var resumeKey: [UInt8]?
+    /// Whether the page answers `ChildRange.tie`. `resumeKey` is then a name.
+    package var isOfTie = false
 
     package init(children: [(name: [UInt8], znode: ViewedZnode?)] = [], resumeKey: [UInt8]? = nil) {
         self.children = children

@@ -21,6 +21,8 @@ package struct PointInTimeTree {
     /// Whether the scratch store will become the store of a data directory. Its file then keeps its name, and all its
     /// rows are verified.
     var keepsStore = false
+    /// Whether a time after the last write of a sole voter selects the newest state.
+    var acceptsTimeAfterEnd = false
     /// Whether the caller has just verified the directory's store.
     var isStoreVerified = false
     private let fileSystem = RealFileSystem()
@@ -52,10 +54,17 @@ package struct PointInTimeTree {
     /// - Throws: also if the point in time is outside the history, which may lack the writes before it.
     package func build(in scratch: ScratchDirectory, onStep: (String) -> Void) throws(EngineError) -> StoppedTree {
         _ = try identity()
+        return try directory.reading { () throws(EngineError) in
+            try scratch.empty()
+            return try buildOnce(in: scratch, onStep: onStep)
+        }
+    }
+
+    private func buildOnce(in scratch: ScratchDirectory, onStep: (String) -> Void) throws(EngineError) -> StoppedTree {
         let tree = try begin(in: scratch, onStep)
         try requireLog(after: tree)
         onStep("applying the log")
-        guard try tree.advance(to: moment) else {
+        guard try tree.advance(to: moment) || isCovered(byEndOf: tree) else {
             if tree.isStuck {
                 throw EngineError(
                     .damaged,
@@ -77,6 +86,11 @@ package struct PointInTimeTree {
         try tree.omissions(at: moment, isLossy: isLossy).require(accepted: isLossy)
         onStep("reached \(tree.position)")
         return tree
+    }
+
+    private func isCovered(byEndOf tree: StoppedTree) -> Bool {
+        guard acceptsTimeAfterEnd, case .time(let time) = moment else { return false }
+        return time <= WallClock.now && directory.isSoleVoter && !directory.isArchiveOnly && !tree.isStuck
     }
 
     /// Refuses a snapshot whose log has been removed, unless the snapshot itself is the requested state.

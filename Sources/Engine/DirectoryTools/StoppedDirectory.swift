@@ -272,6 +272,22 @@ package final class StoppedDirectory {
         return try read()
     }
 
+    /// Repeats a read that a running server may have disturbed, by writing a group or removing a file. A real fault is the same
+    /// each time.
+    func reading<Value>(_ body: () throws(EngineError) -> Value) throws(EngineError) -> Value {
+        var former: String?
+        for _ in 0..<(isRunning ? 5 : 0) {
+            do throws(EngineError) {
+                return try body()
+            } catch {
+                if error.kind == .diskFull || exchange(&former, with: error.description) == error.description {
+                    throw error
+                }
+            }
+        }
+        return try body()
+    }
+
     /// Throws if a running server has retired this segment, whose file it may have overwritten while it was read.
     func requireRetained(_ segment: StoppedLog.Segment) throws(EngineError) {
         guard isRunning, (try? directory.fileSystem.exists(segment.path)) == false else { return }

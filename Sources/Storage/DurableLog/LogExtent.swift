@@ -8,8 +8,6 @@ package struct LogExtent: Sendable {
         package var byteCount: Int
         /// Whether neither recovery nor a lagging peer needs it.
         package var isHistory: Bool
-        /// Whether it has no slot of its own, because the log has only passed through it to an oversized segment.
-        package var isEmpty = false
     }
 
     /// The log has every accepted slot after this one.
@@ -31,16 +29,6 @@ package struct LogExtent: Sendable {
         segments.reduce(0) { $0 + (first < $1.lastSlot && $1.lastSlot <= last ? $1.byteCount : 0) }
     }
 
-    /// The newest slot after which the full segments have at least this size; nil if there is none.
-    package func lastSlot(followedBy byteCount: Int) -> Slot? {
-        var later = 0
-        for segment in segments.reversed() {
-            if later >= byteCount { return segment.lastSlot }
-            if !segment.isEmpty { later += segment.byteCount }
-        }
-        return later >= byteCount ? start : nil
-    }
-
     /// The size of the history that has no slot above `slot`.
     package func historyByteCount(through slot: Slot) -> Int {
         segments.reduce(0) { $0 + ($1.isHistory && $1.lastSlot <= slot ? $1.byteCount : 0) }
@@ -55,8 +43,7 @@ extension LogExtent {
         segments = catalog.live.indices.dropLast().map { place in
             Segment(
                 lastSlot: catalog.live[place + 1].highestSlotBefore, byteCount: catalog.live[place].byteCount,
-                isHistory: place < catalog.historyCount,
-                isEmpty: catalog.live[place + 1].highestSlotBefore == catalog.live[place].highestSlotBefore)
+                isHistory: place < catalog.historyCount)
         }
         var tailByteCount = 0
         tailStart = start

@@ -93,6 +93,8 @@ final class EmbeddedHost: TransactionHost, EmbeddedEngine, @unchecked Sendable {
 
     // MARK: EmbeddedEngine
 
+    func waitForRoom(_ name: String) {}
+
     func openTree() throws(AviaryError) -> SharedTree {
         guard let engine, engine.read({ $0.session(session) != nil }) else { throw Self.ended }
         return engine.shared

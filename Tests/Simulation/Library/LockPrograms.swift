@@ -45,20 +45,29 @@ final class LockPrograms {
             // Some holders outlast their sessions.
             try await runtime.letTimePass(
                 microseconds: runtime.random.around(runtime.random.oneIn(8) ? UInt64(timeout) * 1_000 : 100_000))
-            try await holding.release()
+            // The others lose their lock, so that the writes of their closures stay fenced.
+            let isReleased = !holding.fencingToken.isMultiple(of: 3)
+            if isReleased { try await holding.release() } else { try await holding.session.close() }
             guard !isShared, runtime.random.oneIn(2) else { continue }
             // A write that was delayed until the next holder has the lock.
             runtime.spawn { [self] in
                 try await runtime.letTimePass(microseconds: runtime.random.around(50_000))
-                if world.phase == .safety { try await write(as: holding, client) }
+                if world.phase == .safety { try await write(as: holding, client, isInClosure: !isReleased) }
             }
         }
     }
 
-    private func write(as holding: ZnodeLock.Holding, _ client: ZooKeeperClient) async throws {
+    private func write(as holding: ZnodeLock.Holding, _ client: ZooKeeperClient, isInClosure: Bool = false) async throws
+    {
         let text = "\(holding.fencingToken)"
-        if world.options.mutant == .lockWritesUnfenced {
+        if world.options.mutant == (isInClosure ? .closureWritesUnfenced : .lockWritesUnfenced) {
             try await client.set(Self.path, text)
+        } else if isInClosure {
+            let isPlain = runtime.random.oneIn(2)
+            try await holding.scope.run {
+                if isPlain { try await client.set(Self.path, text) }
+                if !isPlain { try await client.write { try await $0.set(Self.path, text) } }
+            }
         } else if runtime.random.oneIn(2) {
             try await holding.set(Self.path, text)
         } else {

@@ -20,6 +20,8 @@ final class SerialChecker {
         var isReadOnly = false
         /// The closure throws, so the commit only validates its reads.
         let isAborted: Bool
+        /// The closure's task is cancelled before it returns, so there must be no commit.
+        var isCancelled = false
     }
 
     private unowned let world: World
@@ -43,6 +45,7 @@ final class SerialChecker {
         for result in applied.results where result.outcome == .executed && result.sequence > 0 {
             guard case .attempt(let index)? = applied.tag(of: result) else { continue }
             let attempt = attempts[index]
+            if attempt.isCancelled { return world.fail(.safety, "a cancelled task has submitted its transaction") }
             guard result.error == .ok, !applied.failedMultis.contains(result.zxid) else {
                 world.counters.failedCommits += 1
                 continue

@@ -1,3 +1,4 @@
+import Aviary
 import AviaryClient
 import AviaryCommon
 import CoreTypes
@@ -23,6 +24,7 @@ final class Transactors {
     private var ticket: ProgramLink?
     private var views: [(view: LocalView, tree: SharedTree, place: Int)] = []
     private var hasTriedQueue = false
+    private var transactionCount = 0
 
     init(_ world: World) {
         self.world = world
@@ -66,6 +68,7 @@ final class Transactors {
 
     private func act() {
         checkView()
+        checkEmbeddedReads()
         embedded?.host.followTickets()
         if steps.random.oneIn(2) {
             guard let client else { return }
@@ -99,6 +102,21 @@ final class Transactors {
         world.scheduleIterationEnd(replica)
     }
 
+    /// Whenever the library would let a program read a replica, that replica must be as fresh as a server's.
+    private func checkEmbeddedReads() {
+        let timeout = max(Int(world.plan.sessionTimeoutMilliseconds), 1_000)
+        for replica in world.replicas where !replica.isPaused {
+            guard let engine = replica.engine, engine.isClustered else { continue }
+            let bound = StalenessBound(sessionTimeoutMilliseconds: timeout)
+            bound.follow(engine)
+            let isIgnored = world.options.mutant == .embeddedReadsUnbounded && engine.confirmedTick != nil
+            guard isIgnored || !bound.isExceeded(at: replica.face.tick) else { continue }
+            world.expectFreshRead(
+                at: engine.appliedZxid, since: world.now, timeoutMilliseconds: UInt64(timeout),
+                by: "a program on \(replica)")
+        }
+    }
+
     func lose(_ replica: SimulatedReplica) { if embedded?.host.replica === replica { embedded.take()?.host.end() } }
 
     func note(_ event: SessionEvent) {
@@ -127,6 +145,8 @@ final class Transactors {
     /// - Parameter isSlow: the closure loses its turn, and may start a task that writes what it has read.
     private func transact(_ calls: [TransactionStep], on base: any TransactionHost, isSlow: Bool) async throws {
         var attempt = SerialChecker.Attempt(call: .init(), steps: calls, isAborted: steps.random.oneIn(10))
+        transactionCount += 1
+        attempt.isCancelled = transactionCount.isMultiple(of: 32)
         // An empty ACL fails only at commit, so its successors read writes that never happen.
         let acl = steps.random.oneIn(10) ? ACL([ACLEntry]()) : .worldAnyoneAll
         var startsTask = isSlow && steps.random.oneIn(2)
@@ -150,6 +170,9 @@ final class Transactors {
                 runtime.spawn { [self] in try await transact(steps.hotUpdate(), on: base, isSlow: false) }
             }
             if isSlow { try await runtime.letTimePass(microseconds: 50_000) }
+            if attempt.isCancelled, world.options.mutant != .cancellationIgnored {
+                unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
+            }
             if attempt.isAborted { throw Abort() }
         }
         attempt.call.hasReturned = true

@@ -159,6 +159,12 @@ package enum Mutant: String, CaseIterable, Sendable {
     case lockAlwaysShared
     /// A lock's holder writes without the check of its znode.
     case lockWritesUnfenced
+    /// The closure of a lost lock writes on the store without the check of its znode.
+    case closureWritesUnfenced
+    /// A transaction commits although its task was cancelled.
+    case cancellationIgnored
+    /// An embedded replica answers reads however stale it is.
+    case embeddedReadsUnbounded
 
     // Injected bugs: the library loses the wake-ups of one kind of `TransactionWait`.
     case lostTurnWakeUp, lostReservationWakeUp, lostOwnClaimWakeUp, lostForeignClaimWakeUp, lostClosureWakeUp
@@ -202,6 +208,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         [
             .viewSeesNewData, .viewSeesNewChildren, .absenceUnchecked, .childrenUnchecked, .rangesUnchecked,
             .statsUnchecked, .predecessorAssumed, .lockAlwaysShared, .lockWritesUnfenced,
+            .closureWritesUnfenced, .cancellationIgnored, .embeddedReadsUnbounded,
         ]
         .contains(self) || self == .lostPriorityWakeUp || lostTransactionWakeUp != nil
     }
@@ -248,6 +255,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         case .faultyAsNone: [.rot, .unreadable, .misdirect, .crash, .partition]
         case .tailForgotten, .checkpointAhead, .learnerVotes: [.crash, .partition]
         case .promiseForgotten: [.crash, .partition, .oneWay, .handOver, .disconnect]
+        case .embeddedReadsUnbounded: [.partition]
         case .servedUnchecked, .holeAsNoOp, .snapshotUnverified: [.partition, .crash, .pause]
         default: []
         }

@@ -22,12 +22,20 @@ extension World {
     /// Checks that a read is no staler than a third of its session's timeout. The bound allows for the replica's clock
     /// running 10% slow. The age counts from when the server read the request.
     func expectFreshRead(at zxid: Zxid, since readTime: SimulatedTime, on link: ClientLink) {
-        let age = UInt64(plan.sessionTimeoutMilliseconds) * 400 + Self.tickMicrosecondsMax
+        expectFreshRead(
+            at: zxid, since: readTime, timeoutMilliseconds: UInt64(plan.sessionTimeoutMilliseconds),
+            by: "client \(link.client) on \(link.socket.replica)")
+    }
+
+    func expectFreshRead(
+        at zxid: Zxid, since readTime: SimulatedTime, timeoutMilliseconds: UInt64, by reader: @autoclosure () -> String
+    ) {
+        let age = timeoutMilliseconds * 400 + Self.tickMicrosecondsMax
         let newest = acknowledgements.last { $0.time.rawValue + age < readTime.rawValue }
         guard let newest, newest.zxid > zxid else { return }
         fail(
             .safety,
-            "stale read: \(link.socket.replica) reads at zxid \(zxid.rawValue) for client \(link.client); "
+            "stale read: \(reader()) reads at zxid \(zxid.rawValue); "
                 + "zxid \(newest.zxid.rawValue) was acknowledged at \(newest.time)")
     }
 

@@ -35,6 +35,8 @@ package protocol EmbeddedEngine: Sendable {
     var dataByteCountMax: Int { get }
 
     func sync() async throws(AviaryError)
+    /// Returns once the writes in flight leave room for another one.
+    func waitForRoom(_ name: String) async throws(AviaryError)
     /// - Throws: if the store is closed.
     func openTree() throws(AviaryError) -> SharedTree
     func openView(in tree: inout ZnodeTree) -> TreeView
@@ -81,6 +83,7 @@ package final class EmbeddedAttempt: AttemptBackend {
     package func commit(
         _ transaction: WriteTransaction, as body: ByteBuilder, isReadOnly: Bool, turn: TransactionTurn?
     ) async throws(AviaryError) -> (reply: ResultBody, zxid: Int64) {
+        try await store.waitForRoom("transaction")
         let tracked = TrackedWrite()
         if turn != nil {
             store.pipeline.predictions.append(&transaction.draft)

@@ -30,6 +30,7 @@ extension MetadataStore: EmbeddedEngine {
             outcome = .some(await withUnsafeContinuation { submit(.writer($0)) })
         }
         if shouldYield { await driver.yield() }
+        if case .applied = outcome { await driver.staleness?.awaitConfirmation() }
         if outcome == nil, isReadOnly { throw CallLimit.error("transaction") }
         if case .applied(.marshallingError, _) = outcome { throw .transactionsNeedUpgrade }
         return try (outcome ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")).body(of: "transaction")

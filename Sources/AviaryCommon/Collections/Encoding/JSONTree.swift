@@ -14,7 +14,8 @@ enum JSONTree: Hashable {
         self.init(document, at: 0)
     }
 
-    private init(_ document: JSONDocument, at index: Int) {
+    /// - Parameter omitted: the values of members to leave out.
+    init(_ document: JSONDocument, at index: Int, omitting omitted: Set<Int> = []) {
         func text(at index: Int) -> [UInt8] {
             let token = document.tokens[index]
             let canonical = token.isPlain ? nil : try? JSONOutput.encode(document.string(at: index))
@@ -22,9 +23,11 @@ enum JSONTree: Hashable {
         }
         switch document.tokens[index].kind {
         case .object:
-            let members = document.items(of: index).map { (text(at: $0 - 1), JSONTree(document, at: $0)) }
+            let members = document.items(of: index).filter { !omitted.contains($0) }.map {
+                (text(at: $0 - 1), JSONTree(document, at: $0, omitting: omitted))
+            }
             self = .object(Dictionary(members) { first, _ in first })
-        case .array: self = .array(document.items(of: index).map { JSONTree(document, at: $0) })
+        case .array: self = .array(document.items(of: index).map { JSONTree(document, at: $0, omitting: omitted) })
         default: self = .scalar(text(at: index))
         }
     }

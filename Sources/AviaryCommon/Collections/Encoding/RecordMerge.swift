@@ -41,13 +41,13 @@ struct RecordMerge {
         stored: [UInt8], seen: [UInt8]?, new: [UInt8], path: String, reencode: ([UInt8]) -> [UInt8]?
     ) throws -> [UInt8] {
         guard stored != seen, let storedTree = JSONTree(stored), let newTree = JSONTree(new) else { return new }
-        let seenTree = seen.flatMap(JSONTree.init)
+        let seenTree = seen.flatMap { JSONTree($0) }
         var whole = RecordMerge(path: path, keepsUnchanged: true)
         let merged = try whole.merge(storedTree, seenTree, newTree)
         if let seenTree, hasStrippedObject(merged, stored: storedTree, seen: seenTree) { throw whole.refusal }
         guard merged != newTree else { return new }
 
-        func meaning(_ text: [UInt8]) -> JSONTree? { reencode(text).flatMap(JSONTree.init)?.unordered }
+        func meaning(_ text: [UInt8]) -> JSONTree? { reencode(text).flatMap { JSONTree($0) }?.unordered }
         let intended = meaning(new)
         // A decoder that converts an older form needs all of its results stored together.
         for keepsUnchanged in [true, false] {

@@ -107,8 +107,11 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     ///
     /// - Parameter former: the decoded `value`, or nil if it cannot be decoded.
     func merge(_ json: [UInt8], into value: ZnodeValue, former: Record?) throws -> [UInt8] {
-        let stored = try (try? currentJSON(of: value)) ?? versioned(value).json
+        var stored = try (try? currentJSON(of: value)) ?? versioned(value).json
         let seen = former.flatMap { try? JSONOutput.encode($0) }
+        if let seen, seen != stored {
+            stored = MemberLookups.removeEncodeOnly(of: Record.self, from: stored, encoded: [seen, json])
+        }
         return try RecordMerge.replace(stored: stored, seen: seen, new: json, path: value.path) {
             try? JSONOutput.encode(self.decode($0, at: value.path))
         }
@@ -126,8 +129,9 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     func readsPartly(_ value: ZnodeValue) -> Bool { decoding(of: value) { $0.exceeds($1) } }
 
     private func decoding(of value: ZnodeValue, differs: (_ stored: JSONTree, _ seen: JSONTree) -> Bool) -> Bool {
-        guard let stored = try? JSONTree(currentJSON(of: value)),
-            let seen = try? JSONTree(JSONOutput.encode(decode(value)))
+        guard let json = try? currentJSON(of: value), let encoded = try? JSONOutput.encode(decode(value)),
+            let stored = JSONTree(MemberLookups.removeEncodeOnly(of: Record.self, from: json, encoded: [encoded])),
+            let seen = JSONTree(encoded)
         else { return true }
         return differs(stored, seen)
     }

@@ -118,6 +118,31 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         return records
     }
 
+    nonisolated(nonsending) func contains(_ key: EncodedKey, in reader: any ZnodeReader) async throws -> Bool {
+        guard try await open(nil, in: reader).index == nil else {
+            return try await find(key, by: nil, in: reader).first != nil
+        }
+        return try await reader.find(layout.records.path(of: key)) != nil
+    }
+
+    nonisolated(nonsending) func keys<Key: DecodableKey>(_ query: RecordQuery, limit: Int, in reader: any ZnodeReader)
+        async throws -> [Key]
+    {
+        let source = try await open(nil, in: reader)
+        var names: [EncodedKey] = []
+        // While records move, the entries of the key index are their keys.
+        try await visit(query, source, limit: limit, for: .counting, in: reader) {
+            names += $0.places.map { $0.position }
+        }
+        return try names.prefix(max(limit, 0)).compactMap { name in
+            if let key = Key(encodedKey: name) { return key }
+            let path = layout.records.path(of: name)
+            try skip(
+                path, AviaryError(.damaged, "\(path.short): the name is not a key of type \(Key.self); run repair"))
+            return nil
+        }
+    }
+
     /// Examines `count` names.
     nonisolated(nonsending) func page(_ query: RecordQuery, after: EncodedKey?, count: Int, in reader: any ZnodeReader)
         async throws -> Page

@@ -43,6 +43,9 @@ extension ZnodeTree {
         active.setData(index, data, isInPlaceAllowed: false)
         willChange(parent)
         lists.note(name.isHashed ? name.longName : name.keyName, isCreation: true, below: active[parent].node)
+        if name.keyName.byteCount > ZnodeKey.hashedPrefixByteCount {
+            tiedNames.noteCreation(of: name.isHashed ? name.longName : name.keyName, below: active[parent].node.id)
+        }
         active[parent].node.createCount &+= 1
         active[parent].node.pzxid = node.czxid
         active[parent].node.childCount &+= 1

@@ -27,6 +27,7 @@ package struct ZnodeTree: ~Copyable {
     var frozenOrders = ByParent<ChildOrder>()
     var heads = ChildHeads()
     package var lists = ChildListCache()
+    var tiedNames = TiedNames()
     package var views = ViewHistory()
     package var transactionCounts = TransactionCounts()
     var reader: any ZnodeBaseReader
@@ -164,6 +165,7 @@ package struct ZnodeTree: ~Copyable {
     package mutating func close() {
         views.expireAll(.treeReplaced)
         lists = ChildListCache()
+        tiedNames = TiedNames()
         reader = ClosedReader()
     }
 

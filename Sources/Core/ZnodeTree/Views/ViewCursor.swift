@@ -24,6 +24,7 @@ package struct ViewCursor {
         let hidden = try tree.enter(view, toRead: path)
         defer { tree.large.cleanup.hidden = hidden }
         let parent = try parent(at: path, of: range, identities, &tree)
+        if let tie = range.tie, let page = try page(tie, of: parent, range, identities, &tree) { return page }
         let wantsData = range.detail == .data
         let checksACLs = range.detail != .names && !tree.aclState.isSkipping
         let countMax = min(range.limit, Self.pageCountMax)
@@ -50,6 +51,43 @@ package struct ViewCursor {
                 .copy(withData: true)
         }
         return ViewedPage(children: children, resumeKey: resumeKey)
+    }
+
+    /// Returns nil if the order of the names is not available, or if the identities may not read one of them.
+    private func page(
+        _ tie: TiedRange, of parent: Znode, _ range: ChildRange, _ identities: RawSpan, _ tree: inout ZnodeTree
+    ) throws(TreeFailure) -> ViewedPage? {
+        guard parent.childCount > 0 else { return nil }
+        let group = try TiedNames.group(tie.prefix, below: parent, &tree)
+        guard let names = group.names else { return nil }
+        let outerStart = tie.prefix + (range.isDescending ? [.max] : [])
+        let start = tie.start.flatMap { $0.starts(with: tie.prefix) ? $0 : nil } ?? outerStart
+        var page = ViewedPage(resumeKey: group.cursor == nil ? nil : start)
+        page.isOfTie = true
+        guard group.cursor == nil else { return page }
+        var examinedCount = 0
+        var byteCount = 0
+        var isReadable = true
+        try names.forEach(beyond: Array(start.dropFirst(tie.prefix.count)), isDescending: range.isDescending) {
+            rest throws(TreeFailure) in
+            let name = tie.prefix + rest
+            guard tie.end.map({ range.isOrdered(name, $0) }) != false else { return false }
+            if let found = unsafe try tree.child(name.span.bytes, of: parent.id, in: view, range.detail == .data) {
+                isReadable = unsafe range.detail == .names || tree.allows(.read, RawSpan(found.acl), identities)
+                page.children.append(
+                    (name, range.detail == .names ? nil : found.view.copy(withData: range.detail == .data)))
+                byteCount += name.count + (range.detail == .data ? found.data.count : 0)
+            } else {
+                group.missCount += 1
+            }
+            examinedCount += 1
+            let continues =
+                page.children.count < tie.limit && examinedCount < Self.pageCountMax
+                && byteCount < Self.pageByteCountMax
+            if !continues { page.resumeKey = name }
+            return continues && isReadable
+        }
+        return isReadable ? page : nil
     }
 
     /// Counts the start of a range.

@@ -25,14 +25,16 @@ package struct DeadlineRecord: Sendable {
     /// - Returns: false if the file cannot be written.
     @discardableResult
     package func write(delay: UInt64, at now: WallClockTime) -> Bool {
-        let bytes = Array("\(UInt64(clamping: now.rawValue) &+ delay)\n".utf8)
-        do {
-            let file = try fileSystem.open(path, [.write, .ensure])
-            try file.write(unsafe bytes.span.bytes, at: 0)
-            try file.resize(to: UInt64(bytes.count))
-            return true
-        } catch {
-            return false
-        }
+        (try? fileSystem.overwrite(path, with: "\(UInt64(clamping: now.rawValue) &+ delay)\n")) != nil
+    }
+}
+
+extension FileSystem {
+    /// Replaces the contents of a small file in place, without a sync.
+    package func overwrite(_ path: FilePath, with text: String) throws(FileError) {
+        let bytes = Array(text.utf8)
+        let file = try open(path, [.write, .ensure])
+        try file.write(unsafe bytes.span.bytes, at: 0)
+        try file.resize(to: UInt64(bytes.count))
     }
 }

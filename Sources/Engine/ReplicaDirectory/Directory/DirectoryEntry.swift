@@ -24,6 +24,10 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
     case peers
     case suspects
     case addresses
+    /// See `RetentionRecord`.
+    case retention
+    /// See `DeletionBursts`.
+    case deletions
     /// See `DirectoryMarker`.
     case outdated
     /// See `DirectoryMarker`.
@@ -45,10 +49,10 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
 
     var onRestore: OnRestore {
         switch self {
-        case .lock, .myid, .initialize, .identityCopy, .migration: .ignore
+        case .lock, .myid, .initialize, .identityCopy, .migration, .retention: .ignore
         case .identity, .store, .following: .replaceIfUnfinished
         case .control, .startCount, .log, .durablePosition, .snapshots, .journal, .peers, .suspects, .addresses,
-            .outdated, .secondTree, .repaired:
+            .deletions, .outdated, .secondTree, .repaired:
             .refuse
         }
     }
@@ -57,9 +61,10 @@ package enum DirectoryEntry: String, CaseIterable, Sendable {
     /// have steps of their own. A marker stays, because only an operator may dismiss it.
     var isReplacedByRepair: Bool {
         switch self {
-        case .startCount, .durablePosition, .store, .snapshots, .journal, .peers, .suspects, .addresses: true
+        case .startCount, .durablePosition, .store, .snapshots, .journal, .peers, .suspects, .addresses, .deletions:
+            true
         case .lock, .control, .myid, .initialize, .identity, .identityCopy, .log, .outdated, .secondTree, .following,
-            .migration, .repaired:
+            .migration, .repaired, .retention:
             false
         }
     }

@@ -9,8 +9,8 @@ package struct RetentionPolicy: Sendable {
     var snapshotCountKept: Int
     /// The log up to this slot has known corruption, which ends a replay as a gap does.
     var corruptLogSlot = Slot.none
-    /// If set, the window needs only this much log, and this slot is known to have that much after it.
-    package var sufficientLog: (byteCount: Int, slot: Slot?)?
+    /// The budget does not take the state after this slot.
+    package var protectedSlot: Slot?
     /// Snapshots that are kept in addition to the counted ones.
     package var requestedSnapshots: [Slot] = []
 
@@ -46,14 +46,12 @@ package struct RetentionPolicy: Sendable {
         let cut = cuts(files, newest: newest, shortage)
         let counted = Set(files.snapshots.prefix(max(snapshotCountKept, 1)).map(\.slot) + requestedSnapshots)
         var bases = files.bases.drop { $0.slot < max(cut.snapshots, cut.log) }
-        let sufficient = sufficientLog.flatMap { $0.slot ?? files.log.lastSlot(followedBy: $0.byteCount) }
         let expired = bases.lastIndex { base in
             windowMilliseconds == 0 || base.time.rawValue <= now.rawValue - windowMilliseconds
-                || sufficient.map { base.slot <= $0 } == true
         }
         bases = bases[(expired ?? bases.startIndex)...]
         var steps = steps(among: bases, files)
-        while let start = bases.first, bases.count > 1,
+        while let start = bases.first, let next = bases.dropFirst().first, next.slot <= protectedSlot ?? next.slot,
             cost(steps.subtracting(counted), after: start, files) > byteCountMax
         {
             bases.removeFirst()
@@ -81,7 +79,7 @@ package struct RetentionPolicy: Sendable {
     private func steps(among bases: ArraySlice<HistoryPoint>, _ files: HistoryFiles) -> Set<Slot> {
         guard var last = bases.first else { return [] }
         var steps: Set = [last.slot]
-        let stepByteCount = max(sufficientLog?.byteCount ?? byteCountMax / 8, files.snapshots.first?.byteCount ?? 0)
+        let stepByteCount = max(byteCountMax / 8, files.snapshots.first?.byteCount ?? 0)
         let breaks = files.gaps.gaps.map(\.end) + [corruptLogSlot]
         for base in bases.dropFirst() {
             let followsGap = breaks.contains { last.slot < $0 && $0 <= base.slot }

@@ -41,7 +41,8 @@ package final class SnapshotArchiver: ArchiveSupplement {
     /// Archives the full segments of a directory whose log is not open, and the snapshot that they need.
     ///
     /// - Returns: a notice of the failure.
-    package func archiveHistory(of directory: DataDirectory, _ owner: DirectoryIdentity, to place: FilePath) -> String? {
+    package func archiveHistory(of directory: DataDirectory, _ owner: DirectoryIdentity, to place: FilePath) -> String?
+    {
         let failure: String?
         do {
             let log = try StoppedLog(

@@ -54,7 +54,7 @@ package struct RestoreEpoch: Equatable, Sendable {
         else {
             throw EngineError(
                 .directoryNotUsable,
-                "cannot choose the first zxid: the clock went back after an interrupted first start; correct the "
+                "cannot choose the first zxid: the clock was changed after an interrupted first start; check the "
                     + "clock, then empty the directory and run aviaryctl restore again")
         }
         do throws(MaintenanceFailure) {

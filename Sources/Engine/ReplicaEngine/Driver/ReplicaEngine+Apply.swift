@@ -234,7 +234,8 @@ extension ReplicaEngine {
     private func end(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence, _ observer: (any ApplyObserver)?) {
         let (bytes, output) = (batch?.bytes ?? noBytes, output)
         let (deltaByteCount, rowCount, firstSlot, listChangeCount, version) = shared.withLock {
-            (
+            maintenance.jobs.history.deletions?.note($0)
+            return (
                 $0.limitedByteCount, $0.takeLoadedRowCount(), $0.membershipFirstSlot, $0.serverChangeCount,
                 $0.commandVersion
             )

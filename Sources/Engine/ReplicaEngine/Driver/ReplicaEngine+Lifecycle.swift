@@ -51,6 +51,7 @@ extension ReplicaEngine {
         processMaintenance()
         maintenance.jobs.failRequests("cancelled because the store was closed")
         maintenance.receiver.close()
+        maintenance.jobs.history.deletions?.save()
         integrity.peerMemory.close()
         journal?.stop()
         journal?.flush()

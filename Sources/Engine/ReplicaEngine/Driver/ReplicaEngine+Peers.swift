@@ -34,6 +34,9 @@ extension ReplicaEngine {
     /// the replica fails to apply the chosen slots, for example because its disk is full.
     package var unconfirmedMilliseconds: UInt64? { unconfirmedMilliseconds(at: time.now) }
 
+    /// The applied state has every write that was acknowledged before this time. Nil until the replica has caught up.
+    package var confirmedTick: Tick? { replication.reports.freshTick }
+
     /// Whether a session's requests must not be served, because the applied state is staler than a third of its timeout
     /// (article *Design*, Reads are local).
     ///

@@ -18,6 +18,7 @@ final class HistoryKeeper {
     private let thread: MaintenanceThread
     private let wallClock: @Sendable () -> WallClockTime
     private let lossRecord: DeadlineRecord
+    let deletions: DeletionWatcher?
 
     /// The snapshots in the data directory, newest first; nil if they could not be listed.
     private var listed: [StoredSnapshot]? = []
@@ -34,8 +35,8 @@ final class HistoryKeeper {
     /// The snapshot at which the budget last took the whole window.
     private var resetSlot = Slot.none
 
-    private static let defaultByteCountMax = 4 << 30
-    private static let sufficientLogByteCountMin = 1_048_576
+    /// Even a small volume allows this much of an embedded store's derived budget.
+    private static let budgetByteCountMin = 64 * 1_048_576
     private static let retryMilliseconds: UInt64 = 10_000
     private static let warningMillisecondsRange: ClosedRange<UInt64> = 3_600_000...86_400_000
 
@@ -52,6 +53,7 @@ final class HistoryKeeper {
         thread = state.parts.threads.snapshots
         wallClock = state.parts.wallClock
         lossRecord = DeadlineRecord("history-shortened", in: directory.storePath, directory.fileSystem)
+        deletions = options.keepsStateBeforeDeletions ? DeletionWatcher(directory) : nil
         guard state.parts.snapshotSlot > .none else { return }
         listed = StoredSnapshot.all(in: directory.snapshots)
         let delay = lossRecord.delay(at: wallClock()) ?? 0
@@ -77,19 +79,17 @@ final class HistoryKeeper {
         // The log between two snapshots is about as large as the store.
         let storeByteCount = scheduler.shape.usedByteCount
         let largest = snapshots.map(\.byteCount).max() ?? 0
-        let wanted = max(Self.defaultByteCountMax, 2 * (max(storeByteCount, largest) + largest))
+        let wanted = max(options.recoveryWindowByteCountMin, 2 * (max(storeByteCount, largest) + largest))
+        let affordable = max(
+            (volumeByteCount ?? .max) / 4, options.keepsStateBeforeDeletions ? Self.budgetByteCountMin : 0)
         let olderCount = options.olderSnapshotByteCountMax / max(snapshots.first?.byteCount ?? 0, 1)
         var policy = RetentionPolicy(
             windowMilliseconds: Int64(options.recoveryWindowMilliseconds),
-            byteCountMax: options.recoveryWindowByteCount ?? min(wanted, (volumeByteCount ?? .max) / 4),
+            byteCountMax: options.recoveryWindowByteCount ?? min(wanted, affordable),
             snapshotCountKept: min(max(options.snapshotCountKept, 1) - 1, olderCount) + 1,
             corruptLogSlot: scrubber.corruptLogSlot)
-        guard options.sizesHistoryByStore else { return policy }
-        policy.requestedSnapshots = requested
-        let byteCount = max(Self.sufficientLogByteCountMin, scheduler.shape.packedByteCount / 16)
-        // Only this process's part of that count is exact.
-        let isNewestEnough = min(scheduler.load.written.sinceSnapshot, Int(log.writtenByteCount)) >= byteCount
-        policy.sufficientLog = (byteCount, isNewestEnough ? scheduler.snapshotSlot : nil)
+        if options.olderSnapshotByteCountMax < .max { policy.requestedSnapshots = requested }
+        policy.protectedSlot = deletions?.protectedSlot(since: wallClock().rawValue - policy.windowMilliseconds)
         return policy
     }
 
@@ -142,6 +142,7 @@ final class HistoryKeeper {
     /// - Returns: whether history has yielded space.
     func trim(_ shortage: RetentionPolicy.Shortage, volumeByteCount: Int?) -> Bool {
         self.volumeByteCount = volumeByteCount
+        deletions?.save()
         guard scheduler.snapshotSlot > .none else {
             // Later, the driver would have to scan the first segment for it.
             _ = readOrigin()

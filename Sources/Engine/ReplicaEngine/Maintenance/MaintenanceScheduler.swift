@@ -310,7 +310,7 @@ final class MaintenanceScheduler {
     func fitSnapshots(to policy: RetentionPolicy, segmentByteCount: Int) {
         let isUsable = policy.windowMilliseconds > 0 && policy.byteCountMax >= 2 * segmentByteCount
         historyStepByteCount = isUsable ? policy.byteCountMax / 2 : .max
-        if options.sizesHistoryByStore { segmentStepByteCount = 3 * segmentByteCount }
+        if options.keepsFilesSmall { segmentStepByteCount = 3 * segmentByteCount }
     }
 
     private var logByteCountPerSnapshot: Int { min(options.logByteCountPerSnapshot, segmentStepByteCount) }

@@ -18,7 +18,7 @@ internal import ZnodeTree
 /// 6. On a standalone server, promise a ballot higher than in any earlier run, and sync it before the first proposal.
 struct EngineOpening {
     let path: FilePath
-    let options: EngineOptions
+    var options: EngineOptions
     let fileSystem: any FileSystem
     let openStore: (DataDirectory) throws(EngineError) -> any EngineStore
     let closedStore: any ClosedStore
@@ -51,17 +51,26 @@ struct EngineOpening {
             path, logDirectory: options.logDirectory.map { FilePath($0) },
             incarnation: options.cluster?.founding.incarnation, fileSystem: fileSystem)
         do throws(EngineError) {
-            guard let known = try identity(of: directory) else {
-                let damage = try directory.repairIdentity()
-                let notices = damage.map { ["\($0); the identity file was restored from its copy"] } ?? []
-                return try open(Start(directory: directory, notices: notices))
-            }
-            try refuseOtherVoters(directory, known)
-            return try recoverAndOpen(directory, known)
+            var opening = self
+            let retention = try opening.options.adoptRetention(of: directory)
+            let engine = try opening.open(directory)
+            // A full disk must not prevent a start. The next one tries again.
+            try? retention?.write(in: directory)
+            return engine
         } catch {
             directory.release()
             throw error
         }
+    }
+
+    private func open(_ directory: DataDirectory) throws(EngineError) -> ReplicaEngine {
+        guard let known = try identity(of: directory) else {
+            let damage = try directory.repairIdentity()
+            let notices = damage.map { ["\($0); the identity file was restored from its copy"] } ?? []
+            return try open(Start(directory: directory, notices: notices))
+        }
+        try refuseOtherVoters(directory, known)
+        return try recoverAndOpen(directory, known)
     }
 
     private func identity(of directory: DataDirectory) throws(EngineError) -> DirectoryIdentity? {
@@ -186,7 +195,7 @@ struct EngineOpening {
             let checkpoint = JournalPosition(slot: tree.appliedSlot, zxid: tree.lastZxid)
             let folder = JournalFolder(directory, identity.incarnation)
             let comparison = start.rebuild == nil ? nil : JournalComparison(folder, after: checkpoint.slot)
-            let journal = options.journal.map { Journal(folder, at: checkpoint, $0, wallClock: wallClock) }
+            let journal = options.journalOptions.map { Journal(folder, at: checkpoint, $0, wallClock: wallClock) }
             // The plan of a first start does not cover the log.
             if let error = EngineError(path, logEnd: recovered.reachedSlot, before: tree.appliedSlot) { throw error }
             try StartReplay(
@@ -338,6 +347,7 @@ struct EngineOpening {
         let engine = ReplicaEngine(parts)
         engine.setObserver(observer)
         engine.shared.withLock { engine.membership.tracker.adopt($0, recovered: recovered) }
+        engine.shared.withLock { engine.maintenance.jobs.history.deletions?.note($0) }
         // A log that does not start at the first slot cannot rebuild a lost store without a snapshot.
         if recovered.baseSlot > .none, parts.snapshotSlot == .none {
             engine.maintenance.scheduler.request(.snapshot, after: recovered.baseSlot)

@@ -13,8 +13,11 @@ package struct EngineOptions: Sendable {
     package var logDirectory: String?
     /// The options of the transaction log.
     package var log = LogOptions()
-    /// Nil to keep no journal.
+    /// The journal that is kept even without a change feed; nil for none.
     package var journal: JournalOptions?
+    /// If it is positive, this and `feedByteCountMax` replace the limits of `journal`.
+    package var feedRetentionMilliseconds: UInt64 = 0
+    package var feedByteCountMax = 1 << 30
     package var views = ViewLimits()
     /// The limit on the store's size after a compaction.
     package var storeByteCountMax = 1 << 40
@@ -53,8 +56,14 @@ package struct EngineOptions: Sendable {
     package var recoveryWindowMilliseconds: UInt64 = 24 * 3_600_000
     /// The budget for the files that only the recovery window needs; nil derives it from the volume.
     package var recoveryWindowByteCount: Int?
-    /// Whether the log and the window are only as long as the store's size warrants, instead of filling a budget.
-    package var sizesHistoryByStore = false
+    /// A derived budget is at least this large, unless that is more than a quarter of the volume.
+    package var recoveryWindowByteCountMin = 4 << 30
+    /// Whether the window exceeds its budget to keep the state before a mass deletion; see `DeletionBursts`.
+    package var keepsStateBeforeDeletions = false
+    /// The retention settings that replace those of the directory; see `RetentionRecord`. Nil ignores the directory's.
+    package var statedRetention: Set<RetentionRecord.Setting>?
+    /// Whether snapshots are frequent enough to free the log of a small store once it has left the window.
+    package var keepsFilesSmall = false
     /// The space for the snapshots that only `snapshotCountKept` retains. Requested ones do not count.
     package var olderSnapshotByteCountMax = Int.max
     /// Whether writes that grow the tree are refused while deletes still have room; see `DiskSpace`.
@@ -96,6 +105,14 @@ package struct EngineOptions: Sendable {
 
     /// The replication options; nil for a standalone server.
     package var cluster: ReplicationOptions?
+
+    var journalOptions: JournalOptions? {
+        guard feedRetentionMilliseconds > 0 else { return journal }
+        var feed = journal ?? JournalOptions()
+        feed.retentionMilliseconds = feedRetentionMilliseconds
+        feed.byteCountMax = feedByteCountMax
+        return feed
+    }
 
     /// This server's ID, as the configuration has it.
     var serverID: ServerID { cluster?.servers?[replica]?.member.id ?? ServerID(replica) }

@@ -103,7 +103,8 @@ package final class SharedTree: @unchecked Sendable {
 
     /// Brings a znode and a page of its children into the page cache, in the same way.
     package func load(childrenOf path: RawSpan, _ range: ChildRange) {
-        guard looksAhead.load(ordering: .relaxed) else { return }
+        // The rows of a tie are scattered.
+        guard looksAhead.load(ordering: .relaxed), range.tie == nil else { return }
         load(path, .row)
         if let page = withViewLock({ $0.isWithinCommand ? nil : ChildPageLoad(of: path, range, in: &$0) }) {
             withOwnReader(page.load)

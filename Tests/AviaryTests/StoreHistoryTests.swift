@@ -1,0 +1,138 @@
+import Aviary
+import Foundation
+import TestSupport
+import Testing
+
+@Suite("The past of an embedded store", .serialized, .timeLimit(.minutes(5)))
+struct StoreHistoryTests {
+    private struct Item: Codable, Equatable {
+        static let byGroup = RecordIndex("group", key: \Item.group)
+        static let all = RecordCollection("/items", key: \Item.id).indexed(by: byGroup)
+
+        var id: Int
+        var group: Int { id % 10 }
+    }
+
+    private let items = (0..<300).map(Item.init)
+
+    /// Deletes the items in three batches, and returns the last zxid before that.
+    private func loadAndDelete(in store: MetadataStore) async throws -> Int64 {
+        try await Item.all.insert(contentsOf: items, into: store)
+        let zxid = try store.openView().zxid
+        while try await store.write({ try await Item.all.deleteAll(.all, limit: 100, in: $0) }) > 0 {
+            try await store.create("/other-", mode: .persistentSequential)
+        }
+        return zxid
+    }
+
+    /// Writes 12 MiB of log, with snapshots that let the window advance.
+    private func keepWriting(to store: MetadataStore, beside directory: String) async throws {
+        for number in 0..<120 {
+            try await store.put("/value", [UInt8](repeating: UInt8(number), count: 100_000))
+            if number % 20 == 19 { _ = try await store.snapshot(to: directory + "/backup") }
+        }
+        // The store trims its history four times a second.
+        try await Task.sleep(for: .milliseconds(700))
+    }
+
+    @Test("a past view is an ordinary reader, and the history names the mistake")
+    func views() async throws {
+        try await withScratchDirectory { directory in
+            let store = try await MetadataStore.open(directory + "/data")
+            let zxid = try await loadAndDelete(in: store)
+            try await keepWriting(to: store, beside: directory)
+            let deletes = try await store.history.transactions(under: Item.all.recordsPath) { !$0.deleted.isEmpty }
+            #expect(deletes.map(\.deleted.count) == [100, 100, 100] && deletes[0].zxid == zxid + 1)
+            #expect(try await store.history.transactions(limit: 2).map(\.changed) == [["/value"], ["/value"]])
+            let past = try await store.history.openView(at: .before(deletes[0]))
+            #expect(past.zxid == zxid)
+            #expect(try await Item.all.records(in: past) == items)
+            #expect(try await Item.all.count(.equal(to: 3), by: Item.byGroup, in: past) == 30)
+            #expect(try await Item.all.scan(in: past).reduce(into: []) { $0.append($1.record) } == items)
+            #expect(
+                try await store.history.openView(at: .time(deletes[2].time)).exists(Item.all.recordsPath)?.childCount
+                    == 0)
+            #expect(try await store.history.openView(at: .time(.now)).zxid == store.openView().zxid)
+            await expectError(.directoryNotUsable, saying: "history begins") {
+                try await store.history.openView(at: .time(.now - 86_400))
+            }
+            let backup = StoreHistory(directory + "/backup")
+            #expect(try await backup.openView().get("/value").data?.first == 119)
+            await expectError(.directoryNotUsable, saying: "one state") { try await backup.openView(at: .zxid(1)) }
+            try await store.close()
+            // A view holds no lock.
+            let ofClosed = try await StoreHistory(directory + "/data").openView(at: .zxid(zxid))
+            try await MetadataStore.open(directory + "/data").close()
+            #expect(try await Item.all.find(7, in: ofClosed) == items[7])
+        }
+    }
+
+    @Test("a replica reads its past")
+    func replica() async throws {
+        try await StoreCluster.run { _, stores in
+            let zxid = try await loadAndDelete(in: stores[1])
+            #expect(try await Item.all.records(in: stores[1].history.openView(at: .zxid(zxid))) == items)
+            #expect(try await Item.all.count(in: stores[1].history.openView()) == 0)
+        }
+    }
+
+    @Test("only a mass deletion outlasts the budget, also across a restart", arguments: [false, true])
+    func budget(deletes: Bool) async throws {
+        try await withScratchDirectory { directory in
+            var options = StoreOptions()
+            options.recoveryWindowByteCount = 1 << 20
+            options.snapshotCountKept = 1
+            var store = try await MetadataStore.open(directory + "/data", options: options)
+            try await store.create("/early")
+            let zxid = deletes ? try await loadAndDelete(in: store) : try store.openView().zxid
+            try await store.close()
+            store = try await MetadataStore.open(directory + "/data")
+            for _ in 0..<2 { try await keepWriting(to: store, beside: directory) }
+            let past = try? await store.history.openView(at: .zxid(zxid))
+            #expect((past != nil) == deletes)
+            try await store.close()
+        }
+    }
+
+    @Test("an open that states no retention keeps that of the directory")
+    func retention() async throws {
+        try await withScratchDirectory { directory in
+            var options = StoreOptions()
+            options.recoveryWindowSeconds = 86_400
+            options.feedRetentionSeconds = 600
+            let service = try await MetadataStore.open(directory, options: options)
+            let position = try service.openView().position
+            try await service.create("/fed")
+            try await service.close()
+            options = StoreOptions()
+            options.snapshotCountKept = 5
+            let script = try await MetadataStore.open(directory, options: options)
+            var feed = script.changes(under: "/", after: position).makeAsyncIterator()
+            #expect(try await feed.next()?.changes.first?.path == "/fed")
+            try await script.close()
+            let text = try String(contentsOfFile: directory + "/retention", encoding: .utf8)
+            #expect(text.contains("window-ms 86400000\nsnapshots 5\nfeed-ms 600000\n"))
+            try text.replacing("864", with: "164").write(
+                toFile: directory + "/retention", atomically: false, encoding: .utf8)
+            await expectError(.damaged, saying: "delete the file") { try await MetadataStore.open(directory) }
+        }
+    }
+
+    @Test("the history of a busy store is never reported as corrupt")
+    func busy() async throws {
+        try await withScratchDirectory { directory in
+            var options = StoreOptions()
+            options.recoveryWindowSeconds = 0
+            let store = try await MetadataStore.open(directory, options: options)
+            try await store.create("/value")
+            let writer = Task { while true { try await store.set("/value", [UInt8](repeating: 1, count: 20_000)) } }
+            for _ in 0..<(ProcessInfo.processInfo.environment["BUSY"].flatMap { Int($0) } ?? 20) {
+                let zxid = try store.openView().zxid
+                #expect(try await store.history.openView().zxid >= zxid)
+            }
+            writer.cancel()
+            _ = await writer.result
+            try await store.close()
+        }
+    }
+}
