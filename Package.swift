@@ -159,7 +159,8 @@ let network: [Target] = [
         path: "Sources/Network/ControlSocket",
         swiftSettings: standard),
     .target(
-        name: "HTTPPort", dependencies: ["TLS", nioCore, nioPosix, nioHTTP], path: "Sources/Network/HTTPPort",
+        name: "HTTPPort", dependencies: ["PosixIO", "TLS", nioCore, nioPosix, nioHTTP],
+        path: "Sources/Network/HTTPPort",
         swiftSettings: standard),
     .target(
         name: "ZooKeeperServer",

@@ -54,11 +54,12 @@ need_packages() {
 need_build_tools() { need_swift && need_packages liblmdb-dev liblz4-dev zlib1g-dev libssl-dev libsqlite3-dev; }
 
 # swift_build CONFIGURATION [option]...: all scripts use the same flags, so that they share their builds. The debug build
-# leaves out the data for debuggers, which takes time to produce.
+# leaves out the data for debuggers, which takes time to produce. The scripts rely on the products and paths of the native
+# build system, which is not the default of every toolchain.
 swift_build() {
     local flags=()
     [ "$1" = release ] || flags=(-debug-info-format none)
-    swift build -c "$@" "${flags[@]}"
+    swift build --build-system native -c "$@" "${flags[@]}"
 }
 
 # need_unpacked COMMAND PACKAGE: puts a command on the PATH. Debian's package is unpacked, not installed: that would

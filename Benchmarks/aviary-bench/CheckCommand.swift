@@ -84,7 +84,7 @@ struct CheckCommand: ParsableCommand {
         var options = running
         options.path = String(server.drop { $0 != "/" }) + running.path
         options.connection.tls = running.connection.tls ?? Self.variable("AVIARY_TLS")
-        if running.connection.login.isEmpty, let file = Self.variable("AVIARY_LOGIN") {
+        if running.connection.login.isEmpty, let file = InheritedLogin.file(for: server, program: "aviary-bench") {
             options.connection.login = [file]
         }
         try options.validate()

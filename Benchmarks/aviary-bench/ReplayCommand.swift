@@ -14,9 +14,12 @@ struct ReplayCommand: ParsableCommand {
             one session. It then compares every znode's data and number of children on every replica, and exits with \
             1 if they differ. The source is not changed.
 
-            A log contains no reads. All znodes are created as persistent, with their recorded names and the open \
-            ACL. The end of a session becomes the deletion of its ephemeral znodes. On a running server, every client \
-            can read the tree. It is deleted afterwards, also after Ctrl-C, unless you pass --root.
+            A log contains no reads. All znodes are created as persistent, with their recorded names. \
+            The end of a session becomes the deletion of its ephemeral znodes. The tree is deleted afterwards, also after \
+            Ctrl-C, unless you pass --root.
+
+            Only the user of --login can read the tree. Without that option, a random login owns it, and a file in the current \
+            directory holds that login while a running server has the tree.
 
             Examples:
               aviary-bench replay /mnt/archive --replicas 3
@@ -38,6 +41,10 @@ struct ReplayCommand: ParsableCommand {
     var outstanding = 128
     @Option(help: "Replay under this new top-level znode, and keep the tree.")
     var root: String?
+    @Flag(
+        name: .customLong("public"),
+        help: "Replay even on a server that skips ACL checks, where every client can read the tree.")
+    var isPublic = false
     @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper"
     @Option(help: "Number of replicas of each server.")
@@ -76,7 +83,8 @@ struct ReplayCommand: ParsableCommand {
         let workspace = root == nil && recipes.contains(where: \.isExternal) ? running.newWorkspace() : nil
         let trace = try ReplayTrace(root: root ?? "/bench-replay", in: workspace, directory: directory)
         try fill(trace, scratch: directory)
-        let replay = Replay(trace, speed: speed, outstandingCount: outstanding)
+        var replay = Replay(trace, speed: speed, outstandingCount: outstanding)
+        replay.allowsOpenTarget = isPublic
         try common.show("replay", replay.run(on: recipes, directory: directory))
     }
 

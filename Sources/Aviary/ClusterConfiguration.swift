@@ -60,7 +60,7 @@ public struct ClusterConfiguration: Sendable {
 
     /// The transport between replicas.
     public enum Transport: Sendable {
-        /// TCP. Without `tls`, connections are authenticated during the handshake but are not encrypted.
+        /// TCP. The shared secret, or `tls`, authenticates and encrypts the connections.
         case network
         /// An in-process transport for tests, which uses no sockets or ports.
         case inProcess(InProcessNetwork)

@@ -149,8 +149,8 @@ struct ClusterTests {
                 for try await event in events { #expect(event.kind == .deleted) }
             }
             try await stores[1].create("/meanwhile")
-            #expect(try stores[0].exists("/meanwhile") == nil)
-            #expect(try stores[0].exists("/of-store") != nil, "it cannot know")
+            #expect(try await stores[0].exists("/meanwhile", .stale) == nil)
+            #expect(try await stores[0].exists("/of-store", .stale) != nil, "it cannot know")
             cluster.network.rejoin(1)
             try await stores[0].sync()
             #expect(try stores[0].exists("/meanwhile") != nil)

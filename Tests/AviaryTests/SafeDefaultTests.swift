@@ -111,7 +111,7 @@ struct SafeDefaultTests {
             #expect(try await observed.next() == "old")
             cluster.network.isolate(1)
             try await stores[1].set("/config", "new")
-            try await Task.sleep(for: .milliseconds(1_100))
+            while (try? stores[0].exists("/config")) != nil { try await stores[1].sync() }
             await expectError(.notReady, saying: "ReadConsistency.stale") { try stores[0].get("/config") }
             await expectError(.notReady) { try stores[0].children(of: "/") }
             await expectError(.notReady) { try await stores[0].read { $0.zxid } }

@@ -32,7 +32,8 @@ struct StoreHistoryTests {
             if number % 20 == 19 { _ = try await store.snapshot(to: directory + "/backup") }
         }
         // The store trims its history four times a second.
-        try await Task.sleep(for: .milliseconds(700))
+        let end = ContinuousClock.now + .milliseconds(700)
+        while .now < end { try await store.put("/value", "") }
     }
 
     @Test("a past view is an ordinary reader, and the history names the mistake")
@@ -126,7 +127,7 @@ struct StoreHistoryTests {
             let store = try await MetadataStore.open(directory, options: options)
             try await store.create("/value")
             let writer = Task { while true { try await store.set("/value", [UInt8](repeating: 1, count: 20_000)) } }
-            for _ in 0..<(ProcessInfo.processInfo.environment["BUSY"].flatMap { Int($0) } ?? 20) {
+            for _ in 0..<20 {
                 let zxid = try store.openView().zxid
                 #expect(try await store.history.openView().zxid >= zxid)
             }

@@ -53,7 +53,7 @@ struct ClusterSettingsTests {
         func address(_ text: String) throws -> String? { validate(try sources(text)).settings?.clientAddress }
         #expect(try address(Self.three) == "0.0.0.0")
         #expect(try address(Self.local) == "127.0.0.1")
-        #expect(try address("server.1=[fd00::1]:1\nserver.2=[fd00::2]:1\n") == "::")
+        #expect(try address("server.1=[fd00::1]:1\nserver.2=[fd00::2]:1\n") == "0.0.0.0")
     }
 
     // MARK: Lines

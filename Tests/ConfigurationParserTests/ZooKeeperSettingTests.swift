@@ -88,7 +88,7 @@ struct ZooKeeperSettingTests {
     @Test("a key of the cluster's policy is unknown with ZooKeeper's prefix")
     func prefixedPolicy() throws {
         let file = try read("zookeeper.aviary.leaders=1")
-        #expect(file.warnings.map { $0.text.hasPrefix("zookeeper.aviary.leaders is not known") } == [true])
+        #expect(file.unsupported.map { $0.text.hasPrefix("zookeeper.aviary.leaders is not known") } == [true])
     }
 
     @Test("hierarchical quorums are found in the dynamic file")

@@ -23,7 +23,7 @@ NO_AUTH = -102
 @pytest.fixture
 def server(server):
     (server.http_port,) = free_ports(1)
-    server.settings |= {"admin.enableServer": "true", "admin.serverPort": server.http_port}
+    server.settings |= {"admin.enableServer": "true", "admin.serverPort": server.http_port, "aviary.showZnodes": "true"}
     return server
 
 

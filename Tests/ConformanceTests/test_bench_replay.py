@@ -5,6 +5,7 @@ import signal
 import time
 
 import pytest
+from kazoo.exceptions import NoAuthError
 
 from support.bench import figures, run_bench, started
 from support.clients import kazoo
@@ -52,7 +53,12 @@ def record(server, midway=lambda: None):
 def replay(folder, source, target, root, *more):
     """Returns the replayed tree, and the number of transactions."""
     document = run_bench(folder, f"replay {source} --servers mine={target.hosts} --root {root}", *more)
+    (login,) = folder.glob("aviary-replay-*.login")
     with kazoo(target) as client:
+        with pytest.raises(NoAuthError):
+            client.get(root)
+        client.add_auth("digest", login.read_text().strip())
+        login.unlink()
         return tree(client, root), *figures(document, "transactions").values()
 
 
@@ -110,10 +116,17 @@ def test_a_replay_without_a_root_leaves_nothing(tmp_path, target):
         assert client.get_children("/") == ["zookeeper"]
         with started(tmp_path, f"{line} --speed 0.001") as process:
             assert any("replaying" in text for text in process.stderr)
+            client.add_auth("digest", next(tmp_path.glob("aviary-replay-*.login")).read_text().strip())
             wait_until(lambda: "précieux" in str(tree(client)), 60, "the first writes")
             process.send_signal(signal.SIGINT)
             assert process.wait(60) == -signal.SIGINT
         assert client.get_children("/") == ["zookeeper"]
+    assert not list(tmp_path.glob("*.login"))
+    with Aviary(tmp_path / "open") as unchecked:
+        unchecked.settings["skipACL"] = "yes"
+        open_line = f"replay {source.data} --servers mine={unchecked.start().hosts}"
+        assert "does not check ACLs" in run_bench(tmp_path, open_line, status=1)
+        run_bench(tmp_path, f"{open_line} --public")
     assert "exclude each other" in run_bench(tmp_path, f"{line} --root /kept", status=64)
 
 
@@ -128,6 +141,8 @@ def test_a_different_final_tree_fails_the_replay(tmp_path, target):
     line = f"replay {source.data} --servers mine={target.hosts} --root /r --speed 0.7"
     with kazoo(target) as client, concurrent.futures.ThreadPoolExecutor() as pool:
         run = pool.submit(run_bench, tmp_path, line, status=1)
+        login = wait_until(lambda: [file for file in tmp_path.glob("*.login") if file.read_text()], 60, "a login")[0]
+        client.add_auth("digest", login.read_text().strip())
         while not client.exists("/r/a/b") and not run.done():
             time.sleep(0.01)
         with client.transaction() as multi:

@@ -110,6 +110,26 @@ def test_acls_apply(server, tmp_path):
         assert [data for *_, data in changes(next(transactions))] == ["1", "2"]
 
 
+def test_a_later_acl_hides_earlier_values(server):
+    owner = [(31, "auth", "")]
+    with connect(server.start()) as wire:
+        wire.auth("digest", b"app:secret")
+        for path in ("/closed", "/deleted", "/replaced", "/open"):
+            wire.create(path, b"first")
+        for path in ("/closed", "/deleted", "/replaced"):
+            wire.set_acl(path, owner)
+        wire.multi(multi_delete("/deleted"), multi_delete("/replaced"), multi_create("/replaced", b"second"))
+    # Later runs find the ACLs in the journal's files.
+    for number in range(3):
+        with feed(server.hosts, 0) as transactions:
+            found = changes(next(transactions)) + changes(next(transactions))
+        assert found == [("created", "/open", "first"), ("created", "/replaced", "second")]
+        with connect(server) as wire:
+            wire.create(f"/{number}")
+        assert server.stop() == 0
+        server.start()
+
+
 def test_retention_by_size_and_refusals(server, shared):
     server.settings["aviary.feedRetentionMegabytes"] = 1
     with connect(server.start()) as wire:

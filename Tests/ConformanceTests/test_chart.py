@@ -71,7 +71,6 @@ def test_objects_are_valid(plane, release):
         "podLabels": {"team": "b", "app.kubernetes.io/name": "other"},
         "extraVolumes": [{"name": "extra", "emptyDir": {}}],
         "extraVolumeMounts": [{"name": "extra", "mountPath": "/extra"}],
-        "networkPolicy": {"enabled": True},
         "global": {"imageRegistry": "registry.example.com", "storageClass": "slow"},
         "monitoring": {"enabled": True, "labels": {"release": "prometheus"}},
         "backup": {"enabled": True, "reader": True},

@@ -113,6 +113,7 @@ def test_malformed_sasl_ids_are_refused(server):
 
 def test_the_status_page_shows_free_space_times_and_acls(server):
     port, digest = free_port(), make_digest_acl("<b>", "secret", all=True)
+    server.settings["aviary.showZnodes"] = "true"
     with kazoo(server.start(["--admin-port", str(port)])) as client:
         created = client.create("/shown", acl=[digest, *OPEN_ACL_UNSAFE], include_data=True)[1].ctime // 1000
         client.create("/hidden", acl=[digest])

@@ -56,7 +56,7 @@ ZOOKEEPER_CONNECTION = [
 def server(tmp_path):
     with Aviary(tmp_path) as own:
         (own.admin_port,) = free_ports(1)
-        own.settings |= {"admin.enableServer": "true", "admin.serverPort": own.admin_port}
+        own.settings |= {"admin.enableServer": "true", "admin.serverPort": own.admin_port, "aviary.showZnodes": "true"}
         yield own.start()
 
 

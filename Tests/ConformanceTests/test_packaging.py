@@ -211,7 +211,7 @@ def test_only_probes_are_answered_outside_loopback(container, client_address):
         container.launch().wait_for_output("serving ")
         for path in ("/livez", "/readyz", "/commands/ruok"):
             assert http_get("10.0.0.1", path)[0] == 200
-        for path in ("/", "/tree", "/metrics", "/commands", "/commands/conf"):
+        for path in ("/", "/metrics", "/commands", "/commands/conf"):
             assert http_get("127.0.0.1", path)[0] == 200
             # A sidecar proxy forwards from a loopback address.
             for source in (None, "127.0.0.6"):
@@ -274,9 +274,10 @@ def test_package_contents(package):
     files = [line.split(None, 5) for line in output_of("dpkg-deb", "--contents", package).splitlines()]
     assert {name for *_, name in files if not name.endswith("/")} == {
         "./etc/aviary/zoo.cfg", "./usr/bin/aviaryctl", "./usr/bin/aviaryd", "./usr/lib/systemd/system/aviary.service",
+        "./etc/needrestart/conf.d/aviary.conf",
     }  # fmt: skip
     assert all(owner == "root/root" and mode[5] + mode[8] == "--" for mode, owner, *_ in files), "only root may write"
-    assert output_of("dpkg-deb", "--info", package, "conffiles") == "/etc/aviary/zoo.cfg\n"
+    assert output_of("dpkg-deb", "--info", package, "conffiles") == "/etc/aviary/zoo.cfg\n/etc/needrestart/conf.d/aviary.conf\n"
 
 
 def test_service(tmp_path):

@@ -72,7 +72,7 @@ def test_answers_are_zookeepers(server, tmp_path):
 
 def test_it_is_reported_and_the_http_port_stays_protected(server):
     port = free_port()
-    server.settings |= SKIP | {"admin.enableServer": "true", "admin.serverPort": port}
+    server.settings |= SKIP | {"admin.enableServer": "true", "admin.serverPort": port, "aviary.showZnodes": "true"}
     server.start().wait_for_output("warning .*UNSAFE: ACLs are not checked")
     assert is_open(server) and metrics(server) == (1, 0)
     assert b"zk_health_warning\tACLs are not checked" in four_letter_word(server.port, b"mntr")

@@ -122,7 +122,7 @@ struct HandshakeTests {
         var dialler = Handshake(dialling: number(1), terms(2))
         var acceptor = Handshake(accepting: terms(1))
         var first = dialler.takeOutput()
-        first[first.count - 1] ^= 1
+        first[first.count - 2] ^= 2
         let taken = acceptor.take(all: first).outcome
         #expect(taken == .needsMore)
         _ = dialler.take(all: acceptor.takeOutput())
@@ -201,7 +201,7 @@ struct HandshakeTests {
             }
             var acceptor = Handshake(accepting: terms(1))
             switch acceptor.take(all: bytes).outcome {
-            case .proved:
+            case .proved, .startsTLS:
                 Issue.record("seed \(seed): \(bytes) was taken")
                 return
             case .refused: refused += 1
@@ -242,6 +242,6 @@ struct HandshakeTests {
         bytes[8] = 9
         var other = Handshake(accepting: terms(1))
         let version = other.take(all: [UInt8](bytes[..<16])).outcome
-        #expect(version == .refused(.version(.withoutOffer(frames: 9, messages: 6), own: .own(commands: 1))))
+        #expect(version == .refused(.version(.withoutOffer(frames: 9, messages: 6), own: plain)))
     }
 }

@@ -27,7 +27,7 @@ struct RunningEndpoint: Sendable {
         self.eventLoop = eventLoop
         let logger = log.logger
         bound = try await eventLoop.submit {
-            let endpoint = Endpoint(facts: facts(replica))
+            let endpoint = Endpoint(facts: facts(replica, versions: .own(commands: 1)))
             prepare(endpoint)
             var addresses: [ReplicaID: PeerAddress] = [:]
             for (peer, port) in peers { addresses[number(peer)] = PeerAddress(host: host, port: port) }

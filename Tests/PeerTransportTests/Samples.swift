@@ -6,9 +6,12 @@ import CoreTypes
 let secret: [UInt8] = Array("the secret of all tests".utf8)
 let otherSecret: [UInt8] = Array("the secret of somebody else".utf8)
 
+/// The versions of a peer that does not encrypt, like release 0.6.
+let plain = PeerVersions(frames: 2...2, messages: 6...6, commands: 1)
+
 func number(_ replica: UInt8) -> ReplicaID { ReplicaID(rawValue: replica) }
 
-func facts(_ replica: UInt8, cluster: UInt64? = 7, versions: PeerVersions = .own(commands: 1)) -> PeerInfo {
+func facts(_ replica: UInt8, cluster: UInt64? = 7, versions: PeerVersions = plain) -> PeerInfo {
     PeerInfo(
         cluster: cluster.map { Identifier128(high: 0, low: $0) },
         identity: ReplicaIdentity(
@@ -18,7 +21,7 @@ func facts(_ replica: UInt8, cluster: UInt64? = 7, versions: PeerVersions = .own
 
 func terms(
     _ replica: UInt8, cluster: UInt64? = 7, secret: [UInt8]? = secret, nonce: UInt8? = nil,
-    versions: PeerVersions = .own(commands: 1)
+    versions: PeerVersions = plain
 ) -> Handshake.Terms {
     Handshake.Terms(
         facts: facts(replica, cluster: cluster, versions: versions), secret: secret,

@@ -36,14 +36,14 @@ struct VersionTests {
 
     @Test("peers with a common version connect, and a refusal lists the versions of both")
     func ranges() {
-        let next = PeerVersions(frames: 2...3, messages: 6...7, commands: 2)
-        let later = PeerVersions(frames: 3...4, messages: 7...9, commands: 3)
+        let next = PeerVersions(frames: 2...4, messages: 6...7, commands: 2)
+        let later = PeerVersions(frames: 4...5, messages: 7...9, commands: 3)
         for (dialling, accepting, isRefused) in [
             (PeerVersions.own(commands: 1), next, false), (next, .own(commands: 1), false), (next, later, false),
             (later, next, false), (later, .own(commands: 1), true), (.own(commands: 1), later, true),
         ] {
-            var dialler = Handshake(dialling: number(1), terms(2, versions: dialling))
-            var acceptor = Handshake(accepting: terms(1, versions: accepting))
+            var dialler = Handshake(dialling: number(1), terms(2, secret: nil, versions: dialling))
+            var acceptor = Handshake(accepting: terms(1, secret: nil, versions: accepting))
             let answer = acceptor.take(all: dialler.takeOutput()).outcome
             if isRefused {
                 guard case .refused(let refusal) = answer else {

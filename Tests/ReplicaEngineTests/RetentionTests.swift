@@ -88,9 +88,29 @@ struct RetentionTests {
         for (slot, count, time) in [(1, 500, 1), (2, 400, 600_001), (3, 350, 1_200_002)] as [(UInt64, UInt64, Int64)] {
             bursts.note(Slot(rawValue: slot), znodeCount: count, at: WallClockTime(rawValue: time))
         }
-        #expect(bursts.text == "0 600 600001\n2 50 1200002\n")
+        #expect(bursts.text == "0 600 600001\n2 50 1200002\n2 400 1200002 3 350\n")
         #expect(
             DeletionBursts(at: .none, znodeCount: 0, text: bursts.text).protectedSlot(since: 600_001)?.rawValue == 2)
+    }
+
+    @Test("a decline that was never regained hides no later burst")
+    func burstAfterPurge() {
+        var bursts = DeletionBursts(at: .none, znodeCount: 1_000)
+        for (slot, count, time) in [(1, 100, 1), (2, 500, 900_000), (3, 110, 900_001)] as [(UInt64, UInt64, Int64)] {
+            bursts.note(Slot(rawValue: slot), znodeCount: count, at: WallClockTime(rawValue: time))
+        }
+        #expect(bursts.protectedSlot(since: 1_000)?.rawValue == 2)
+    }
+
+    @Test("a burst continues across restarts, however small its batches are")
+    func burstAcrossRestarts() {
+        var text = ""
+        for slot in 1...19 as ClosedRange<UInt64> {
+            var bursts = DeletionBursts(at: Slot(rawValue: slot - 1), znodeCount: 1_050 - 50 * slot, text: text)
+            bursts.note(Slot(rawValue: slot), znodeCount: 1_000 - 50 * slot, at: WallClockTime(rawValue: Int64(slot)))
+            text = bursts.text
+        }
+        #expect(text == "0 950 19\n0 1000 19 19 50\n")
     }
 
     @Test("the retention record has a fixed format")

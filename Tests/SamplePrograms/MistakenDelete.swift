@@ -32,7 +32,8 @@ struct MistakenDelete {
             return count
         }
         while try await store.write({ try await User.all.deleteAll(.all, limit: 1_000, in: $0) }) > 0 {}
-        try await Task.sleep(for: .seconds(counts[1]))
+        let end = ContinuousClock.now + .seconds(counts[1])
+        while .now < end { try await store.put("/clock", "") }
         let duration = try await ContinuousClock().measure(undo)
         service.cancel()
         let restored = try await store.read { try await User.all.records(in: $0) }
@@ -43,9 +44,12 @@ struct MistakenDelete {
 
     private func undo() async throws {
         // undo: begin
-        // Find the first transaction of the mistake.
-        let deletes = try await store.history.transactions(under: User.all.recordsPath) { $0.deleted.count > 100 }
-        guard let mistake = deletes.first(where: { $0.time > .now - 600 }) else { return }
+        // Find the first delete of the last ten minutes.
+        let start = Date.now - 600
+        let deletes = try await store.history.transactions(under: User.all.recordsPath, limit: .max) {
+            $0.time > start && !$0.deleted.isEmpty
+        }
+        guard let mistake = deletes.first else { return print("no record was deleted since \(start)") }
 
         // Insert the records that are missing now, a page at a time.
         let past = try await store.history.openView(at: .before(mistake))

@@ -40,7 +40,7 @@ struct ClusterCommand: AsyncParsableCommand {
             discussion: """
                 Roles: a learner becomes a voter when it has caught up; a leaving server still votes; a guest is \
                 connected but is not a member. Health: current (up to date with the leader), behind, or away \
-                (unreachable). The lag is in slots. The health conditions at the end are those of the reporting server.
+                (unreachable). The lag is in slots. The links and health conditions at the end are those of the reporting server.
 
                 Exits with 69 if the cluster cannot accept writes, for example without a quorum. Scripts should use "cluster health".
                 """)

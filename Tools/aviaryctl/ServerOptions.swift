@@ -38,11 +38,14 @@ struct ServerOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Authenticate with the user:password in this file. Repeatable. (default: $AVIARY_LOGIN)", valueName: "file")
+            "Authenticate with the user:password in this file. Repeatable. (default: $AVIARY_LOGIN, only for the servers in any $AVIARY_SERVER)",
+            valueName: "file")
     )
     var login: [String] = []
 
     var addresses: [String] { servers.prefix { $0 != "/" }.split(separator: ",").map(String.init) }
+
+    private var inheritedLogin: String? { InheritedLogin.file(for: servers, program: "aviaryctl") }
 
     func clientOptions(readOnly: Bool) throws -> ZooKeeperClient.Options {
         var options = ZooKeeperClient.Options()
@@ -50,7 +53,7 @@ struct ServerOptions: ParsableArguments {
         let tls = tls ?? Self.variable("AVIARY_TLS")
         options.tls = tls.map { access($0 + "/.", F_OK) == 0 ? TLSFiles(directory: $0) : TLSFiles(trustStore: $0) }
         let source = login.isEmpty ? "AVIARY_LOGIN" : "--login"
-        for login in login.isEmpty ? [Self.variable(source)].compactMap({ $0 }) : login {
+        for login in login.isEmpty ? [inheritedLogin].compactMap({ $0 }) : login {
             guard let lines = try SecretFile(login).lines() else {
                 throw ValidationError("\(source): the file \(login) does not exist")
             }

@@ -208,7 +208,10 @@ struct ServerService {
         }
         for notice in summary.notices { logger.warning("\(notice)") }
         let places =
-            server.addresses.map { "\($0.ipAddress ?? ""):\($0.port ?? 0)" }.joined(separator: " and ")
+            server.addresses.map {
+                "\($0.ipAddress == "::" ? HostAddress.wildcard : $0.ipAddress ?? ""):\($0.port ?? 0)"
+            }
+            .joined(separator: " and ")
             + (settings.server.security.securePort == nil ? "" : " (TLS)")
         let sync = summary.syncMicroseconds.map { "sync takes \($0) us" } ?? "sync was not measured"
         logger.info(

@@ -20,6 +20,8 @@ struct Settings {
     var cluster: ClusterSettings?
     var firstStart = FirstStartTerms()
     var warnings: [ConfigurationNote] = []
+    /// What fails `--check`, although the server starts.
+    private(set) var checkFailure: String?
     let valueHashes: [String: Int]
     /// Whether the server listens only on loopback because no client address was configured.
     var isLocalByDefault = false
@@ -83,9 +85,11 @@ struct Settings {
         server.environment = ProcessEnvironment.entries
         isAdminPortLocalByDefault = file?.namesAdminAddress != true
         if clients.remoteProbes, file?.namesAdminAddress != true {
-            server.administration?.address = Settings.wildcardAddress
+            server.administration?.address = HostAddress.wildcard
             server.administration?.servesOnlyProbesRemotely = true
         }
+        // Without any configuration, --admin-port is how a developer asks for the browser on loopback.
+        if file == nil, clients.adminPort != nil, !clients.remoteProbes { server.security.showsZnodes = true }
         try applyPeerSettings(file)
         readFirstStart(place, options, file)
         try requireDirectories(place, file)
@@ -115,6 +119,7 @@ struct Settings {
         guard hasServedBefore else {
             throw StartFailure(.configuration, ConfigurationError(problems: file.unsupported).description)
         }
+        if file.hasUnknownOwnKey { checkFailure = ConfigurationError(problems: file.unsupported).description }
         for var note in file.unsupported {
             note.text += ". It is ignored for now, but the server will not start on a new or restored data directory"
             warnings.append(note)
@@ -149,14 +154,7 @@ struct Settings {
             let own = settings.members.firstIndex(where: { $0.replica == settings.ownReplica }),
             !settings.members[own].isOnLoopback
         else { return }
-        cluster?.members[own].host = Settings.wildcardAddress
-    }
-
-    /// The address for listening on all interfaces: `::` if the system supports IPv6 and such a socket also accepts
-    /// IPv4 connections, otherwise `0.0.0.0`.
-    private static var wildcardAddress: String {
-        let onlyIPv6 = try? TextFile.read("/proc/sys/net/ipv6/bindv6only")
-        return onlyIPv6?.hasPrefix("0") == true ? "::" : "0.0.0.0"
+        cluster?.members[own].host = HostAddress.wildcard
     }
 
     /// Reads and validates the configuration file and the system properties. Returns nil if there is neither a file nor

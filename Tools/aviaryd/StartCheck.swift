@@ -44,6 +44,7 @@ struct StartCheck {
         for line in ClientBehavior(settings.server, enforcesQuotas: settings.engine.enforcesQuotas).lines {
             print(line)
         }
+        if let text = settings.checkFailure { throw StartFailure(.configuration, text) }
     }
 
     /// A missing path needs a writable ancestor.

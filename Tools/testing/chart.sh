@@ -13,7 +13,7 @@ need_kubernetes() {
 chart() {
     local folder=$PWD/.build/kubernetes
     phase "install Kubernetes"
-    { need_packages bubblewrap curl jq procps && need_kubernetes "$folder"; } </dev/null ||
+    { need_packages bubblewrap curl jq openssl procps && need_kubernetes "$folder"; } </dev/null ||
         { fail "installation of Kubernetes, see above"; return; }
     need_real_clients
     # Each worker has its own control plane.

@@ -13,7 +13,7 @@ build_commit() (
     # The build detects changes by modification time, and two commits can have the same time.
     git archive "$1" | tar -x --touch -C $source || exit
     for product in "${@:3}"; do
-        swift build -c release -debug-info-format none --package-path $source --product "$product" || exit
+        swift build --build-system native -c release -debug-info-format none --package-path $source --product "$product" || exit
         mv "$source/.build/release/$product" "$2" || exit
     done
 )
@@ -110,7 +110,7 @@ sanitizers() {
     { need_packages rsync && copy_with_exclusivity_checks $copy; } || { fail "copy of the sources"; return; }
     # Swift 6.3 crashes on client-check with this sanitizer. aviaryctl and sample-programs use the same client.
     for product in aviaryd aviaryctl embedded-workload sample-programs simulate; do
-        swift build -c release --sanitize thread --package-path $copy --product $product ||
+        swift build --build-system native -c release --sanitize thread --package-path $copy --product $product ||
             { fail "build of $product with Thread Sanitizer"; return; }
     done
     rm -rf "$reports" && mkdir -p "$reports"

@@ -7,6 +7,9 @@ package struct Replay {
     private let trace: ReplayTrace
     private let speed: Double
     private let outstandingCount: Int
+    private let login = ReplayLogin()
+    /// Whether a running server that skips ACL checks is acceptable.
+    package var allowsOpenTarget = false
 
     /// - Parameter speed: a multiple of the recorded speed, or 0 for a closed loop.
     package init(_ trace: ReplayTrace, speed: Double, outstandingCount: Int) {
@@ -24,20 +27,23 @@ package struct Replay {
             subject, tree: "\(Format.count(trace.startCount)) to \(Format.count(trace.end.count)) znodes, recorded keys"
         )
         findings.notes = ["the recording covers \(Format.time(Double(period.upperBound - period.lowerBound) * 1e6))"]
+        defer { login.finish(leavesTree: trace.workspace == nil && login.hasTree || Workspace.hasFailedCleanup) }
         for var recipe in recipes {
             recipe.sizeHeap(
                 forTreeByteCount: 400 * max(trace.startCount, trace.end.count)
                     + max(trace.start.byteCount, trace.end.byteCount))
             try MeasuredServer.with(recipe, in: directory) { server in
+                let addresses = server.addresses.map(login.added)
+                if recipe.isExternal, server.addresses[0].logins.isEmpty { try login.save() }
                 // A recording can contain any name.
-                let workspace = try trace.workspace.map { try Workspace($0, at: server.addresses) { _ in true } }
+                let workspace = try trace.workspace.map { try Workspace($0, at: addresses) { _ in true } }
                 defer { withExtendedLifetime(workspace) {} }
                 let round = try measure(server)
                 findings.add(subject, server.name, [round])
                 findings.add(subject, server.name, "duration", .nanoseconds, [Double(round.result.elapsedNanoseconds)])
                 findings.add(subject, server.name, "transactions", .count, [Double(round.result.completedCount)])
                 try server.synchronize()
-                for address in try server.place(nil) { try verify(at: address) }
+                for address in try server.place(nil) { try verify(at: login.added(to: address)) }
                 findings.add(subject, server.name, "verified znodes", .count, [Double(trace.end.count)])
                 findings.notes = (findings.notes + server.notes).distinct
             }
@@ -46,16 +52,18 @@ package struct Replay {
     }
 
     private func measure(_ server: MeasuredServer) throws -> RoundResult {
-        let address = try server.place(server.processes.count > 1 ? .leader : nil)[0]
+        let address = login.added(to: try server.place(server.processes.count > 1 ? .leader : nil)[0])
         let client = try SimpleClient(address)
         let (code, _) = try client.request(.exists, path: trace.root)
         try client.close()
         guard code == ErrorNumber.noNode else {
             throw BenchmarkError("\(trace.root) already exists; delete it, or choose another --root")
         }
+        if server.recipe.isExternal, !allowsOpenTarget { try requireACLChecks(at: address) }
         if server.recipe.isExternal, trace.workspace == nil {
             ProgressReporter.step("working under \(trace.root), which is kept, also after an interruption")
         }
+        if server.recipe.isExternal { login.hasTree = true }
         _ = try send(trace.start, "loading the starting tree", to: address, speed: 0, outstandingCount: 4)
         _ = server.waitUntilIdle(seconds: 60)
         let meter = RoundMeter(server)
@@ -65,6 +73,23 @@ package struct Replay {
         meter.stop()
         try server.recipe.delays.check(result.writes)
         return meter.round(result)
+    }
+
+    /// Creates an empty znode that nobody may read, and tries to read it without a login.
+    private func requireACLChecks(at address: ServerAddress) throws {
+        let client = try SimpleClient(address)
+        defer { try? client.close() }
+        var frame = FrameBuilder(operation: Operation.create.rawValue, xid: 1)
+        frame.appendBody(.create, path: Array(trace.root.utf8)[...], value: [], mode: .ephemeral, acl: .nobody)
+        try client.call(frame.finished())
+        var anonymous = address
+        anonymous.logins = []
+        guard let stranger = try? SimpleClient(anonymous) else { return }
+        defer { try? stranger.close() }
+        guard (try? stranger.request(.get, path: trace.root).0) == 0 else { return }
+        throw BenchmarkError(
+            "\(address) does not check ACLs, so every client could read the recording; choose another server, or pass --public"
+        )
     }
 
     private func send(

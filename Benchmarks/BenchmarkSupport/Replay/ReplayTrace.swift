@@ -13,7 +13,7 @@ package final class ReplayTrace {
     private(set) var startCount = 0
     /// The times of the first and last transaction, in milliseconds.
     private(set) var period: ClosedRange<Int64>?
-    private var batch = WriteBatch()
+    private var batch = WriteBatch(acl: .creator)
 
     package init(root: String, in workspace: String?, directory: String) throws {
         self.root = (workspace ?? "") + root

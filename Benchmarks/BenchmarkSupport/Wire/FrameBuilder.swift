@@ -36,14 +36,14 @@ struct FrameBuilder {
     /// Appends the body of an unconditional request. For a multi, appends one of its sets.
     mutating func appendBody(
         _ operation: Operation, path: ArraySlice<UInt8>, value: ArraySlice<UInt8>?, watches: Bool = false,
-        mode: CreateMode = .persistent
+        mode: CreateMode = .persistent, acl: Grantee = .anyone
     ) {
         if operation == .multi { appendMultiHeader(.set) }
         append(nullable: path)
         switch operation {
         case .create:
             append(nullable: value)
-            appendOpenACL()
+            append(acl: acl)
             append(mode.rawValue)
         case .set, .multi:
             append(nullable: value)
@@ -56,12 +56,12 @@ struct FrameBuilder {
     /// Appends bytes that are already encoded.
     mutating func append(raw: some Collection<UInt8>) { bytes.append(contentsOf: raw) }
 
-    /// Appends the open ACL, `world:anyone` with all permissions.
-    private mutating func appendOpenACL() {
+    /// Appends an ACL that gives all permissions to one grantee.
+    private mutating func append(acl grantee: Grantee) {
         append(1 as Int32)
         append(31 as Int32)
-        append(buffer: Array("world".utf8))
-        append(buffer: Array("anyone".utf8))
+        append(buffer: Array(grantee.scheme.utf8))
+        append(buffer: Array(grantee.id.utf8))
     }
 
     /// Appends the header that precedes each operation of a multi. Nil appends the terminating header.

@@ -83,7 +83,9 @@ final class Opening: Sendable {
     private func checkPaths() throws(AviaryError) {
         for path in [directory, options.logDirectory].compactMap(\.self) {
             let parent = FilePath(path).removingLastComponent()
-            guard !parent.isEmpty, (try? RealFileSystem().exists(parent)) == false else { continue }
+            guard !parent.isEmpty, parent != FilePath(directory), (try? RealFileSystem().exists(parent)) == false else {
+                continue
+            }
             throw AviaryError(
                 .directoryNotUsable, "\(path): its parent directory does not exist; check the path, or create \(parent)"
             )

@@ -305,7 +305,8 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         -> CollectionReport?
     {
         try await Migrator(schema: schema, store: store).run(progress: progress)
-        return try await store.exists(layout.paths.repairMark) == nil ? nil : repair(in: store, progress: progress)
+        return try await store.exists(layout.paths.repairMark, .linearizable) == nil
+            ? nil : repair(in: store, progress: progress)
     }
 
     /// Tries `migrate` on all records, and changes nothing. The report lists the records that cannot be converted, or that would
@@ -349,7 +350,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         for try await mark in store.observe({ try await $0.stat(layout.paths.repairMark)?.createdZxid })
         where mark != nil {
             try await Batches(layout: layout, store: store).run { _ in
-                try await store.read { try await KeyCheck(schema: schema).runOnce(in: $0) }
+                try await store.read(.stale) { try await KeyCheck(schema: schema).runOnce(in: $0) }
                 report(try await repair(in: store))
                 return false
             }

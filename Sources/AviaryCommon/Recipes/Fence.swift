@@ -30,10 +30,12 @@ package struct Fence: Sendable {
         with send: nonisolated(nonsending) (Int32) async throws(AviaryError) -> NodeStat
     ) async throws(AviaryError) -> NodeStat {
         while true {
-            let seen = try await store.statUnvalidated(path)?.aclVersion
+            guard let seen = try await store.statUnvalidated(path)?.aclVersion else {
+                throw AviaryError(ErrorCode.noNode, path: path)
+            }
             _ = try await commit(Transaction()) { checks throws(AviaryError) in try await store.commit(checks) }
             do throws(AviaryError) {
-                return try await send(version ?? seen ?? 0)
+                return try await send(version ?? seen)
             } catch {
                 guard error.code == .badVersion, version == nil else { throw error }
             }

@@ -18,7 +18,7 @@ public struct ZnodeBarrier: Sendable {
     /// - Throws: the same errors as `CoordinationStore.create`.
     public func raise() async throws(AviaryError) { try await store.createIfMissing(path) }
 
-    /// Lifts the barrier, which releases all waiting programs.
+    /// Lifts the barrier, which releases all waiting programs. In a cancelled task, call it inside `withCleanup`.
     ///
     /// - Throws: the same errors as `CoordinationStore.delete`.
     public func lift() async throws(AviaryError) {

@@ -15,7 +15,8 @@ internal import Synchronization
 /// the session timeout.
 ///
 /// No lock can stop a suspended program from resuming after it has lost the lock, or a delayed write from arriving. So the closure's
-/// writes to the lock's store commit only while the lock is held, as do those through the ``Holding``. Make any other resource reject a `fencingToken` that is lower than one it has already seen.
+/// writes to the lock's store commit only while the lock is held, as do those through the ``Holding``.
+/// Make any other resource reject a `fencingToken` that is lower than one it has already seen.
 ///
 /// The znodes are named like those of kazoo's locks, so kazoo clients can share the lock.
 public struct ZnodeLock: Sendable {

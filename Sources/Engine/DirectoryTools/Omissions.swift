@@ -21,9 +21,13 @@ package struct Omissions: Sendable {
     }
 
     /// Throws unless nothing is missing, or the operator has accepted the loss. The caller must then report all `losses`.
-    package func require(accepted isLossy: Bool) throws(EngineError) {
+    ///
+    /// - Parameter otherwise: the way forward without a complete source.
+    package func require(accepted isLossy: Bool, otherwise: String = "pass --lossy to accept the loss")
+        throws(EngineError)
+    {
         if losses.isEmpty || isLossy { return }
-        let ways = remedies + ["pass --lossy to accept the loss"]
+        let ways = remedies + [otherwise]
         var named = Array(losses.prefix(Self.namedCountMax))
         if losses.count > named.count { named.append("\(losses.count - named.count) more") }
         throw EngineError(

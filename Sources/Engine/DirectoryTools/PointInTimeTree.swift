@@ -64,7 +64,8 @@ package struct PointInTimeTree {
         let tree = try begin(in: scratch, onStep)
         try requireLog(after: tree)
         onStep("applying the log")
-        guard try tree.advance(to: moment) || isCovered(byEndOf: tree) else {
+        let hasReached = try tree.advance(to: moment)
+        guard hasReached || isCovered(byEndOf: tree) else {
             if tree.isStuck {
                 throw EngineError(
                     .damaged,
@@ -83,7 +84,12 @@ package struct PointInTimeTree {
                     + "a later one, and check its UTC offset")
         }
         try checkClocks(after: tree)
-        try tree.omissions(at: moment, isLossy: isLossy).require(accepted: isLossy)
+        let omissions = tree.omissions(at: hasReached ? moment : .end, isLossy: isLossy)
+        if acceptsTimeAfterEnd {
+            try omissions.require(accepted: false, otherwise: "open an earlier state, such as that at \(tree.position)")
+        } else {
+            try omissions.require(accepted: isLossy)
+        }
         onStep("reached \(tree.position)")
         return tree
     }

@@ -10,7 +10,14 @@ struct aviary_connection {
     size_t input_count;
     const char *failure;
     bool has_refused_renegotiation;
+    bool has_shared_key;
+    uint8_t shared_key[32];
+    /// The plaintext that was sent since the last key update.
+    size_t sent_count;
 };
+
+/// A link between servers lasts for months, and one AES-GCM key may encrypt only about 360 GB (RFC 8446, section 5.5).
+static const size_t key_update_byte_count = 256 << 20;
 
 // MARK: Contexts
 
@@ -76,6 +83,33 @@ aviary_context *aviary_context_new(const char *ciphers, bool allows_version_13) 
         context = NULL;
     }
     ERR_clear_error();
+    return context;
+}
+
+static unsigned give_key(SSL *ssl, const char *identity, unsigned char *key, unsigned capacity) {
+    aviary_connection *connection = SSL_get_app_data(ssl);
+    if (capacity < sizeof connection->shared_key) return 0;
+    memcpy(key, connection->shared_key, sizeof connection->shared_key);
+    return sizeof connection->shared_key;
+}
+
+static unsigned offer_key(SSL *ssl, const char *hint, char *identity, unsigned identity_capacity, unsigned char *key,
+                          unsigned capacity) {
+    OPENSSL_strlcpy(identity, "aviary", identity_capacity);
+    return give_key(ssl, identity, key, capacity);
+}
+
+aviary_context *aviary_context_new_for_shared_keys(void) {
+    SSL_CTX *context = made(aviary_context_new("", true));
+    // OpenSSL binds a key from these callbacks to SHA-256.
+    check(SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") && SSL_CTX_set_num_tickets(context, 0));
+    // The client's session has no ID context, and OpenSSL compares the two.
+    check(SSL_CTX_set_session_id_context(context, (const uint8_t *)"", 0));
+    SSL_CTX_set_psk_client_callback(context, offer_key);
+    SSL_CTX_set_psk_server_callback(context, give_key);
+    // The system's configuration could allow a handshake without forward secrecy.
+    SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX | SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
+    SSL_CTX_clear_mode(context, SSL_MODE_RELEASE_BUFFERS);
     return context;
 }
 
@@ -149,8 +183,8 @@ static void make_method(void) {
 static aviary_connection *open_connection(SSL_CTX *context, aviary_connection_calls calls, int verification) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, make_method);
-    aviary_connection *connection = made(malloc(sizeof *connection));
-    *connection = (aviary_connection){made(SSL_new(context)), calls, NULL, 0, "", false};
+    aviary_connection *connection = made(OPENSSL_malloc(sizeof *connection));
+    *connection = (aviary_connection){.ssl = made(SSL_new(context)), .calls = calls, .failure = ""};
     BIO *bio = made(BIO_new(method));
     BIO_set_data(bio, connection);
     BIO_set_init(bio, 1);
@@ -179,9 +213,19 @@ aviary_connection *aviary_connection_dial(aviary_context *context, aviary_connec
     return connection;
 }
 
+aviary_connection *aviary_connection_with_key(aviary_context *context, aviary_connection_calls calls, const uint8_t *key,
+                                              bool is_client) {
+    // A server that answers with a certificate instead of the key meets the owner's `verify`.
+    aviary_connection *connection = open_connection(context, calls, is_client ? SSL_VERIFY_PEER : SSL_VERIFY_NONE);
+    connection->has_shared_key = true;
+    memcpy(connection->shared_key, key, sizeof connection->shared_key);
+    (is_client ? SSL_set_connect_state : SSL_set_accept_state)(connection->ssl);
+    return connection;
+}
+
 void aviary_connection_free(aviary_connection *connection) {
     SSL_free(connection->ssl);
-    free(connection);
+    OPENSSL_clear_free(connection, sizeof *connection);
 }
 
 void aviary_connection_lend(aviary_connection *connection, const void *bytes, size_t count) {
@@ -222,12 +266,17 @@ aviary_step aviary_connection_read(aviary_connection *connection, void *bytes, s
 }
 
 aviary_step aviary_connection_write(aviary_connection *connection, const void *bytes, size_t count, bool has_more) {
-    if (has_more) {
+    forget_errors();
+    if (connection->has_shared_key) {
+        connection->sent_count += count;
+        if (connection->sent_count > key_update_byte_count && SSL_key_update(connection->ssl, SSL_KEY_UPDATE_NOT_REQUESTED)) {
+            connection->sent_count = 0;
+        }
+    } else if (has_more) {
         SSL_clear_mode(connection->ssl, SSL_MODE_RELEASE_BUFFERS);
     } else {
         SSL_set_mode(connection->ssl, SSL_MODE_RELEASE_BUFFERS);
     }
-    forget_errors();
     size_t written;
     return outcome(connection, SSL_write_ex(connection->ssl, bytes, count, &written));
 }

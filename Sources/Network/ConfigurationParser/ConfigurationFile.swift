@@ -72,6 +72,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var warnings: [ConfigurationNote] = []
     /// Settings that are not supported. The caller refuses them on a new data directory, and warns on an existing one.
     package private(set) var unsupported: [ConfigurationNote] = []
+    /// Whether one of them is a key with Aviary's prefix that this release does not know.
+    package private(set) var hasUnknownOwnKey = false
 
     /// A hash of each setting that has an effect, by which the same process can find changes. Values can be passwords.
     package private(set) var valueHashes: [String: Int] = [:]
@@ -205,7 +207,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     /// warning.
     private mutating func take(_ property: SystemProperty) {
         source = property.source
-        if let key = ConfigurationKey.find(property.name), key.eachLine?.allowsProperty != false {
+        let key = ConfigurationKey.find(property.name)
+        if key.map({ $0.eachLine?.allowsProperty != false }) ?? ConfigurationKey.isOwn(property.name) {
             take(PropertiesText.Entry(line: 0, key: property.name, value: property.value))
         } else {
             warn(
@@ -232,6 +235,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         if entry.key == "initLimit", let ticks = Int(entry.value) { server.initLimit = ticks }
         if entry.key == "syncLimit", let ticks = Int(entry.value) { server.syncLimit = ticks }
         guard let key else {
+            if ConfigurationKey.isOwn(entry.key) { return noteUnknownOwnKey(entry) }
             let known = ConfigurationKey.supportedNames.joined(separator: ", ")
             return warn(entry.line, "\(entry.key) is not known, so it is ignored; known keys: \(known)")
         }
@@ -241,6 +245,14 @@ package struct ConfigurationFile: Equatable, Sendable {
             valueHashes[ConfigurationKey.name(of: entry.key)] = entry.value.hashValue
         }
         key.eachLine?.read(&self, entry)
+    }
+
+    /// No other program reads Aviary's keys, so an unknown one asks for something that the server would not give.
+    private mutating func noteUnknownOwnKey(_ entry: PropertiesText.Entry) {
+        let nearest = ConfigurationKey.nearestName(to: entry.key)
+        let text = "\(entry.key) is not known; correct or remove it; the nearest key is \(nearest)"
+        unsupported.append(ConfigurationNote(file: source, line: entry.line, text: text))
+        hasUnknownOwnKey = true
     }
 
     // MARK: Single values

@@ -71,6 +71,16 @@ extension ConfigurationKey {
     /// The key without the `zookeeper.` prefix that it has as a system property.
     static func name(of key: String) -> String { String(key.trimmingPrefix("zookeeper.")) }
 
+    /// Whether a key has Aviary's prefix, in any case.
+    static func isOwn(_ key: String) -> Bool { name(of: key).lowercased().hasPrefix("aviary.") }
+
+    /// The supported key that the fewest insertions and deletions of letters turn this one into.
+    static func nearestName(to key: String) -> String {
+        let wanted = Array(name(of: key).lowercased().prefix(200))
+        let distance = { (name: String) in Array(name.lowercased()).difference(from: wanted).count }
+        return supportedNames.min { distance($0) < distance($1) } ?? ""
+    }
+
     /// The sorted names of all keys that take effect, for messages. The TLS keys are abbreviated to `ssl.*`.
     static var supportedNames: [String] {
         let names = all.filter { $0.eachLine != nil || $0.atEnd != nil }.flatMap(\.names).map { name in

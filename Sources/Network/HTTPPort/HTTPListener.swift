@@ -1,6 +1,7 @@
 package import NIOCore
 import NIOHTTP1
 import NIOPosix
+import PosixIO
 package import TLS
 
 /// A minimal HTTP server for probes, monitoring and browsers. Each connection carries one request.
@@ -56,7 +57,7 @@ package final class HTTPListener: Sendable {
                     try pipeline.addHandler(HTTPConnection(encryption: encryption, answer: answer))
                 }
             }
-            .bind(host: host, port: port).get()
+            .bind(host: HostAddress.listening(on: host), port: port).get()
         return HTTPListener(listener)
     }
 

@@ -3,6 +3,7 @@ import Consensus
 import CoreTypes
 import NIOCore
 import NIOPosix
+import PosixIO
 import ReplicaEngine
 internal import TLS
 
@@ -228,8 +229,7 @@ extension PeerTransport {
                 peer.connection?.facts?.hints[peer.replica] ?? peer.connection?.context?.remoteAddress?.ipAddress
         }
         if let own = listener?.localAddress?.ipAddress, !ConfiguredServer.isWildcard(own) { hints[ownReplica] = own }
-        // A listener for both protocols shows an IPv4 peer in IPv6 form.
-        return hints.mapValues { $0.contains(".") ? String($0.trimmingPrefix("::ffff:")) : $0 }
+        return hints.mapValues(HostAddress.unmapped)
     }
 
     /// Schedules a reconnect after a connection has ended.

@@ -28,7 +28,8 @@ extension PeerTransport {
     /// Resolves this replica's own address and listens on it, with retries as `PeerTransportOptions.listenPatience`
     /// allows. The result goes to `listenEnded`.
     func tryToListen(failedCount: Int = 0) {
-        if let address = listenAddress.literal { return bind(to: .success([address]), failedCount: failedCount) }
+        let own = PeerAddress(host: HostAddress.listening(on: listenAddress.host), port: listenAddress.port)
+        if let address = own.literal { return bind(to: .success([address]), failedCount: failedCount) }
         let transport = NIOLoopBound(self, eventLoop: eventLoop)
         nameLookup.addresses(of: listenAddress) { transport.value.bind(to: $0, failedCount: failedCount) }
     }

@@ -93,6 +93,11 @@ package final class PeerTransport {
     /// Whether a connection to the replica is established. If not, `send` drops messages for that replica.
     package func isConnected(to replica: ReplicaID) -> Bool { peer(replica)?.connection?.phase == .established }
 
+    /// How the link to a replica is encrypted; nil if the replica is not connected.
+    package func encryption(of replica: ReplicaID) -> LinkEncryption? {
+        isConnected(to: replica) ? peer(replica)?.connection?.encryption : nil
+    }
+
     /// The host names or addresses that a certificate may name in order to authenticate as `replica`.
     func hosts(of replica: ReplicaID) -> [String] {
         (peer(replica)?.hosts ?? []) + [book?.listedHosts[replica], nominatedHost(replica)].compactMap { $0 }
@@ -382,7 +387,10 @@ package final class PeerTransport {
         peer.awaitsFirstDial = false
         logger.info(
             connection.certificate == nil ? "peer connected" : "peer connected over TLS",
-            metadata: ["replica": "\(facts.serverID)", "address": "\(connection.endpoint)"])
+            metadata: [
+                "replica": "\(facts.serverID)", "address": "\(connection.endpoint)",
+                "encryption": "\(connection.encryption.rawValue)",
+            ])
         return nil
     }
 

@@ -15,6 +15,12 @@ final class TLSConnection {
         case dialling(host: String?)
     }
 
+    private enum Credentials {
+        /// `keys` are those that the handshake began with; `files` may have newer ones.
+        case certificates(files: WatchedFiles<TLSKeys>, keys: TLSKeys, Role)
+        case sharedKey([UInt8], isClient: Bool)
+    }
+
     struct Failure: Error {
         var reason: String
         /// The subject of the certificate that was refused.
@@ -35,10 +41,7 @@ final class TLSConnection {
 
     /// The peer's certificate, once the handshake is complete.
     private(set) var peer: X509Certificate?
-    private let files: WatchedFiles<TLSKeys>
-    /// The keys that the handshake began with; `files` may have newer ones.
-    private let keys: TLSKeys
-    private let role: Role
+    private let credentials: Credentials
     private var isEstablished = false
     private var refusal: Failure?
     private var output = ByteBuffer()
@@ -49,9 +52,14 @@ final class TLSConnection {
 
     init(_ files: WatchedFiles<TLSKeys>, _ role: Role, separatesMessages: Bool = false) {
         boundaries = separatesMessages ? MessageBoundaries() : nil
-        self.files = files
-        self.role = role
-        keys = files.value
+        credentials = .certificates(files: files, keys: files.value, role)
+        _ = pointer
+    }
+
+    /// Creates a connection that a pre-shared key of 32 bytes authenticates.
+    init(sharedKey: [UInt8], isClient: Bool) {
+        invariant(sharedKey.count == 32, "a shared key of \(sharedKey.count) bytes")
+        credentials = .sharedKey(sharedKey, isClient: isClient)
         _ = pointer
     }
 
@@ -116,6 +124,14 @@ final class TLSConnection {
                     .output.writeBytes(UnsafeRawBufferPointer(start: bytes, count: count))
             },
             verify: { owner, chain in Unmanaged<TLSConnection>.fromOpaque(owner).takeUnretainedValue().accepts(chain) })
+        switch credentials {
+        case .certificates(_, let keys, let role): return open(calls, keys, role)
+        case .sharedKey(let key, let isClient):
+            return aviary_connection_with_key(TLSContext.forSharedKeys.pointer, calls, key, isClient)
+        }
+    }
+
+    private func open(_ calls: aviary_connection_calls, _ keys: TLSKeys, _ role: Role) -> OpaquePointer {
         let context = keys.contexts.current()
         defer { withExtendedLifetime(context) {} }
         switch role {
@@ -130,6 +146,7 @@ final class TLSConnection {
     }
 
     private func accepts(_ chain: OpaquePointer) -> Bool {
+        guard case .certificates(let files, let keys, let role) = credentials else { return false }
         let leaf = X509Certificate(owning: aviary_chain_leaf(chain))
         var reason: String?
         switch role {
@@ -153,7 +170,7 @@ final class TLSConnection {
         case .done: break
         }
         peer = aviary_connection_peer(pointer).map { X509Certificate(owning: $0) }
-        guard let peer else { return true }
+        guard let peer, case .certificates(let files, let keys, _) = credentials else { return true }
         // Check expiry and revocation again at the end of the handshake. The certificate of a resumed session was
         // validated long ago, and that of a slow handshake some seconds ago, so it may have become invalid since.
         if peer.expirySeconds < WallClock.now.rawValue / 1_000 { throw Failure(reason: "certificate has expired") }

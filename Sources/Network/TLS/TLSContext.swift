@@ -7,6 +7,11 @@ internal import Synchronization
 final class TLSContext: @unchecked Sendable {
     let pointer: OpaquePointer
 
+    /// The context of all connections that use a pre-shared key.
+    static let forSharedKeys = TLSContext()
+
+    private init() { pointer = aviary_context_new_for_shared_keys() }
+
     fileprivate init(_ settings: TLSSettings, _ keys: KeyStore?) throws(TLSError) {
         guard let made = aviary_context_new(settings.ciphers.joined(separator: ":"), settings.allowsVersion13) else {
             throw TLSError("the system's OpenSSL supports none of the enabled cipher suites: check openssl.cnf")

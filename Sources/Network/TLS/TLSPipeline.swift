@@ -37,6 +37,20 @@ extension ChannelPipeline.SynchronousOperations {
     package func dialTLS(_ keys: WatchedFiles<TLSKeys>, host: String?) throws {
         try addHandler(TLSHandler(TLSConnection(keys, .dialling(host: host))))
     }
+
+    /// Starts TLS 1.3 with a pre-shared key on an active channel that has carried plain text so far.
+    ///
+    /// - Parameters:
+    ///   - sharedKey: 32 secret bytes.
+    ///   - received: the bytes of the TLS handshake that `next` has read already.
+    ///   - next: the handler that gets the plaintext.
+    package func startTLS(sharedKey: [UInt8], isClient: Bool, received: ByteBuffer, before next: any ChannelHandler)
+        throws
+    {
+        let handler = TLSHandler(TLSConnection(sharedKey: sharedKey, isClient: isClient))
+        try addHandler(handler, position: .before(next))
+        handler.channelRead(context: try context(handler: handler), data: NIOAny(received))
+    }
 }
 
 /// Detects TLS from the first byte, then removes itself. A silent connection therefore allocates no handshake state.

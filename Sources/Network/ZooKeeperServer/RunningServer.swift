@@ -4,6 +4,7 @@ package import Logging
 package import NIOCore
 import NIOPosix
 import PeerTransport
+import PosixIO
 package import ReplicaEngine
 
 /// A handle to a listening server, for use outside its event loop.
@@ -180,7 +181,7 @@ package final class RunningServer: Sendable {
             )
             .childChannelOption(.writeBufferWaterMark, value: ClientChannel.unreadMarks)
             .childChannelInitializer(accept)
-            .bind(host: place.address, port: place.port).get()
+            .bind(host: HostAddress.listening(on: place.address), port: place.port).get()
     }
 
     /// Stops accepting connections, answers the outstanding requests, closes the connections and closes the engine. The

@@ -94,6 +94,7 @@ final class ServerOpening {
             clientLoops: clientLoops, pollSignal: pollSignal, logger: logger)
         server.reload = reload
         server.growthGuard = growthGuard
+        server.peers = peers
         waker.connect(to: server.gateway)
         peers?.connect { [unowned server] in server.peerInput($0) }
         self.server = server

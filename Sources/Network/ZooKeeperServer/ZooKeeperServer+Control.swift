@@ -4,6 +4,7 @@ import Gateway
 import Logging
 import NIOCore
 import PeerTransport
+import PosixIO
 import ReplicaEngine
 import SystemPackage
 import ZnodeTree
@@ -51,7 +52,7 @@ extension ZooKeeperServer {
     private func describeClientPorts(_ request: ControlMessage) -> ControlMessage {
         var fields = clientAddresses.compactMap { address -> (name: String, value: String)? in
             guard let host = address.ipAddress, let port = address.port else { return nil }
-            let reachable = ["0.0.0.0": "127.0.0.1", "::": "::1"][host] ?? host
+            let reachable = host == "::" || host == HostAddress.wildcard ? "127.0.0.1" : host
             return ("address", (reachable.contains(":") ? "[\(reachable)]" : reachable) + ":\(port)")
         }
         if let id = request["session"].flatMap({ UInt64($0) }) {

@@ -44,6 +44,7 @@ package final class ZooKeeperServer {
     private(set) var audit: AuditLog?
     /// The addresses of the client ports, the plain one first.
     var clientAddresses: [SocketAddress] = []
+    weak var peers: ClusterPeers?
     private var foreignNote = LogRateLimiter()
     private var rejectNote = LogRateLimiter()
     /// The version of the server list, and when this server first saw it.

@@ -376,7 +376,12 @@ int aviary_thread_join(uint64_t thread) { return -pthread_join((pthread_t)thread
 
 void aviary_thread_detach(uint64_t thread) { pthread_detach((pthread_t)thread); }
 
-int64_t aviary_processor_count(void) { return sysconf(_SC_NPROCESSORS_ONLN); }
+int64_t aviary_processor_count(void) {
+    // The main thread's affinity, which taskset and systemd's CPUAffinity= restrict. The set holds 8,192 CPUs.
+    cpu_set_t allowed[8];
+    if (sched_getaffinity(getpid(), sizeof allowed, allowed) != 0) return sysconf(_SC_NPROCESSORS_ONLN);
+    return CPU_COUNT_S(sizeof allowed, allowed);
+}
 
 int64_t aviary_major_fault_count(void) {
     struct rusage usage;

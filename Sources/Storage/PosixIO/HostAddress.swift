@@ -32,6 +32,24 @@ package struct HostAddress: Hashable, Sendable {
         return isMapped ? bytes[12] == 127 : bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
     }
 
+    /// The configured address that means all addresses of both families, as in Java.
+    package static let wildcard = "0.0.0.0"
+
+    /// The address to bind for a configured host. The wildcard becomes `::` if the system has IPv6, and such a socket accepts
+    /// IPv4 too.
+    package static func listening(on host: String) -> String {
+        guard host == wildcard else { return host }
+        let probe = socket(AF_INET6, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard probe >= 0 else { return host }
+        close(probe)
+        return "::"
+    }
+
+    /// The text of an address as operators write it. A socket for both families reports IPv4 addresses in IPv6 form.
+    package static func unmapped(_ text: String) -> String {
+        text.hasPrefix("::ffff:") && text.contains(".") ? String(text.dropFirst("::ffff:".count)) : text
+    }
+
     /// The reason why a host name could not be resolved.
     package struct Unknown: Error, Hashable, Sendable, CustomStringConvertible {
         package var description: String

@@ -21,6 +21,8 @@ class Link:
     def __init__(self, target_port: int):
         self.target_port, self.port = target_port, free_port()
         self.is_cut = False
+        # Sees all forwarded bytes, and returns those to send in their place.
+        self.filter = lambda data: data
         self.flowing = threading.Event()
         self.flowing.set()
         self.sockets: set[socket.socket] = set()
@@ -66,7 +68,7 @@ class Link:
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(1 << 16):
                 self.flowing.wait()
-                sink.sendall(data)
+                sink.sendall(self.filter(data))
         self.flowing.wait()
         shut_down(source, sink)
 

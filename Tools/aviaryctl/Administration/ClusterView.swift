@@ -103,6 +103,18 @@ struct ClusterView {
         }
     }
 
+    /// The reporting server's links, grouped by their encryption.
+    private var linkLines: [String] {
+        let kinds = [
+            ("secret", "encrypted with the shared secret"), ("certificates", "encrypted with certificates"),
+            ("none", "not encrypted"),
+        ]
+        return kinds.compactMap { kind, text in
+            let ids = rows.map { $0[0] }.filter { answer["encryption.\($0)"] == kind }
+            return ids.isEmpty ? nil : "links to \(ids.joined(separator: ", ")): \(text)"
+        }
+    }
+
     var text: String {
         var lines = ["server list version \(String(version, radix: 16)), reported by server \(answer["own"] ?? "?")"]
         let (facts, addressWidth) = (["release", "lag", "clients"], rows.reduce(7) { max($0, $1[3].count) } + 2)
@@ -123,7 +135,7 @@ struct ClusterView {
                 "command version \(active)\(held)"
                     + (isOwnRelease ? "; rollback to the previous release is \(rollback)" : ""))
         }
-        lines += answer.values("policy") + hiddenProblems
+        lines += linkLines + answer.values("policy") + hiddenProblems
         lines += answer.values("may_stop").map { "server \($0) has permission to stop" }
         if leader == nil { lines.append("no leader") }
         if let outage {
@@ -148,6 +160,7 @@ struct ClusterView {
                 ("release", answer["release.\(row[0])"].map(JSONValue.text) ?? JSONValue.none),
                 ("lag_slots", number("lag.\(row[0])")), ("clients", number("clients.\(row[0])")),
                 ("accepts_clients", flag("accepts.\(row[0])")),
+                ("link_encryption", answer["encryption.\(row[0])"].map(JSONValue.text) ?? JSONValue.none),
                 ("may_stop", .flag(answer.values("may_stop").contains(row[0]))),
             ])
         }

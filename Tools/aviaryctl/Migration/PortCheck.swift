@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import PosixIO
 import ReplicaEngine
 import SystemPackage
 
@@ -9,7 +10,9 @@ enum PortCheck {
     static func requireFree(host: String, port: Int) async throws {
         do {
             try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1).bind(host: host, port: port).get().close()
+                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1).bind(
+                    host: HostAddress.listening(on: host), port: port
+                ).get().close()
         } catch {
             let cause = (error as? IOError).map { "\(Errno(rawValue: $0.errnoCode))" } ?? "\(error)"
             throw EngineError(

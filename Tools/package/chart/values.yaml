@@ -66,7 +66,7 @@ podSecurityContext:
 clusterDomain: cluster.local
 
 networkPolicy:
-  enabled: false
+  enabled: true
   # Who may reach the client port and the metrics, as in a NetworkPolicy's "from". The default is this namespace.
   clients: []
   monitoring: []

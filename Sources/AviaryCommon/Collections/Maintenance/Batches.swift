@@ -20,11 +20,15 @@ struct Batches {
                 limit = min(limit * 1.01, Double(Self.countMax))
                 failureCount = 0
                 await Task.yield()
+            } catch AviaryError.Code.notReady where failureCount < Self.failureCountMax {
+                // An embedded replica is too far behind to read.
+                failureCount += 1
+                try await store.sync()
             } catch let error as AviaryError where [.tooLarge, .viewExpired, .outcomeUnknown].contains(error.code) {
                 // A server drops the connection if a request exceeds its limit, so an unknown outcome can mean that too.
                 limit = max(limit / 2, 1)
                 failureCount += 1
-                if failureCount == Self.failureCountMax { throw error }
+                if failureCount >= Self.failureCountMax { throw error }
             }
         }
         throw CallLimit.error(layout.catalog.path.short)

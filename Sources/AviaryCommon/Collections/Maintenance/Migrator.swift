@@ -12,7 +12,7 @@ struct Migrator<Record: Codable & Sendable> {
     func run(progress: (String, Int) -> Void) async throws {
         try await batches.checkAccess()
         try await batches.run { _ in
-            _ = try await store.read { try await KeyCheck(schema: schema).run(countPerEnd: 4, in: $0) }
+            _ = try await store.read(.stale) { try await KeyCheck(schema: schema).run(countPerEnd: 4, in: $0) }
             return false
         }
         let report = try await check(progress: progress)

@@ -18,7 +18,7 @@ struct Scrubber<Record: Codable & Sendable> {
         try layout.check()
         try await repairs ? batches.checkAccess() : store.sync()
         let markPath = layout.paths.repairMark
-        let mark = try await store.exists(markPath)
+        let mark = try await store.exists(markPath, .linearizable)
         var report = CollectionReport()
         // Wrong entries go first, because they can hold unique keys that belong to other records.
         for (number, index) in layout.indexes.enumerated() {
@@ -34,7 +34,7 @@ struct Scrubber<Record: Codable & Sendable> {
                 return nil
             }
         }
-        report.isMarkedForRepair = try await store.exists(markPath) != nil
+        report.isMarkedForRepair = try await store.exists(markPath, .linearizable) != nil
         return report
     }
 

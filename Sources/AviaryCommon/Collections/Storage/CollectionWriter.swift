@@ -108,7 +108,7 @@ struct CollectionWriter<Record: Codable & Sendable> {
     nonisolated(nonsending) func insert(_ records: [Encoded], into store: any TransactionalStore) async throws {
         if let host = store as? any TransactionHost {
             if !schema.hasCheckedKeys.load(ordering: .relaxed) {
-                try await store.read { try await KeyCheck(schema: schema).runOnce(in: $0) }
+                try await store.read(.stale) { try await KeyCheck(schema: schema).runOnce(in: $0) }
             }
             if let request = insertion(of: records, dataByteCountMax: host.dataByteCountMax),
                 try await host.transactions.commit(request, on: host)

@@ -16,12 +16,14 @@ struct TiedNames {
         fileprivate init(prefix: [UInt8]) { cursor = prefix }
     }
 
-    private struct Tie: Hashable {
+    private struct Tie: Equatable {
         let parent: NodeID
         let prefix: [UInt8]
+
+        var hash: UInt64 { unsafe hash64(prefix.span.bytes, seed: parent.rawValue) }
     }
 
-    private var groups: [Tie: Group] = [:]
+    private var groups = HashTable<Tie, Group>()
     private var byteCount = 0
     var byteCountMax = 64 * 1_048_576
 
@@ -33,7 +35,16 @@ struct TiedNames {
     mutating func noteCreation(of name: RawSpan, below parent: NodeID) {
         guard !groups.isEmpty else { return }
         let prefix = [UInt8](copying: name.extracting(first: ChildPage.orderedByteCount))
-        if let group = groups[Tie(parent: parent, prefix: prefix)] { insert([rest(of: name)], into: group) }
+        let tie = Tie(parent: parent, prefix: prefix)
+        guard let group = groups.value(hash: tie.hash, matches: { $0 == tie }), group.names != nil else { return }
+        insert([rest(of: name)], into: group)
+        // Most of its names may have been deleted, so the next reader scans again.
+        if group.names == nil { remove(tie) }
+    }
+
+    private mutating func remove(_ tie: Tie) {
+        guard let group = groups.remove(hash: tie.hash, matches: { $0 == tie }) else { return }
+        byteCount -= (group.names?.byteCount ?? 0) + Self.groupByteCount
     }
 
     /// Returns the group of a tie, after one more step of its scan if it is incomplete.
@@ -70,12 +81,12 @@ struct TiedNames {
 
     /// Starts again once the deleted names have cost readers as much as a scan would.
     private mutating func usableGroup(_ tie: Tie) -> Group {
-        if let group = groups[tie] {
+        if let group = groups.value(hash: tie.hash, matches: { $0 == tie }) {
             guard let names = group.names, group.missCount > names.count + Self.stepCount else { return group }
-            byteCount -= names.byteCount + Self.groupByteCount
+            remove(tie)
         }
         let group = Group(prefix: tie.prefix)
-        groups[tie] = group
+        groups.insert(hash: tie.hash, key: tie, value: group)
         byteCount += Self.groupByteCount
         return group
     }
@@ -87,8 +98,11 @@ struct TiedNames {
         byteCount += own
         guard byteCount > byteCountMax else { return }
         // A scan is never displaced, so that the readers of several ties cannot restart each other forever.
-        groups = groups.filter { $0.value === group || $0.value.cursor != nil && $0.value.names != nil }
-        byteCount = groups.values.reduce(0) { $0 + ($1.names?.byteCount ?? 0) + Self.groupByteCount }
+        var displaced: [Tie] = []
+        groups.forEach { tie, other in
+            if other !== group, other.cursor == nil || other.names == nil { displaced.append(tie) }
+        }
+        for tie in displaced { remove(tie) }
         if byteCount > byteCountMax {
             group.names = nil
             byteCount -= own

@@ -30,8 +30,11 @@ package struct ChangeFilter {
     /// - Parameters:
     ///   - changes: those of whole slots, with no gap between `position` and `lastZxid`. Later ones are ignored.
     ///   - firstOffset: zero, or the `endOffset` in the same bytes of the page that ended at the requested position.
-    package mutating func add(_ changes: RawSpan, from firstOffset: Int = 0, through lastZxid: Int64) throws(JuteError)
-    {
+    ///   - laterACL: the newest ACL of a znode, if it was set after a change. It must allow the read too.
+    package mutating func add(
+        _ changes: RawSpan, from firstOffset: Int = 0, through lastZxid: Int64,
+        laterACL: (_ path: RawSpan, _ czxid: Int64, _ zxid: Int64) -> [UInt8]?
+    ) throws(JuteError) {
         guard lastZxid > position.zxid else { return }
         let (root, start) = (request.path, request.position)
         var reader = JuteReader(changes)
@@ -39,37 +42,28 @@ package struct ChangeFilter {
         var here = firstOffset > 0 ? FeedPosition(zxid: start.zxid, offset: start.offset - 1) : FeedPosition(zxid: .min)
         while reader.remaining > 0 {
             let offset = reader.offset
-            let zxid = try reader.int64()
+            let change = try RecordedChange(from: &reader)
+            let (zxid, kind) = (change.zxid, change.kind)
             if zxid > lastZxid { break }
             here = FeedPosition(zxid: zxid &- 1, offset: zxid &- 1 == here.zxid ? here.offset + 1 : 0)
             if isFull { return (position, endOffset) = (here, offset) }
-            _ = try reader.int64()
-            let kind = ChangeRecord.Kind(rawValue: try reader.byte())
-            let path = try reader.string()
-            let isWanted = unsafe Self.contains(root.span.bytes, path)
-            let aclOffset = reader.offset
-            let aclField = Int(try reader.int32())
-            _ = try reader.bytes(max(aclField, 0))
-            let restOffset = reader.offset
-            if kind != .deleted {
-                _ = try reader.bytes(Stat.byteCount)
-                _ = try reader.buffer()
-            }
-            guard isWanted, (here.zxid, here.offset) >= (start.zxid, start.offset) else { continue }
-            guard aclOffset + aclField >= 0 else {
-                throw JuteError(.unreasonableCount(Int32(aclField)), offset: aclOffset)
-            }
-            var list = JuteReader(changes.extracting(droppingFirst: aclOffset + min(aclField, 0)))
-            let acl = try list.string()
+            let path = changes.extracting(change.path)
+            guard unsafe Self.contains(root.span.bytes, path), (here.zxid, here.offset) >= (start.zxid, start.offset)
+            else { continue }
+            let acl = changes.extracting(try change.acl(in: changes))
             guard allows(.read, acl) else { continue }
-            output.append(changes.extracting(offset..<aclOffset))
+            var later: [UInt8] = []
+            if identities != nil, let czxid = change.czxid { later = laterACL(path, czxid, zxid) ?? [] }
+            guard unsafe allows(.read, later.span.bytes) else { continue }
+            output.append(changes.extracting(offset..<change.aclField.lowerBound))
             // As with `getACL`, only an administrator sees password hashes.
-            if kind == .created || kind == .accessChanged, allows(.admin, acl) {
+            if kind == .created || kind == .accessChanged, allows(.admin, acl), unsafe allows(.admin, later.span.bytes)
+            {
                 output.append(juteBuffer: acl)
             } else {
                 output.appendJuteNull()
             }
-            output.append(changes.extracting(restOffset..<reader.offset))
+            output.append(changes.extracting(change.aclField.upperBound..<reader.offset))
         }
         position = FeedPosition(zxid: lastZxid)
     }

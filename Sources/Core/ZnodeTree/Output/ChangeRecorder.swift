@@ -9,6 +9,8 @@ package final class ChangeRecorder {
     /// The offsets of the long ACLs in `bytes`, by their address in the delta, which is stable while a slot is applied.
     /// One command may change a znode thousands of times, and its ACL may be a megabyte long.
     private var longLists = HashTable<UInt, Int>()
+    /// Whether `bytes` may hold a change of an ACL.
+    @safe @exclusivity(unchecked) package private(set) var mayHaveACLChange = false
 
     private static let longListByteCount = 256
 
@@ -16,7 +18,7 @@ package final class ChangeRecorder {
 
     package func removeAll() {
         bytes.removeAll(keepingAtMost: 4 * 1_048_576)
-        last = (.zero, 0)
+        (last, mayHaveACLChange) = ((.zero, 0), false)
         if !longLists.isEmpty { longLists = HashTable() }
     }
 
@@ -39,6 +41,7 @@ package final class ChangeRecorder {
     ) {
         // The server changes these znodes without a transaction, so their history would be incomplete.
         if path.isSystemPath { return }
+        if kind == .accessChanged { mayHaveACLChange = true }
         if zxid != last.zxid { last = (zxid, bytes.count) }
         bytes.append(bigEndian: zxid.wireValue)
         bytes.append(bigEndian: time.rawValue)

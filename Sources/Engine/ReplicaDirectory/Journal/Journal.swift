@@ -32,6 +32,9 @@ package final class Journal: Sendable {
         /// The newest blocks that were written. A consumer that keeps up reads these instead of their file.
         var recent: [JournalBlock] = []
         var bookmarks = JournalBookmarks()
+        /// Covers the changes after `aclsStart`. The files of an earlier run are added when a reader first needs them.
+        var acls = LatestACLs()
+        var aclsStart: Zxid
         package var status = JournalStatus()
 
         /// The blocks in memory that hold the changes after `zxid`, or else the file that does.
@@ -42,6 +45,18 @@ package final class Journal: Sendable {
             }
             let closed = recent.filter { isUnread($0.end) } + blocks.filter { isUnread($0.end) }
             return (nil, isUnread(end) ? closed + [openBlock] : closed)
+        }
+
+        /// Adds changes to `acls`. If that takes too much memory, the feed's oldest changes become unavailable.
+        mutating func noteACLs(in changes: RawSpan, byteCountMax: Int) throws(JuteError) {
+            try acls.add(changes)
+            if acls.byteCount > byteCountMax { oldest = max(oldest, acls.shrink(toHalfOf: byteCountMax)) }
+        }
+
+        /// The newest file whose ACLs a reader at `zxid` needs, and that `acls` lacks.
+        func fileWithUnknownACLs(after zxid: Int64) -> JournalFile? {
+            guard oldest.wireValue <= zxid, zxid < aclsStart.wireValue else { return nil }
+            return files.last { $0.start.zxid < aclsStart }
         }
 
         mutating func noteWritten(through slot: Slot, keepingByteCount byteCountMax: Int) {
@@ -112,7 +127,10 @@ package final class Journal: Sendable {
             guard file.hasChanges, file.end == oldest else { break }
             oldest = file.start
         }
-        state = Mutex(State(files: files, start: checkpoint, end: checkpoint, oldest: oldest.zxid, notice: notice))
+        state = Mutex(
+            State(
+                files: files, start: checkpoint, end: checkpoint, oldest: oldest.zxid, notice: notice,
+                aclsStart: checkpoint.zxid))
     }
 
     private var now: UInt64 { UInt64(clamping: wallClock().rawValue) }
@@ -141,6 +159,9 @@ package final class Journal: Sendable {
             ResultRun.append(output, of: slot, to: state.results)
             if let changes { state.changes.append(changes.bytes) }
             state.end = position
+            if let changes, output.changes?.mayHaveACLChange == true {
+                try? state.noteACLs(in: changes.bytes, byteCountMax: options.aclByteCountMax)
+            }
             guard state.results.count + state.changes.count >= options.blockByteCount else { return false }
             if state.blockByteCount - (state.blocks.first?.byteCount ?? 0) > Self.unwrittenByteCountMax {
                 state.removeBlocks(through: slot)
@@ -283,6 +304,10 @@ package final class Journal: Sendable {
     {
         guard options.keepsChanges else { return ChangePage(.disabled) }
         let isUnread = { (end: JournalPosition) in end.zxid.wireValue > request.position.zxid }
+        if identities != nil, try !loadACLs(after: request.position.zxid) {
+            let newest = min(state.withLock { $0.end.zxid.wireValue }, lastZxid)
+            return ChangePage(.ok, position: request.position, newestZxid: newest)
+        }
         while true {
             var (file, blocks, firstOffset) = (JournalFile?.none, [JournalBlock](), 0)
             let (oldest, newest) = state.withLock { state in
@@ -301,7 +326,10 @@ package final class Journal: Sendable {
             func add(_ block: JournalBlock) throws -> Bool {
                 let changes = block.changes
                 unsafe try filter.add(
-                    changes.span.bytes, from: firstOffset, through: min(block.end.zxid.wireValue, newest))
+                    changes.span.bytes, from: firstOffset, through: min(block.end.zxid.wireValue, newest)
+                ) { path, czxid, zxid in
+                    state.withLock { $0.acls.acl(of: path, czxid: czxid, after: zxid) }
+                }
                 if let offset = filter.endOffset, block.byteCount > 2 * options.pageByteCount {
                     let bookmark = JournalBookmarks.Bookmark(
                         position: filter.position, block: block, offset: offset, time: now)
@@ -321,6 +349,8 @@ package final class Journal: Sendable {
             } catch {
                 throw EngineError(.directoryNotUsable, "cannot read the journal: \(error)")
             }
+            // An ACL that this page needed may have been forgotten meanwhile.
+            if identities != nil, state.withLock({ $0.oldest.wireValue }) > request.position.zxid { continue }
             var page = ChangePage(.ok, position: filter.position, newestZxid: newest)
             page.records = filter.records
             state.withLock { state in
@@ -330,6 +360,28 @@ package final class Journal: Sendable {
             }
             return page
         }
+    }
+
+    /// Adds the ACLs in one file of an earlier run, if a reader at `zxid` needs them. A request thus never takes long.
+    ///
+    /// - Returns: false if more files remain.
+    private func loadACLs(after zxid: Int64) throws(EngineError) -> Bool {
+        guard let file = state.withLock({ $0.fileWithUnknownACLs(after: zxid) }) else { return true }
+        func add(_ block: JournalBlock) throws -> Bool {
+            let changes = block.changes
+            try state.withLock { unsafe try $0.noteACLs(in: changes.span.bytes, byteCountMax: options.aclByteCountMax) }
+            return true
+        }
+        let bytes: [UInt8]
+        do { bytes = try folder.read(file) ?? [] } catch {
+            throw EngineError(.directoryNotUsable, "cannot read the journal: \(error)")
+        }
+        if unsafe JournalBlock.decode(bytes.span.bytes, of: file, where: { _ in true }, add) {
+            state.withLock { $0.aclsStart = min($0.aclsStart, file.start.zxid) }
+        } else {
+            noteUnreadable(file)
+        }
+        return state.withLock { $0.fileWithUnknownACLs(after: zxid) } == nil
     }
 
     /// Turns a file into a gap, unless it was only replaced or pruned while it was being read.

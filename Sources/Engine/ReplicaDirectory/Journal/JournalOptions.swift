@@ -8,6 +8,8 @@ package struct JournalOptions: Sendable {
     package var blockByteCount = 65_536
     /// The size at which a page of the feed ends.
     package var pageByteCount = 262_144
+    /// The memory for the ACLs that were set within the feed; see `LatestACLs`.
+    package var aclByteCountMax = 64 * 1_048_576
 
     package init() {}
 

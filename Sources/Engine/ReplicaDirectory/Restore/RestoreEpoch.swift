@@ -23,6 +23,11 @@ package struct RestoreEpoch: Equatable, Sendable {
         milliseconds = min(UInt64(max(time.rawValue, Self.origin) - Self.origin), Self.mask)
     }
 
+    /// The least zxid of a base whose last write has this time. It leaves a day for the restoring host's clock to be behind.
+    package static func baseZxid(lastWrittenAt time: WallClockTime) -> Zxid {
+        RestoreEpoch(at: WallClockTime(rawValue: max(time.rawValue, origin) - 86_400_000)).zxid
+    }
+
     /// The epoch on which the members of a cluster agreed together with its ID. Nil if a release without epochs drew
     /// the ID, so that no member uses one.
     package init?(of cluster: ClusterID) {

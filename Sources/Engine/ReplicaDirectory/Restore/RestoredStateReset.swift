@@ -21,7 +21,8 @@ struct RestoredStateReset: ~Copyable {
     package mutating func begin(
         skippingZxids count: UInt64, onProgress: (_ done: Int, _ total: Int) -> Void
     ) throws -> RestoredBase {
-        let distance = max(RestoreEpoch(at: tree.lastTime).zxid, tree.lastZxid).rawValue - tree.lastZxid.rawValue
+        let distance =
+            max(RestoreEpoch.baseZxid(lastWrittenAt: tree.lastTime), tree.lastZxid).rawValue - tree.lastZxid.rawValue
         guard tree.resetForNewCluster(skippingZxids: max(count, distance)) else {
             throw EngineError(
                 .directoryNotUsable, "too few zxids remain after \(tree.lastZxid.rawValue); skip fewer")

@@ -65,6 +65,9 @@ final class RecordLog {
 
     // MARK: Space
 
+    /// Whether the identity file is being written, which records of a new command version wait for.
+    var awaitsIdentityFile: Bool { versions.recorder.pending != nil }
+
     /// Whether records wait for free space, and not merely for the identity file.
     var awaitsSpace: Bool { !queue.isTaken && (versions.recorder.pending == nil || versions.recorder.failure != nil) }
 

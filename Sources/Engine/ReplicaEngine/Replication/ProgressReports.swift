@@ -161,7 +161,7 @@ final class ProgressReports {
         if mark == nil, !records.lacksValue(through: slots.applied) {
             mark = (min(slots.applied, records.recordedChosenSlot), slots.appliedSequence)
         }
-        if log.waitingByteCount == 0 {
+        if log.waitingByteCount == 0, !records.awaitsIdentityFile {
             logWait = nil
         } else if logWait?.durable != log.durableSequence {
             logWait = (log.durableSequence, time.now)

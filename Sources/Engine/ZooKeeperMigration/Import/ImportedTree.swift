@@ -81,7 +81,7 @@ final class ImportedTree {
             case .nothing: lastZxid.rawValue
             case .elections(let accepted, let offset):
                 lastZxid.beyondElections(acceptedEpoch: min(accepted, Self.zxidMax.epoch)).rawValue + UInt64(offset)
-            case .writes: max(lastZxid, RestoreEpoch(at: lastTime).zxid).rawValue
+            case .writes: max(lastZxid, RestoreEpoch.baseZxid(lastWrittenAt: lastTime)).rawValue
             }
         try changing { tree throws(TreeFailure) in try tree.forgetServers() }
         stored.tree.endImport(lastZxid: Zxid(rawValue: zxid), lastTime: lastTime)

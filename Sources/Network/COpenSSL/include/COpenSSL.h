@@ -114,6 +114,8 @@ typedef struct ssl_ctx_st aviary_context;
 /// `ciphers` are the IANA names of TLS 1.2's cipher suites, separated by colons; empty disables that version. NULL if
 /// OpenSSL supports none of them.
 aviary_context *_Nullable aviary_context_new(const char *ciphers, bool allows_version_13);
+/// For connections with a pre-shared key: TLS 1.3 with an ephemeral key exchange, and without certificates or tickets.
+aviary_context *aviary_context_new_for_shared_keys(void);
 void aviary_context_free(aviary_context *context);
 /// Gives, as labels, the context's protocol versions and cipher suites that the system's configuration excludes.
 void aviary_system_exclusions(aviary_context *context, void *taker, aviary_take_block take);
@@ -149,6 +151,9 @@ aviary_connection *aviary_connection_accept(aviary_context *context, aviary_conn
                                             bool needs_certificate);
 /// `server_name` is sent by SNI unless it is empty.
 aviary_connection *aviary_connection_dial(aviary_context *context, aviary_connection_calls calls, const char *server_name);
+/// `key` has 32 bytes, and is copied. The context must be one for shared keys.
+aviary_connection *aviary_connection_with_key(aviary_context *context, aviary_connection_calls calls, const uint8_t *key,
+                                              bool is_client);
 void aviary_connection_free(aviary_connection *connection);
 /// Lends the connection bytes from the peer, until the next call. It has consumed them when a step needs input.
 void aviary_connection_lend(aviary_connection *connection, const void *_Nullable bytes, size_t count);

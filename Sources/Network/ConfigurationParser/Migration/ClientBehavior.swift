@@ -65,7 +65,8 @@ package struct ClientBehavior {
 
     /// Describes each setting that Aviary would change, given that these are ZooKeeper's.
     package func changes(in aviary: ClientBehavior) -> [String] {
-        lines.filter { !aviary.lines.contains($0) }.map { line in
+        // A port that accepts TLS as well still serves the same clients.
+        lines.filter { !aviary.lines.contains($0) && $0 != "client.portUnification=false" }.map { line in
             let name = String(line.prefix { $0 != "=" })
             let remedy = line == "clientPortAddress=network" ? "set clientPortAddress=0.0.0.0 in" : "correct"
             return

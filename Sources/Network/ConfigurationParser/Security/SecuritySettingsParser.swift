@@ -76,6 +76,7 @@ enum SecuritySettingsParser {
             "quorum.auth.serverRequireSasl", atEnd: .flag { $0.security.requiresPeerAuthentication = $1 },
             note: "Servers must authenticate each other, but with `aviary.peerSecretFile` or `sslQuorum` instead of "
                 + "SASL."),
+        .own("aviary.showZnodes", atEnd: .flag { $0.security.showsZnodes = $1 }),
         .own("aviary.showAllNames", atEnd: .flag { $0.security.showsAllNames = $1 }),
         .own("aviary.auditFile", atEnd: .text { ($0.security.auditPath, $0.isAudited) = ($1, true) }),
     ]

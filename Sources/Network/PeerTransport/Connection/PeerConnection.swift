@@ -1,6 +1,7 @@
 import Consensus
 import CoreTypes
 import NIOCore
+import PosixIO
 internal import TLS
 
 /// One connection to a peer. It is the last handler in its channel's pipeline, and converts between bytes and messages
@@ -37,7 +38,8 @@ final class PeerConnection: ChannelInboundHandler {
     /// When the connection was established, in nanoseconds of the monotonic clock.
     var establishedAt: Int64 = 0
 
-    /// The peer's certificate, or nil without TLS.
+    private(set) var encryption = LinkEncryption.none
+    /// The peer's certificate, if certificates authenticate the connection.
     private(set) var certificate: X509Certificate?
 
     var context: ChannelHandlerContext?
@@ -72,7 +74,7 @@ final class PeerConnection: ChannelInboundHandler {
     /// The address of the other side, for the log.
     var endpoint: String {
         guard let address = context?.channel.remoteAddress else { return "unknown" }
-        return "\(address.ipAddress ?? "local"):\(address.port ?? 0)"
+        return "\(address.ipAddress.map(HostAddress.unmapped) ?? "local"):\(address.port ?? 0)"
     }
 
     // MARK: Channel events
@@ -98,8 +100,9 @@ final class PeerConnection: ChannelInboundHandler {
         switch event as? TLSEvent {
         case .plain: beginHandshake()
         case .established(let shown?):
-            certificate = shown
+            (certificate, encryption) = (shown, .certificates)
             beginHandshake()
+        case .established(nil) where encryption == .secret: advanceHandshake { $0.encrypted() }
         case .established(nil): end(.refused(.tls("the peer presented no certificate")))
         case .refused(let reason, let holder): end(.refused(.tls(reason + (holder.map { " (\($0))" } ?? ""))))
         case .beginning, nil: break
@@ -179,13 +182,27 @@ final class PeerConnection: ChannelInboundHandler {
 
     /// - Returns: false if the handshake needs more bytes to proceed.
     private func takeHandshake(_ buffer: inout ByteBuffer) -> Bool {
+        var key: [UInt8]?
+        let proceeds = advanceHandshake { handshake in
+            let (outcome, byteCount) = buffer.withUnsafeReadableBytes { handshake.take(RawSpan(_unsafeBytes: $0)) }
+            buffer.moveReaderIndex(forwardBy: byteCount)
+            if case .startsTLS(let derived) = outcome { key = derived }
+            return outcome
+        }
+        // All further bytes go through TLS, so plain text that was appended to the proof is never taken for a message.
+        if let key { startTLS(key: key, received: buffer.readSlice(length: buffer.readableBytes) ?? ByteBuffer()) }
+        return proceeds
+    }
+
+    /// - Returns: false if the handshake needs more bytes to proceed.
+    @discardableResult
+    private func advanceHandshake(_ step: (inout Handshake) -> Handshake.Outcome) -> Bool {
         guard var handshake else { return false }
-        let (outcome, byteCount) = buffer.withUnsafeReadableBytes { handshake.take(RawSpan(_unsafeBytes: $0)) }
-        buffer.moveReaderIndex(forwardBy: byteCount)
+        let outcome = step(&handshake)
         takeOutput(of: &handshake)
         self.handshake = handshake
         switch outcome {
-        case .needsMore: return false
+        case .needsMore, .startsTLS: return false
         case .proceeded:
             if target != nil, let reason = handshake.unprovedFacts.flatMap(transport.reached) {
                 end(.refused(.unwelcome(reason)))
@@ -196,6 +213,16 @@ final class PeerConnection: ChannelInboundHandler {
         case .refused(let refusal): end(.refused(refusal))
         }
         return true
+    }
+
+    private func startTLS(key: [UInt8], received: ByteBuffer) {
+        encryption = .secret
+        do {
+            try context?.pipeline.syncOperations.startTLS(
+                sharedKey: key, isClient: target == nil, received: received, before: self)
+        } catch {
+            end(.closed)
+        }
     }
 
     private func takeOutput(of handshake: inout Handshake) {

@@ -9,6 +9,9 @@ import CoreTypes
 /// 4. The acceptor checks the proof, and only then sends its own. For the acceptor, the connection is established.
 /// 5. The dialler checks the acceptor's proof. For the dialler, the connection is established.
 ///
+/// If both sides have a secret and can encrypt, a TLS handshake precedes the acceptor's proof, and everything after it is
+/// encrypted. The acceptor is the TLS client, so the dialler can tell its answer from a rejection.
+///
 /// Frames may follow each side's proof immediately, in the same write. A side that detects an error closes the
 /// connection, after sending a `Rejection` if the other side appears to be a replica.
 struct Handshake {
@@ -34,6 +37,9 @@ struct Handshake {
         case needsMore
         /// One handshake message was consumed, and more may follow.
         case proceeded
+        /// The caller must start TLS with this pre-shared key, and give it the unconsumed bytes. When TLS is established,
+        /// the caller calls `encrypted`.
+        case startsTLS(key: [UInt8])
         /// The peer is authenticated. On the accepting side, `output` now ends with this side's own proof that it knows
         /// the shared secret, which has yet to be sent.
         case proved(PeerInfo)
@@ -42,9 +48,15 @@ struct Handshake {
 
     private enum Phase {
         case awaitingGreeting
+        /// On the dialler only: the acceptor must answer with the first record of TLS.
+        case awaitingHello(PeerInfo, secret: [UInt8])
+        /// The caller is running the TLS handshake.
+        case awaitingTLS(PeerInfo)
         case awaitingProof(PeerInfo)
         case ended
     }
+
+    private static let tlsHandshakeRecord: UInt8 = 0x16
 
     private var terms: Terms
     private let side: Proof.Side
@@ -82,8 +94,10 @@ struct Handshake {
         switch phase {
         case .ended:
             return (.needsMore, 0)
+        case .awaitingTLS:
+            return (refuse(.malformed), bytes.byteCount)
         case .awaitingGreeting where first == Rejection.kind && side == .dialler,
-            .awaitingProof where first == Rejection.kind:
+            .awaitingHello where first == Rejection.kind, .awaitingProof where first == Rejection.kind:
             guard let text = Rejection.read(bytes) else { return (.needsMore, 0) }
             return (refuse(.byPeer(text)), bytes.byteCount)
         case .awaitingGreeting:
@@ -93,6 +107,9 @@ struct Handshake {
             case .whole(let greeting, let byteCount):
                 return (received(greeting, bytes.extracting(0..<byteCount)), byteCount)
             }
+        case .awaitingHello(let facts, let secret):
+            guard first == Self.tlsHandshakeRecord else { return (refuse(.notEncrypted), bytes.byteCount) }
+            return (startTLS(with: facts, secret: secret), 0)
         case .awaitingProof(let facts):
             guard first == Proof.kind else { return (refuse(.malformed), bytes.byteCount) }
             guard bytes.byteCount >= Proof.byteCount else { return (.needsMore, 0) }
@@ -101,11 +118,34 @@ struct Handshake {
         }
     }
 
+    /// Continues after the TLS handshake that `Outcome.startsTLS` asked for.
+    mutating func encrypted() -> Outcome {
+        guard case .awaitingTLS(let facts) = phase else { return refuse(.malformed) }
+        guard side == .dialler else { return finish(with: facts) }
+        phase = .awaitingProof(facts)
+        return .needsMore
+    }
+
     /// The secret of both proofs, once the peer is authenticated.
     var secret: [UInt8]? { terms.secret }
 
     /// The peer's description, from its greeting until its proof.
-    var unprovedFacts: PeerInfo? { if case .awaitingProof(let facts) = phase { facts } else { nil } }
+    var unprovedFacts: PeerInfo? {
+        switch phase {
+        case .awaitingHello(let facts, _), .awaitingTLS(let facts), .awaitingProof(let facts): facts
+        case .awaitingGreeting, .ended: nil
+        }
+    }
+
+    /// The secret from which the key of TLS is derived; nil if the connection with this peer does not start TLS.
+    private func encryptingSecret(with facts: PeerInfo) -> [UInt8]? {
+        facts.versions.canEncrypt && terms.facts.versions.canEncrypt ? terms.secret : nil
+    }
+
+    private mutating func startTLS(with facts: PeerInfo, secret: [UInt8]) -> Outcome {
+        phase = .awaitingTLS(facts)
+        return .startsTLS(key: Proof.sharedKey(greetings: greetings, secret: secret))
+    }
 
     private mutating func received(_ greeting: Greeting, _ bytes: RawSpan) -> Outcome {
         if side == .acceptor, terms.authenticatesOtherClusters, greeting.facts.belongsToOtherCluster(than: terms.facts)
@@ -118,7 +158,11 @@ struct Handshake {
         case .acceptor: greet(greeting.facts.identity.replica)
         case .dialler: prove()
         }
-        phase = .awaitingProof(greeting.facts)
+        if side == .dialler, let secret = encryptingSecret(with: greeting.facts) {
+            phase = .awaitingHello(greeting.facts, secret: secret)
+        } else {
+            phase = .awaitingProof(greeting.facts)
+        }
         return .proceeded
     }
 
@@ -131,6 +175,13 @@ struct Handshake {
         guard Proof.isValid(code, of: side.opposite, greetings: greetings, secret: terms.secret) else {
             return refuse(.badProof)
         }
+        if side == .acceptor, let secret = encryptingSecret(with: facts) {
+            return startTLS(with: facts, secret: secret)
+        }
+        return finish(with: facts)
+    }
+
+    private mutating func finish(with facts: PeerInfo) -> Outcome {
         if side == .acceptor { prove() }
         phase = .ended
         return .proved(facts)
@@ -141,6 +192,10 @@ struct Handshake {
         let (theirs, own) = (greeting.facts.versions, terms.facts.versions)
         if !own.overlaps(theirs) { return .version(theirs, own: own) }
         if greeting.hasSecret != (terms.secret != nil) { return .secretOnOneSide(here: terms.secret != nil) }
+        // The engine refuses release 0.6 once the upgrade is final, so from then on every connection is encrypted.
+        if greeting.hasSecret, !theirs.canEncrypt, theirs.commands > PeerVersions.plainCommandsMax {
+            return .notEncrypted
+        }
         if side == .dialler, replica != target { return .otherSender(greeting.facts.serverID) }
         if greeting.receiver != terms.ownReplica { return .otherReceiver(greeting.receiver) }
         if replica == terms.ownReplica || !(1...Limits.replicaNumberMax).contains(Int(replica.rawValue)) {

@@ -19,9 +19,16 @@ package struct PeerVersions: Hashable, Sendable {
         self.commands = commands
     }
 
+    /// From this framing version on, a connection with a shared secret is encrypted.
+    static let encryptingFrames: UInt16 = 3
+    /// The command version of release 0.6, the last one that may connect with a secret and without encryption.
+    static let plainCommandsMax: UInt16 = 6
+
+    var canEncrypt: Bool { frames.upperBound >= Self.encryptingFrames }
+
     /// The versions that this binary supports.
     package static func own(commands: UInt16) -> PeerVersions {
-        PeerVersions(frames: 2...2, messages: PeerWire.version...PeerWire.version, commands: commands)
+        PeerVersions(frames: 2...encryptingFrames, messages: PeerWire.version...PeerWire.version, commands: commands)
     }
 
     /// Whether the two have both a framing version and a message version in common.

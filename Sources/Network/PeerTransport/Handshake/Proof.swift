@@ -35,6 +35,11 @@ enum Proof {
         authenticationCode(for: side.label + greetings, key: secret ?? [])
     }
 
+    /// The pre-shared key of TLS on the connection with these greetings. Its label differs from those of the proofs.
+    static func sharedKey(greetings: [UInt8], secret: [UInt8]) -> [UInt8] {
+        authenticationCode(for: Array("aviary peers 3, key\n".utf8) + greetings, key: secret)
+    }
+
     /// Verifies a proof in constant time.
     static func isValid(_ code: [UInt8], of side: Side, greetings: [UInt8], secret: [UInt8]?) -> Bool {
         areEqualInConstantTime(code, Self.code(of: side, greetings: greetings, secret: secret))

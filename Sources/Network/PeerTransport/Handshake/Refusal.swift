@@ -13,6 +13,8 @@ enum Refusal: Equatable {
     case secretOnOneSide(here: Bool)
     /// The peer's HMAC of the two greetings is invalid: the peer has a different secret, or saw different greetings.
     case badProof
+    /// The peer uses plain text, although its release must encrypt.
+    case notEncrypted
     /// The peer intended to reach a different replica.
     case otherReceiver(ReplicaID)
     /// A different replica answered at the dialled address.
@@ -43,6 +45,7 @@ enum Refusal: Equatable {
         case .malformed: "malformed"
         case .secretOnOneSide: "secret on one side"
         case .badProof: "bad proof"
+        case .notEncrypted: "not encrypted"
         case .otherReceiver: "other receiver"
         case .otherSender: "other sender"
         case .impossibleReplica: "impossible replica"
@@ -65,7 +68,8 @@ enum Refusal: Equatable {
     var isAnswered: Bool {
         switch self {
         case .foreign, .tooLong, .byPeer, .cutShort, .unreachable, .crowded: false
-        case .version, .malformed, .secretOnOneSide, .badProof, .otherReceiver, .otherSender, .impossibleReplica,
+        case .version, .malformed, .secretOnOneSide, .badProof, .notEncrypted, .otherReceiver, .otherSender,
+            .impossibleReplica,
             .otherCluster, .unwelcome, .tooSlow, .notLoopback, .tls:
             true
         }
@@ -86,6 +90,8 @@ extension Refusal: CustomStringConvertible {
         case .secretOnOneSide(true): "only the refusing server has a shared secret; give all servers the same secret"
         case .secretOnOneSide(false): "only the refused server has a shared secret; give all servers the same secret"
         case .badProof: "authentication failed: the shared secrets differ; give all servers the same secret"
+        case .notEncrypted:
+            "only release 0.6 may connect without encryption; check for a proxy that alters the traffic between the servers"
         case .otherReceiver(let replica):
             """
             the connection was meant for server \(replica.rawValue) but reached a different server; check the \

@@ -119,6 +119,10 @@ extension ZooKeeperServer {
     /// The page of one znode, as an unauthenticated client may see it.
     func znodePage(_ path: String) -> HTTPPage {
         var page = Page()
+        guard configuration.security.showsZnodes else {
+            page.paragraph(html: "This port shows no znodes. To browse them here, set aviary.showZnodes=true.")
+            return HTTPPage(status: 403, html: page.html(title: "Znodes"))
+        }
         page.paragraph(html: Self.ancestors(of: path))
         let (anyone, bytes) = (ClientIdentities(address: []).encoded, ByteBuilder())
         var (names, nameByteCount) = ([String](), 0)

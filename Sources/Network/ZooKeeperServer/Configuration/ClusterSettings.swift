@@ -1,4 +1,5 @@
 package import CoreTypes
+import PosixIO
 package import ReplicaEngine
 
 /// The validated cluster configuration. Host names are not resolved.
@@ -42,9 +43,7 @@ package struct ClusterSettings: Equatable, Sendable {
     /// The default client address. A cluster that spans machines has remote clients too, so it listens on all
     /// addresses, as ZooKeeper does.
     package var clientAddress: String {
-        let members = addressedMembers
-        if members.allSatisfy(\.isOnLoopback) { return ServerConfiguration().clientAddress }
-        return members.contains { $0.host.contains(":") } ? "::" : "0.0.0.0"
+        addressedMembers.allSatisfy(\.isOnLoopback) ? ServerConfiguration().clientAddress : HostAddress.wildcard
     }
 
     /// An error message if the client port collides with this server's peer port; otherwise nil.

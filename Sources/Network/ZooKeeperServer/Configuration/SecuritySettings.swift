@@ -43,6 +43,8 @@ package struct SecuritySettings: Equatable, Sendable {
     package var rootOwnersAdminister = false
     /// Whether monitoring output includes paths that are not world-readable.
     package var showsAllNames = false
+    /// `aviary.showZnodes`: the admin port has pages with the data of world-readable znodes.
+    package var showsZnodes = false
     package var unauthenticatedCountMax = 1_024
     package var unauthenticatedPerAddressMax = 256
     /// The audit log's file; nil if audit lines go to the server log.

@@ -2,6 +2,7 @@ import Consensus
 import CoreTypes
 import Gateway
 internal import Logging
+import PeerTransport
 import PosixIO
 import ReplicaEngine
 import ZnodeTree
@@ -186,6 +187,10 @@ extension ZooKeeperServer {
             .gauge("quorum_size", engine.members.count(where: \.isVoter), "Voters in the cluster."),
             .gauge(
                 "broken_links", engine.stops.brokenLinks.count, "Pairs of running voters that do not reach each other."),
+            .gauge(
+                "unencrypted_links",
+                engine.connectedReplicas.count { peers?.encryption(of: $0) == LinkEncryption.none },
+                "Peers that this server is connected to in plain text."),
             .gauge(
                 "leader_id", engine.reportedLeaderID,
                 "Server ID of the leader; 0 if none is known, or -1 if a server has the ID 0."),

@@ -185,6 +185,8 @@ final class ClusterPeers {
         return entry.text(defaultClientAddress: nil)
     }
 
+    func encryption(of replica: ReplicaID) -> LinkEncryption? { transport?.encryption(of: replica) }
+
     private func makeTransport() -> PeerTransport {
         var peers: [ReplicaID: PeerAddress] = [:]
         var listen = PeerAddress(host: "127.0.0.1", port: 0)

@@ -4,6 +4,7 @@ import CoreTypes
 package import Gateway
 import Logging
 import NIOCore
+import PeerTransport
 package import ReplicaEngine
 package import ZnodeTree
 import ZooKeeperWire
@@ -146,6 +147,9 @@ extension ZooKeeperServer {
             if let release = server.release { fields.append(("release.\(server.id)", release)) }
             if let lag = server.lagSlotCount { fields.append(("lag.\(server.id)", "\(lag)")) }
             if let count = server.clientCount { fields.append(("clients.\(server.id)", "\(count)")) }
+            if let encryption = peers?.encryption(of: server.id.replica) {
+                fields.append(("encryption.\(server.id)", encryption.rawValue))
+            }
             fields.append(("accepts.\(server.id)", server.acceptsClients ? "1" : "0"))
             if engine.stops.mayStop(server.id.replica) { fields.append(("may_stop", "\(server.id)")) }
             if engine.stops.cannotWrite(server.id.replica) { fields.append(("disk_full", "\(server.id)")) }

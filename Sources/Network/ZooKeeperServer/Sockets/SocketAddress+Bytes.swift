@@ -1,5 +1,6 @@
 import Gateway
 import NIOCore
+import PosixIO
 
 extension SocketAddress {
     /// The 4 or 16 bytes of an IP address; empty for a Unix domain socket. An IPv4-mapped IPv6 address, as a dual-stack
@@ -22,6 +23,8 @@ extension SocketAddress {
 
 extension ClientAddress {
     init(_ address: SocketAddress?) {
-        self.init(bytes: address?.addressBytes ?? [], ip: address?.ipAddress ?? "", port: address.map { $0.port ?? 0 })
+        self.init(
+            bytes: address?.addressBytes ?? [], ip: HostAddress.unmapped(address?.ipAddress ?? ""),
+            port: address.map { $0.port ?? 0 })
     }
 }

@@ -83,6 +83,7 @@ uint64_t aviary_thread_self(void);
 
 // Yields the CPU to other threads.
 void aviary_thread_yield(void);
+// The CPUs on which this process may run.
 int64_t aviary_processor_count(void);
 // The page faults of this process that waited for the disk.
 int64_t aviary_major_fault_count(void);

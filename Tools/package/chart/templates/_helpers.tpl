@@ -116,6 +116,12 @@ resources:
   "metricsProvider.httpPort" 7000 }}
 {{- if .Values.tlsSecret }}
 {{- $fixed = merge $fixed (dict "aviary.tlsDirectory" "/tmp/tls" "secureClientPort" 2281 "sslQuorum" true) }}
+{{- else }}
+{{- /* The chart's own tools use TLS on the client port. */}}
+{{- $fixed = merge $fixed (dict "client.portUnification" true "ssl.keyStore.location" "/tmp/own-tls/key.pem" "ssl.clientAuth" "none") }}
+{{- if or (hasKey .Values.config "secureClientPort") (hasKey .Values.config "aviary.tlsDirectory") }}
+{{- fail "config cannot enable TLS, because the chart depends on those settings; set tlsSecret instead" }}
+{{- end }}
 {{- end }}
 {{- range $key, $_ := .Values.config }}
 {{- if or (hasKey $fixed $key) (hasPrefix "server." $key) (has $key (list "clientPort" "dataLogDir" "admin.serverAddress" "admin.forceHttps" "sessionRequireClientSASLAuth")) }}
