@@ -43,7 +43,7 @@ struct ReplayCommand: ParsableCommand {
     var root: String?
     @Flag(
         name: .customLong("public"),
-        help: "Replay even on a server that skips ACL checks, where every client can read the tree.")
+        help: "Let every client read the tree, for a server without ACL checks or digest logins.")
     var isPublic = false
     @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper"
@@ -81,10 +81,10 @@ struct ReplayCommand: ParsableCommand {
         }
         let directory = try common.prepareDirectory()
         let workspace = root == nil && recipes.contains(where: \.isExternal) ? running.newWorkspace() : nil
-        let trace = try ReplayTrace(root: root ?? "/bench-replay", in: workspace, directory: directory)
+        let trace = try ReplayTrace(
+            root: root ?? "/bench-replay", in: workspace, directory: directory, isPublic: isPublic)
         try fill(trace, scratch: directory)
-        var replay = Replay(trace, speed: speed, outstandingCount: outstanding)
-        replay.allowsOpenTarget = isPublic
+        let replay = Replay(trace, speed: speed, outstandingCount: outstanding)
         try common.show("replay", replay.run(on: recipes, directory: directory))
     }
 

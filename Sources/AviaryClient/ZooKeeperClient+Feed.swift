@@ -6,8 +6,8 @@ extension ZooKeeperClient: ChangeFeedSource {
     /// Returns the transactions after `zxid` that changed the znode at `path` or its descendants. The feed continues
     /// across lost connections and expired sessions.
     ///
-    /// It includes a change only if the znode's ACL at that time lets this client read. If the connected server lacks
-    /// the changes, the client asks the other servers of its connect string.
+    /// It includes a change only if both the znode's ACL at that time and its present one let this client read. If the
+    /// connected server lacks the changes, the client asks the other servers of its connect string.
     public func changes(under path: String, after zxid: Int64) -> ChangeFeed {
         ChangeFeed(self, path: path, after: zxid, clientPath: { self.chroot.clientPath($0) }) { position in
             let page = try await self.changePage(path, position)

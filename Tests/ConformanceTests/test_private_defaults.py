@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from support.clients import kazoo
+from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json, superuser
 from support.links import LinkedCluster
 from support.network import Network
@@ -48,6 +49,18 @@ def test_a_secret_encrypts_and_protects_the_traffic_between_servers(tmp_path):
             with kazoo(replica) as client:
                 assert client.get("/second")[0] == value
     assert sum(map(len, seen)) > 4 * len(value) and b"password-of" not in b"".join(seen)
+
+
+@pytest.mark.campaign
+def test_a_link_outlasts_the_updates_of_its_key(tmp_path):
+    (secret := tmp_path / "secret").write_text(os.urandom(16).hex())
+    secret.chmod(0o600)
+    with Cluster(tmp_path, 3, settings={"aviary.peerSecretFile": secret}) as cluster:
+        with kazoo(cluster.start().leader()) as client:
+            for _ in range(600):
+                client.set("/", os.urandom(1_000_000))
+        cluster.wait_until_equal()
+        assert "bad record mac" not in cluster.outputs(10_000) and cluster.leader().figure("synced_followers") == 2
 
 
 def test_the_admin_port_shows_znodes_only_on_request(server):

@@ -34,8 +34,16 @@ def former(request):
 
 
 @pytest.fixture
-def cluster(tmp_path, former):
-    with Cluster(tmp_path, 3) as three:
+def secret(tmp_path):
+    file = tmp_path / "secret"
+    file.write_text("0123456789abcdef")
+    file.chmod(0o600)
+    return file
+
+
+@pytest.fixture
+def cluster(tmp_path, former, secret):
+    with Cluster(tmp_path, 3, settings={"aviary.peerSecretFile": secret}) as three:
         for replica in three:
             replica.program = former
         yield three.start()
@@ -92,9 +100,12 @@ def test_one_server_after_another(cluster, former, tmp_path, report):
         first, second, third = cluster.followers() + [cluster.leader()]
         steps = [(first, None), (first, former), (second, None), (first, None)]
         steps += [(second, former), (third, None), (second, None)]
-        disturbances = [exchange(cluster, replica, program) for replica, program in steps]
+        disturbances = [exchange(cluster, replica, program) for replica, program in steps[:-1]]
+        wait_until(lambda: first.figure("unencrypted_links") == 1, 20, "only the link to release 0.6 is plain")
+        disturbances.append(exchange(cluster, *steps[-1]))
         for replica in cluster:
             replica.wait_for_output("command version activated")
+            assert replica.figure("unencrypted_links") == 0
         time.sleep(1)
         load.stop()
         judge(cluster, load, disturbances, report)
@@ -116,11 +127,8 @@ def test_a_killed_server_rolls_back(cluster, former):
         assert client.get(f"/n{changed[0]}")[0] == b"changed"
 
 
-def test_upgrade_and_rollback_with_tls_and_a_secret(former, keys, tmp_path):
+def test_upgrade_and_rollback_with_tls_and_a_secret(former, keys, secret, tmp_path):
     """At every step all three servers are connected, and the restarted one has every write."""
-    secret = tmp_path / "secret"
-    secret.write_text("0123456789abcdef")
-    secret.chmod(0o600)
     with Cluster(tmp_path, 3, settings={"sslQuorum": "true", "aviary.peerSecretFile": secret}) as cluster:
         for replica in cluster:
             replica.settings["aviary.tlsDirectory"] = keys.server(replica.number)

@@ -129,6 +129,30 @@ final class JournalTests: Sendable {
         #expect(journal.status.tooOldCount == 1 && journal.status.fileReadCount == 0)
     }
 
+    @Test("the table of ACLs forgets its oldest entries at its limit, and says which")
+    func forgottenACLs() throws {
+        var acls = LatestACLs(byteCountMax: 16 * 256)
+        let path = bytes("2f61")
+        func find(_ czxid: Int64) -> [UInt8]? { unsafe acls.acl(of: path.span.bytes, czxid: czxid, after: 0) }
+        for zxid in 1...1_000 as ClosedRange<Int64> {
+            let change = ByteBuilder()
+            change.append(bigEndian: zxid)
+            change.append(bigEndian: Int64(9))
+            change.append(bigEndian: ChangeRecord.Kind.accessChanged.rawValue)
+            change.append(juteBytes: path)
+            change.append(juteBytes: [UInt8(zxid % 2)])
+            var stat = Stat()
+            stat.czxid = zxid
+            stat.encode(into: change)
+            change.append(juteBytes: nil)
+            try acls.add(change.bytes)
+        }
+        #expect((950..<1_000).contains(acls.forgottenZxid) && find(acls.forgottenZxid) == nil)
+        for zxid in (acls.forgottenZxid + 1)...1_000 { #expect(find(zxid) == [UInt8(zxid % 2)]) }
+        acls.forget(through: 1_000)
+        #expect(find(1_000) == nil)
+    }
+
     @Test("the pages of a large transaction read its file once")
     func largeTransaction() throws {
         record(1, in: open(at: 0), changeCount: 40_000)

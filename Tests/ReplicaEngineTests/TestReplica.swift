@@ -256,8 +256,11 @@ final class TestReplica: ClientGateway, PeerOutbox {
     /// The log writes no more groups than this until it is set again; nil for any number.
     var writesLeft: Int?
 
+    /// Pauses the writes of the identity file.
+    var areFilesHeld = false
+
     private func writeLog(_ engine: ReplicaEngine) {
-        while takesStep, writesLeft != 0, engine.stepLogWriter() {
+        while takesStep, writesLeft != 0, areFilesHeld ? engine.log.stepWriter() : engine.stepLogWriter() {
             if let left = writesLeft { writesLeft = left - 1 }
         }
     }

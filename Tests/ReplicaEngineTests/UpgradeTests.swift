@@ -111,6 +111,23 @@ struct UpgradeTests {
         #expect(try identity(of: full).contains("commands 7\n"))
     }
 
+    @Test("a server whose identity file hangs in a sync counts as stalled")
+    func hungIdentityFile() throws {
+        let cluster = try Programs([next, next, next]).cluster
+        let leader = try #require(cluster.leader)
+        let hung = try #require(cluster.replicas.first { $0 !== leader })
+        cluster.settle()
+        hung.engine?.cluster.identity.commandVersion = released
+        hung.areFilesHeld = true
+        leader.create("/first")
+        let reports = try #require(leader.engine).replication.reports
+        cluster.wait("the report", milliseconds: 15_000) { reports.isLogStalled(of: hung.identity.replica) }
+        hung.areFilesHeld = false
+        cluster.wait("the recovery", milliseconds: 5_000) {
+            reports.syncedHealth(of: hung.identity.replica) == .current
+        }
+    }
+
     @Test("a server that cannot record a snapshot's version for lack of space keeps running, and records it later")
     func fullDiskAfterInstallation() throws {
         let programs = try Programs([next, next, next], adjust: InstallationTests.shortLogs)

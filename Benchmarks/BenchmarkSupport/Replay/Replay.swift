@@ -7,12 +7,11 @@ package struct Replay {
     private let trace: ReplayTrace
     private let speed: Double
     private let outstandingCount: Int
-    private let login = ReplayLogin()
-    /// Whether a running server that skips ACL checks is acceptable.
-    package var allowsOpenTarget = false
+    private let login: ReplayLogin
 
     /// - Parameter speed: a multiple of the recorded speed, or 0 for a closed loop.
     package init(_ trace: ReplayTrace, speed: Double, outstandingCount: Int) {
+        login = ReplayLogin(isNeeded: !trace.isPublic)
         (self.trace, self.speed, self.outstandingCount) = (trace, speed, outstandingCount)
     }
 
@@ -59,7 +58,7 @@ package struct Replay {
         guard code == ErrorNumber.noNode else {
             throw BenchmarkError("\(trace.root) already exists; delete it, or choose another --root")
         }
-        if server.recipe.isExternal, !allowsOpenTarget { try requireACLChecks(at: address) }
+        if server.recipe.isExternal, !trace.isPublic { try requireACLChecks(at: address) }
         if server.recipe.isExternal, trace.workspace == nil {
             ProgressReporter.step("working under \(trace.root), which is kept, also after an interruption")
         }

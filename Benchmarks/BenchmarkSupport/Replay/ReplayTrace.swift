@@ -13,9 +13,13 @@ package final class ReplayTrace {
     private(set) var startCount = 0
     /// The times of the first and last transaction, in milliseconds.
     private(set) var period: ClosedRange<Int64>?
-    private var batch = WriteBatch(acl: .creator)
+    /// Whether every client may read the replayed tree.
+    let isPublic: Bool
+    private var batch: WriteBatch
 
-    package init(root: String, in workspace: String?, directory: String) throws {
+    package init(root: String, in workspace: String?, directory: String, isPublic: Bool = false) throws {
+        self.isPublic = isPublic
+        batch = WriteBatch(acl: isPublic ? .anyone : .creator)
         self.root = (workspace ?? "") + root
         self.workspace = workspace
         start = try RequestSpool(directory: directory)

@@ -107,8 +107,8 @@ aviary_context *aviary_context_new_for_shared_keys(void) {
     check(SSL_CTX_set_session_id_context(context, (const uint8_t *)"", 0));
     SSL_CTX_set_psk_client_callback(context, offer_key);
     SSL_CTX_set_psk_server_callback(context, give_key);
-    // The system's configuration could allow a handshake without forward secrecy.
-    SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX | SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
+    // The system's configuration could allow a handshake without forward secrecy, or disable TLS 1.3.
+    SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX | SSL_OP_NO_TLSv1_3 | SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
     SSL_CTX_clear_mode(context, SSL_MODE_RELEASE_BUFFERS);
     return context;
 }

@@ -45,6 +45,8 @@ final class TLSConnection {
     private var isEstablished = false
     private var refusal: Failure?
     private var output = ByteBuffer()
+    /// The last buffers that were given away. They are used again if their receivers have released them.
+    private var spare = (output: ByteBuffer(), plaintext: ByteBuffer())
     /// Nil if a record may hold several messages.
     private var boundaries: MessageBoundaries?
     /// Lazy because OpenSSL's callbacks need the address of `self`.
@@ -89,6 +91,7 @@ final class TLSConnection {
     func send(_ buffers: [ByteBuffer]) throws(Failure) {
         // A record holds 16 KiB and adds less than 128 bytes.
         let byteCount = buffers.reduce(0) { $0 + $1.readableBytes + $1.readableBytes / 128 + 128 }
+        if output.readableBytes == 0 { output = Self.reuse(&spare.output, byteCount: byteCount) }
         output.reserveCapacity(minimumWritableBytes: byteCount)
         for buffer in buffers {
             guard buffer.withUnsafeReadableBytes(encrypt) else { throw failure }
@@ -112,8 +115,20 @@ final class TLSConnection {
 
     /// Removes the bytes that must be written to the peer.
     func takeOutput() -> ByteBuffer {
-        defer { output = ByteBuffer() }
-        return output
+        if isWorthKeeping(output) { spare.output = output }
+        return exchange(&output, with: ByteBuffer())
+    }
+
+    /// Only the few links between servers keep their buffers.
+    private func isWorthKeeping(_ buffer: ByteBuffer) -> Bool {
+        guard case .sharedKey = credentials else { return false }
+        return buffer.readableBytes > 0 && buffer.capacity <= 2 << 20
+    }
+
+    private static func reuse(_ spare: inout ByteBuffer, byteCount: Int) -> ByteBuffer {
+        var buffer = exchange(&spare, with: ByteBuffer())
+        buffer.clear(minimumCapacity: byteCount)
+        return buffer
     }
 
     private func open() -> OpaquePointer {
@@ -180,7 +195,8 @@ final class TLSConnection {
 
     /// - Returns: whether the peer sent close_notify.
     private func decrypt(into plaintext: inout ByteBuffer, expecting byteCount: Int) throws(Failure) -> Bool {
-        plaintext.reserveCapacity(byteCount)
+        plaintext = Self.reuse(&spare.plaintext, byteCount: byteCount)
+        defer { if isWorthKeeping(plaintext) { spare.plaintext = plaintext } }
         var step = aviary_step.done
         while step == .done {
             plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: 1) { space in

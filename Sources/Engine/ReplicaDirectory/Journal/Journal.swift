@@ -33,7 +33,7 @@ package final class Journal: Sendable {
         var recent: [JournalBlock] = []
         var bookmarks = JournalBookmarks()
         /// Covers the changes after `aclsStart`. The files of an earlier run are added when a reader first needs them.
-        var acls = LatestACLs()
+        var acls: LatestACLs
         var aclsStart: Zxid
         package var status = JournalStatus()
 
@@ -47,15 +47,12 @@ package final class Journal: Sendable {
             return (nil, isUnread(end) ? closed + [openBlock] : closed)
         }
 
-        /// Adds changes to `acls`. If that takes too much memory, the feed's oldest changes become unavailable.
-        mutating func noteACLs(in changes: RawSpan, byteCountMax: Int) throws(JuteError) {
-            try acls.add(changes)
-            if acls.byteCount > byteCountMax { oldest = max(oldest, acls.shrink(toHalfOf: byteCountMax)) }
-        }
+        /// The oldest position that a reader may have.
+        func oldestZxid(checksACLs: Bool) -> Int64 { max(oldest.wireValue, checksACLs ? acls.forgottenZxid : 0) }
 
         /// The newest file whose ACLs a reader at `zxid` needs, and that `acls` lacks.
         func fileWithUnknownACLs(after zxid: Int64) -> JournalFile? {
-            guard oldest.wireValue <= zxid, zxid < aclsStart.wireValue else { return nil }
+            guard oldestZxid(checksACLs: true) <= zxid, zxid < aclsStart.wireValue else { return nil }
             return files.last { $0.start.zxid < aclsStart }
         }
 
@@ -130,7 +127,7 @@ package final class Journal: Sendable {
         state = Mutex(
             State(
                 files: files, start: checkpoint, end: checkpoint, oldest: oldest.zxid, notice: notice,
-                aclsStart: checkpoint.zxid))
+                acls: LatestACLs(byteCountMax: options.aclByteCountMax), aclsStart: checkpoint.zxid))
     }
 
     private var now: UInt64 { UInt64(clamping: wallClock().rawValue) }
@@ -159,9 +156,7 @@ package final class Journal: Sendable {
             ResultRun.append(output, of: slot, to: state.results)
             if let changes { state.changes.append(changes.bytes) }
             state.end = position
-            if let changes, output.changes?.mayHaveACLChange == true {
-                try? state.noteACLs(in: changes.bytes, byteCountMax: options.aclByteCountMax)
-            }
+            if let changes, output.changes?.mayHaveACLChange == true { try? state.acls.add(changes.bytes) }
             guard state.results.count + state.changes.count >= options.blockByteCount else { return false }
             if state.blockByteCount - (state.blocks.first?.byteCount ?? 0) > Self.unwrittenByteCountMax {
                 state.removeBlocks(through: slot)
@@ -284,6 +279,7 @@ package final class Journal: Sendable {
                 guard size > options.byteCountMax || file.end.slot < state.firstLoggedSlot else { continue }
                 (size, count) = (size - file.byteCount, count + 1)
             }
+            state.acls.forget(through: state.oldest.wireValue)
             defer { state.files.removeFirst(count) }
             return Array(state.files.prefix(count))
         }
@@ -316,7 +312,7 @@ package final class Journal: Sendable {
                 } else {
                     (file, blocks) = state.source(after: request.position.zxid)
                 }
-                return (state.oldest.wireValue, min(state.end.zxid.wireValue, lastZxid))
+                return (state.oldestZxid(checksACLs: identities != nil), min(state.end.zxid.wireValue, lastZxid))
             }
             guard request.position.zxid >= oldest else {
                 state.withLock { $0.status.tooOldCount += 1 }
@@ -350,7 +346,7 @@ package final class Journal: Sendable {
                 throw EngineError(.directoryNotUsable, "cannot read the journal: \(error)")
             }
             // An ACL that this page needed may have been forgotten meanwhile.
-            if identities != nil, state.withLock({ $0.oldest.wireValue }) > request.position.zxid { continue }
+            if identities != nil, state.withLock({ $0.acls.forgottenZxid }) > request.position.zxid { continue }
             var page = ChangePage(.ok, position: filter.position, newestZxid: newest)
             page.records = filter.records
             state.withLock { state in
@@ -369,7 +365,7 @@ package final class Journal: Sendable {
         guard let file = state.withLock({ $0.fileWithUnknownACLs(after: zxid) }) else { return true }
         func add(_ block: JournalBlock) throws -> Bool {
             let changes = block.changes
-            try state.withLock { unsafe try $0.noteACLs(in: changes.span.bytes, byteCountMax: options.aclByteCountMax) }
+            try state.withLock { unsafe try $0.acls.add(changes.span.bytes) }
             return true
         }
         let bytes: [UInt8]

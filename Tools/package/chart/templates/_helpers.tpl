@@ -117,10 +117,11 @@ resources:
 {{- if .Values.tlsSecret }}
 {{- $fixed = merge $fixed (dict "aviary.tlsDirectory" "/tmp/tls" "secureClientPort" 2281 "sslQuorum" true) }}
 {{- else }}
-{{- /* The chart's own tools use TLS on the client port. */}}
-{{- $fixed = merge $fixed (dict "client.portUnification" true "ssl.keyStore.location" "/tmp/own-tls/key.pem" "ssl.clientAuth" "none") }}
-{{- if or (hasKey .Values.config "secureClientPort") (hasKey .Values.config "aviary.tlsDirectory") }}
+{{- /* The image sets up TLS on the client port for the chart's own tools. */}}
+{{- range list "secureClientPort" "aviary.tlsDirectory" "client.portUnification" "ssl.keyStore.location" "ssl.clientAuth" }}
+{{- if hasKey $.Values.config . }}
 {{- fail "config cannot enable TLS, because the chart depends on those settings; set tlsSecret instead" }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- range $key, $_ := .Values.config }}

@@ -29,7 +29,7 @@ spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           {{- include "aviary.pod" . | nindent 10 }}
-            {{- include "aviary.secretVolumes" (list . (list (dict "key" "admin-password" "path" "admin-password") (dict "key" "peer-secret" "path" "peer-secret"))) | nindent 12 }}
+            {{- include "aviary.secretVolumes" (list . (list (dict "key" "admin-password" "path" "admin-password"))) | nindent 12 }}
             - name: backup
               persistentVolumeClaim: {claimName: {{ quote $claim }}}
           containers:
