@@ -127,7 +127,7 @@ struct EmbeddedOperationTests {
             for _ in 0..<60 { try await store.put("/last", Array(repeating: 2, count: 1 << 20)) }
             try await store.close()
             let positionByteCount = 128
-            #expect(try files(in: directory + "/log").map(\.st_size).reduce(0, +) <= 34 << 20 + positionByteCount)
+            #expect(try files(in: directory + "/log").map(\.st_size).reduce(0, +) <= 32 << 20 + positionByteCount)
             // The snapshot and the remaining log can still rebuild the store.
             try FileManager.default.removeItem(atPath: directory + "/store")
             let rebuilt = try await MetadataStore.open(directory)

@@ -148,6 +148,19 @@ def test_overwrites_on_a_full_volume_leave_the_way_out(server):
     wait_until_writable(server)
 
 
+def test_pipelined_creates_leave_locks_their_allowance(server):
+    generator, refusals = random.Random(1), 0
+    with session(server) as wire:
+        while refusals < 3:
+            wire.submit_together(*(multi_create("/n", generator.randbytes(3000), flags=2) for _ in range(2000)))
+            is_refused = all([wire.receive().error for _ in range(2000)])
+            refusals = refusals + 1 if is_refused else 0
+            time.sleep(0.5 * refusals)
+        wait_until(lambda: wire.create("/lock", flags=EPHEMERAL).error == 0, 30, "a lock")
+        errors = [wire.create(f"/lock{number}", bytes(3000), flags=EPHEMERAL).error for number in range(3000)]
+        assert errors[:100] == [0] * 100 and errors[-1] == -1
+
+
 def test_a_small_volume_recycles_its_log(server):
     data = random.Random(1).randbytes(200_000)
     with session(server) as wire:

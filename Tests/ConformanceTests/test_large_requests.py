@@ -9,7 +9,7 @@ from support.clients import kazoo
 from support.cluster import Cluster
 from support.jute import Writer
 from support.server import wait_until
-from support.wire import Op, Wire, multi_get, multi_set
+from support.wire import Op, Wire, multi_check, multi_get, multi_set
 
 MOST = 64 * 1_048_576
 LARGE = 60_000_000
@@ -75,6 +75,13 @@ def test_three_servers(tmp_path):
             assert client.get(f"/of-{follower.number}")[0] == value(b"c")
             assert client.get(f"/of-{leader.number}")[0] == value(b"d")
         cluster.check_no_crash()
+
+
+def test_a_multi_has_a_limit_on_its_operations(server):
+    with Wire(server.start(ALLOWED).port, seconds=60) as wire:
+        wire.connect()
+        assert wire.multi(*[multi_check("/")] * 65_536).error == 0
+        assert wire.multi(*[multi_check("/")] * 65_537).error == -8
 
 
 def test_memory_for_them_is_bounded(server):

@@ -11,8 +11,7 @@ from support.cluster import Cluster
 from support.control import aviaryctl, aviaryctl_json, superuser
 from support.links import LinkedCluster
 from support.network import Network
-from support.server import Aviary, free_port, wait_until
-from support.wire import four_letter_word
+from support.server import Aviary, four_letter_word, free_port, wait_until
 from test_outages import http
 
 
@@ -86,7 +85,7 @@ def test_an_inherited_login_goes_only_to_its_servers(server, tmp_path):
         return aviaryctl("get", "/db", "-s", server.hosts, wrapper=variables, status=status)
 
     assert "AVIARY_LOGIN is not sent" in get("127.0.0.1:1", 1)
-    assert get(f"127.0.0.1:1,{server.hosts}/app", 0) == get("", 0) == "value\n"
+    assert get(f"127.0.0.1:1,{server.hosts}/app", 0) == get("", 0) == "value"
 
 
 def test_an_unknown_key_stops_a_first_start_but_no_restart(server):
@@ -104,8 +103,8 @@ def test_an_unknown_key_stops_a_first_start_but_no_restart(server):
 
 def test_the_wildcard_address_serves_both_families(tmp_path):
     with Network(0), Aviary(tmp_path) as server:
-        server.settings |= {"clientPortAddress": "0.0.0.0", "4lw.commands.whitelist": "*"}
-        with kazoo(server.start()):
+        server.settings["4lw.commands.whitelist"] = "*"
+        with kazoo(server.start(["--client-address", "0.0.0.0"])):
             assert b" /127.0.0.1:" in four_letter_word(server.port, b"cons")
         with socket.create_connection(("::1", server.port), 10) as connection:
             connection.sendall(b"ruok")

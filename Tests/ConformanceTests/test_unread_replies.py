@@ -44,11 +44,17 @@ def check_cut_off(server, wire, read, *before):
     assert resident_megabytes(server.process.pid, "VmHWM") < 2_000
 
 
-@pytest.mark.parametrize("prepare", [long_list, large_value])
-def test_reads_behind_a_write_do_not_gather_without_end(server, prepare):
+def test_lists_behind_a_write_do_not_gather_without_end(server):
+    with connect(server.start()) as wire:
+        check_cut_off(server, wire, long_list(wire), WRITE)
+
+
+def test_large_values_behind_a_write_wait_until_the_client_reads(server):
     server.settings["jute.maxbuffer"] = 64 << 20
     with connect(server.start()) as wire:
-        check_cut_off(server, wire, prepare(wire), WRITE)
+        wire.submit_together(WRITE, *[large_value(wire)] * 20)
+        assert [wire.receive().error for _ in range(21)] == [0] * 21
+        assert resident_megabytes(server.process.pid, "VmHWM") < 700
 
 
 def test_linearizable_reads_do_not_gather_without_end(tmp_path):

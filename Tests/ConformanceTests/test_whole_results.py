@@ -185,7 +185,11 @@ def test_one_snapshot_file_of_zookeeper_imports(server, tmp_path):
 
 @pytest.mark.parametrize(
     "contents, kind",
-    [(gzip.compress(b"x", mtime=0), "gzip"), (b'{"error": 1}', "error page"), (tarfile.TarInfo("a").tobuf(), "tar archive")],
+    [
+        (gzip.compress(b"x", mtime=0), "gzip"),
+        (b'{"error": 1}', "error page"),
+        (tarfile.TarInfo("a").tobuf(), "tar archive"),
+    ],
     ids=["gzip", "page", "tar"],
 )
 def test_a_file_that_is_no_snapshot_is_named(tmp_path, contents, kind):

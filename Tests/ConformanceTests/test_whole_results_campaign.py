@@ -112,7 +112,8 @@ def produce(command: str, folders: list, target: pathlib.Path, empty: Aviary, op
 def check_loss(missing: set[str], said: str, slots: dict[str, int]):
     """The named slots are missing, and every other missing write is at an end of the log that the report names."""
     report = "\n".join(re.findall(r"^LOST: (.*)", said, re.MULTILINE))
-    runs = [(int(first), int(last or first)) for first, last in re.findall(r"writes in slots? (\d+)(?: to (\d+))?", report)]
+    found = re.findall(r"writes in slots? (\d+)(?: to (\d+))?", report)
+    runs = [(int(first), int(last or first)) for first, last in found]
     named = {path for path, slot in slots.items() if any(first <= slot <= last for first, last in runs)}
     ends = [int(slot) for slot in re.findall(r"after slot (\d+)", report)]
     if re.search("does not know to be committed|only the lost servers|cannot be read to its end", report):
@@ -163,7 +164,8 @@ def test_a_result_is_whole_or_its_loss_is_reported(tmp_path, request, report, sh
     with Aviary(tmp_path / "empty") as empty, concurrent.futures.ThreadPoolExecutor(2) as pool:
         empty.start()
         trials = [pool.submit(try_one, origins, empty, tmp_path / f"{seed}", seed) for seed in seeds]
-        failures = [f"seed {seed}: {trial.exception()}" for seed, trial in zip(seeds, trials) if trial.exception()]
+        errors = zip(seeds, (trial.exception() for trial in trials), strict=True)
+        failures = [f"seed {seed}: {error}" for seed, error in errors if error]
     assert not failures, "\n".join(failures)
     outcomes = collections.Counter(outcome for trial in trials for outcome in trial.result())
     report(f"whole results from seed {first}: {dict(outcomes)}")

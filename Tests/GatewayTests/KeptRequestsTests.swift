@@ -18,11 +18,20 @@ struct KeptRequestsTests {
     @Test("holds more requests if their replies are small")
     func smallReplies() {
         var kept = KeptRequests()
-        while !kept.isFull(countMax: 64) { kept.append(RawSpan(), of: .getData, hasSmallReply: true) }
+        while !kept.isFull(countMax: 64) { kept.append(RawSpan(), of: .getData, replyByteCount: 100) }
         #expect(kept.count == 1_024)
         while kept.count > 0 { #expect(kept.popFirst(of: .getData).isEmpty) }
         while !kept.isFull(countMax: 64) { kept.append(RawSpan(), of: .getData) }
         #expect(kept.count == 64)
+    }
+
+    @Test("holds few requests if their replies are large")
+    func largeReplies() {
+        var kept = KeptRequests()
+        while !kept.isFull(countMax: 64) { kept.append(RawSpan(), of: .getData, replyByteCount: 1 << 20) }
+        #expect(kept.count == 4)
+        while kept.count > 0 { _ = kept.popFirst(of: .getData) }
+        #expect(kept.replyByteCount == 0)
     }
 
     @Test("bodies come out in order, and a removed body stays intact", arguments: 1...8 as ClosedRange<UInt64>)
@@ -49,7 +58,7 @@ struct KeptRequestsTests {
                 out = choice > 195 ? (body, bytes) : nil
             }
             if let out { #expect(Array(out.body) == out.bytes) }
-            #expect(kept.count == waiting.count && kept.byteCount == waiting.reduce(0) { $0 + 4 + $1.count })
+            #expect(kept.count == waiting.count && kept.byteCount == waiting.reduce(0) { $0 + 8 + $1.count })
         }
     }
 }

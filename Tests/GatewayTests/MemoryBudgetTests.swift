@@ -1,15 +1,38 @@
-import Gateway
 import Testing
 
-@Suite("The memory for buffered requests")
+@testable import Gateway
+
+@Suite("The memory for the buffers of all connections")
 struct MemoryBudgetTests {
     @Test(
         "follows the container's limit, and has room for the largest request",
-        arguments: [(65_536, 1, 512, 256), (1_024, 1, 256, 128), (128, 64, 128, 16)] as [(Int, Int, Int, Int)])
+        arguments: [(65_536, 1, 512, 256), (1_024, 1, 256, 64), (128, 64, 128, 8)] as [(Int, Int, Int, Int)])
     func mebibytes(memory: Int, frame: Int, largeFrames: Int, backlog: Int) {
         var settings = GatewaySettings()
         (settings.memoryByteCount, settings.frameByteCountMax) = (memory << 20, frame << 20)
         #expect(settings.largeFramesByteCountMax >> 20 == largeFrames)
         #expect(settings.totalBacklogByteCount >> 20 == backlog)
+        let limits = settings.memoryLimits
+        #expect(limits.closeByteCount > limits.waitByteCount + settings.frameByteCountMax)
+    }
+
+    private var budget = MemoryBudget(MemoryBudget.Limits(waitByteCount: 100, closeByteCount: 200))
+
+    @Test("makes requests wait before it closes a client that proceeds")
+    mutating func waiting() {
+        #expect(budget.note([.init(byteCount: 99, isStalled: true)]).isEmpty && !budget.isTight)
+        #expect(budget.note([.init(byteCount: 120), .init(byteCount: 80)]).isEmpty && budget.isTight)
+        #expect(budget.note([.init(byteCount: 90), .init(byteCount: 120), .init(byteCount: 1)]) == [1])
+    }
+
+    @Test("closes only as many stalled clients as it must, the heaviest first")
+    mutating func stalled() {
+        let stalled = [10, 60, 20].map { MemoryBudget.Use(byteCount: $0, isStalled: true) }
+        #expect(budget.note(stalled + [.init(byteCount: 65)]) == [1] && !budget.isTight)
+    }
+
+    @Test("is not kept tight by the input that waits for it")
+    mutating func waitingInput() {
+        #expect(budget.note([.init(byteCount: 150, waitingByteCount: 150)]).isEmpty && !budget.isTight)
     }
 }

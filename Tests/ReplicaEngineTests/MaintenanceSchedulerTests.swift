@@ -290,7 +290,16 @@ struct MaintenanceSchedulerTests {
             newestSnapshotByteCount: 98 << 20)
         #expect(space.room(for: .overwrite) > 0)
         space.overdueLogByteCount = 32 << 20
-        #expect(space.room(for: .overwrite) < 0 && space.room(for: .small) > 0)
+        #expect(space.room(for: .overwrite) < 0 && space.room(for: .small) < 0)
+    }
+
+    @Test("no class of writes takes the space of the next snapshot", arguments: WriteClass.allCases)
+    func snapshotRoom(writeClass: WriteClass) {
+        for megabytes in 0...300 {
+            let space = DiskSpace(freeByteCount: megabytes << 20, segmentByteCount: 8 << 20, copyByteCount: 110 << 20)
+            let room = space.room(for: writeClass)
+            #expect(room < 0 || space.freeByteCount - room >= space.copyByteCount)
+        }
     }
 
     @Test("a small gain starts a compaction once an overwrite is refused, even if a smaller one would fit")

@@ -64,13 +64,7 @@ struct Settings {
         engine.smallStoreRunByteCount = min(engine.logByteCountPerSnapshot, EngineOptions().logByteCountPerSnapshot)
         if let count = file?.commandsPerCheckpointMax { engine.commandsPerCheckpointMax = count }
         engine.log.groupWaitMicroseconds = file?.groupWaitMicroseconds.map(UInt64.init)
-        engine.log.archive = (place.archiveDir ?? file?.archiveDirectory).map { FilePath($0) }
-        if let seconds = file?.archiveIntervalSeconds {
-            engine.log.archiveIntervalMilliseconds = UInt64(seconds) * 1_000
-        }
-        if let days = file?.archiveRetentionDays, days > 0 {
-            engine.log.archiveRetentionMilliseconds = UInt64(days) * 86_400_000
-        }
+        Settings.applyArchive(place, file, to: &engine)
         engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / LogOptions.fullSegmentByteCount
         engine.log.growSegments(to: LogOptions.fullSegmentByteCount)
         engine.enforcesQuotas = file?.enforcesQuotas ?? false
@@ -98,6 +92,18 @@ struct Settings {
             protection = try Protection(server)
         } catch {
             throw StartFailure(.configuration, "\(error)")
+        }
+    }
+
+    private static func applyArchive(
+        _ place: StorageOptions, _ file: ConfigurationFile?, to engine: inout EngineOptions
+    ) {
+        engine.log.archive = (place.archiveDir ?? file?.archiveDirectory).map { FilePath($0) }
+        if let seconds = file?.archiveIntervalSeconds {
+            engine.log.archiveIntervalMilliseconds = UInt64(seconds) * 1_000
+        }
+        if let days = file?.archiveRetentionDays, days > 0 {
+            engine.log.archiveRetentionMilliseconds = UInt64(days) * 86_400_000
         }
     }
 

@@ -266,17 +266,20 @@ final class EngineDriver: @unchecked Sendable {
         reporter?.closed()
     }
 
-    /// After many writes, compacts the store, if the store is small enough for
-    /// that to be quick. A failure only leaves the files larger.
+    /// After many writes, compacts the store and releases the log that no recovery window needs, if the store is small
+    /// enough for that to be quick. A failure only leaves the files larger.
     private func shrinkFiles() {
         let status = engine.status
         guard status.storeByteCount <= Self.closingCompactionStoreByteCountMax, status.shortage == nil,
             status.log.writtenByteCount > Self.closingCompactionLogByteCountMin, engine.options.log.archive == nil
         else { return }
         let deadline = MonotonicClock.tick.adding(milliseconds: Self.drainMilliseconds)
-        let compacted = OneShotValue<Bool>()
+        let (compacted, saved) = (OneShotValue<Bool>(), OneShotValue<Bool>())
         engine.requestCompaction { _ in compacted.set(true) }
         run(until: compacted, deadline)
+        guard engine.options.recoveryWindowMilliseconds == 0 else { return }
+        engine.requestSnapshot { _ in saved.set(true) }
+        run(until: saved, deadline)
     }
 
     private func run(until done: OneShotValue<Bool>, _ deadline: Tick) {

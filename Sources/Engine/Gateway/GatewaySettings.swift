@@ -39,6 +39,8 @@ package struct GatewaySettings: Sendable {
     package var keptRequestCountMax = 64
     /// The initial size of the `WriteBudget`, which is also its limit on a slow disk, and whether it adapts.
     package var writeBudget = (byteCountMin: 4 << 20, adapts: true)
+    /// Replaces the limits of the `MemoryBudget`: large reads wait from this size, and no connection is closed for its size.
+    package var memoryWaitByteCount: Int?
     /// A read that costs more is encoded on another thread.
     package var smallReadCostMax = ScanCost.smallMax
     /// Connections share one copy of a list of this size.
@@ -63,5 +65,15 @@ package struct GatewaySettings: Sendable {
     }
 
     /// The input that all connections may buffer while a rate limit delays them.
-    package var totalBacklogByteCount: Int { min(256 << 20, memoryByteCount / 8) }
+    package var totalBacklogByteCount: Int { min(256 << 20, memoryByteCount / 16) }
+
+    /// The buffers of all connections may take a quarter of the memory. They always have room for the largest request and reply.
+    var memoryLimits: MemoryBudget.Limits {
+        if let memoryWaitByteCount {
+            return MemoryBudget.Limits(waitByteCount: memoryWaitByteCount, closeByteCount: .max, smallByteCountMax: 4)
+        }
+        let wait = memoryByteCount / 8
+        let largest = max(keeperFrameByteCountMax, unreadReplyByteCountMax)
+        return MemoryBudget.Limits(waitByteCount: wait, closeByteCount: wait + max(wait, largest + wait / 4))
+    }
 }

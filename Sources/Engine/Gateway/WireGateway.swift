@@ -24,6 +24,7 @@ package final class WireGateway {
     let outputs: OutputQueue
     private(set) var rateLimits: RateLimits?
     let largeFrames = LargeFrames()
+    @safe @exclusivity(unchecked) var memory: MemoryBudget
     let log: ClientLog
     package var endings = ConnectionEndings()
     @safe @exclusivity(unchecked) package var statistics = ServerStatistics()
@@ -64,6 +65,7 @@ package final class WireGateway {
         (self.engine, self.settings, self.host, self.logger) = (engine, settings, host, logger)
         now = host.nanoseconds
         scheduler = Scheduler(host)
+        memory = MemoryBudget(settings.memoryLimits)
         outputs = OutputQueue(scheduler, host, settings)
         load = LoadControl(engine, scheduler, outputs, host, settings)
         sessions = SessionAdmission(engine, settings, host)
@@ -207,6 +209,7 @@ package final class WireGateway {
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             usage.passTime(now)
             outputs.releaseBuffers()
+            if !memory.isAmple { measureMemory() }
             check()
             scheduler.wake(.zxid)
             sessions.endLateConnections(self)
@@ -250,6 +253,13 @@ package final class WireGateway {
 
     /// While this is true, connections that have outstanding requests are not read.
     var isCongested: Bool { congestion.ofEngine || isWriteQueueFull }
+
+    /// A number that changes while the requests ahead of a connection with this wait proceed.
+    func progress(for wait: Wait?) -> Int {
+        wait == .memory
+            ? Int(truncatingIfNeeded: statistics.sentByteCount &+ statistics.receivedByteCount)
+            : engine.appliedByteCount
+    }
 
     private func noteCongestion() {
         guard exchange(&congestion.wasSeen, with: isCongested), !congestion.wasSeen else { return }

@@ -116,6 +116,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     case lostHerdWakeUp, lostSessionWakeUp, lostLoginWakeUp, lostRepliesWakeUp, lostReaderWakeUp
     case lostThrottleWakeUp, lostPagesWakeUp, lostLargeReadWakeUp, lostScannerWakeUp
     case lostDeliveryWakeUp, lostCleanupWakeUp, lostPriorityWakeUp, lostBackoffWakeUp, lostWriteQueueWakeUp
+    case lostMemoryWakeUp
 
     // MARK: Expiry
 
@@ -200,6 +201,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         case .lostPriorityWakeUp: .priority
         case .lostBackoffWakeUp: .backoff
         case .lostWriteQueueWakeUp: .writeQueue
+        case .lostMemoryWakeUp: .memory
         default: nil
         }
     }

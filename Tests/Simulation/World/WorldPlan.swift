@@ -153,6 +153,7 @@ package struct WorldOptions: Hashable, Sendable {
     /// Whether log groups are so small that the writer merges several.
     var mergesGroups: Bool { seed % 11 < 3 && mutant == nil && situation == nil && !isSlow }
     var hasSmallWriteBudget: Bool { mutant == nil ? seed % 2 == 0 : mutant == .lostWriteQueueWakeUp }
+    var hasSmallMemoryBudget: Bool { mutant == nil ? seed % 4 == 1 : mutant == .lostMemoryWakeUp }
     var hasRateLimits: Bool { seed % 9 == 0 }
     var hasReadOnlyMode: Bool { seed % 5 < 2 }
 

@@ -117,6 +117,8 @@ package struct ZnodeTree: ~Copyable {
     package var approximateByteCount: UInt64 { meta.approximateByteCount }
     package var sessionCount: Int { sessions.count }
     package var ephemeralCount: Int { sessions.ephemeralCount }
+    /// The number of container and TTL znodes.
+    package var reapableCount: Int { reapables.count }
     package var highestSessions: HighestSessions { meta.highestSessions }
 
     /// Bytes of both deltas in memory.

@@ -71,6 +71,8 @@ package final class Connection {
     package var endpoint: String { address.endpoint }
     /// Whether the socket has been told not to read.
     package var isReadHeld: Bool { intake.isReadHeld }
+    /// The output that the socket buffers.
+    var unwrittenByteCount: Int { socket?.unwrittenByteCount ?? 0 }
     private var isFinished: Bool { inPlace(&machine) { $0.isFinished } }
 
     // MARK: The socket's calls
@@ -85,7 +87,9 @@ package final class Connection {
         gateway.assertOwningThread()
         gateway.statistics.receivedByteCount += UInt64(bytes.byteCount)
         guard phase != .closed else { return }
-        if awaitsReader { heardFromClient() }
+        intake.receivedByteCount += bytes.byteCount
+        gateway.memory.add(byteCount: bytes.byteCount)
+        if awaitsReader || intake.readAhead.isOn { heardFromClient() }
         if let wait, wait != .throttle {
             input.append(bytes)
             intake.lastTurn = gateway.turnNumber
@@ -163,6 +167,7 @@ package final class Connection {
     package var mustWait: Bool {
         guard phase == .served else { return phase != .awaitingConnect }
         guard !awaitsReader else { return intake.isEnded || input.byteCount > Self.readAheadByteCountMax }
+        if intake.readAhead.isOn, mayReadAhead { return false }
         // Pausing and resuming thousands of sockets would cost more than buffering their short inputs.
         let holdsReading = wait == .herd ? input.byteCount > 4_096 : wait?.holdsReading == true
         if holdsReading || throttle?.isFull == true { return true }
@@ -178,7 +183,7 @@ package final class Connection {
 
     /// Counts a slow download as a sign of life, because the client's pings may be behind more requests than are read ahead.
     func noteDownload() {
-        let byteCount = outbox.isClientBehind ? socket?.unwrittenByteCount ?? 0 : 0
+        let byteCount = outbox.isClientBehind ? unwrittenByteCount : 0
         if exchange(&outbox.lastUnwrittenByteCount, with: byteCount) > byteCount { heardFromClient() }
     }
 
@@ -263,11 +268,12 @@ package final class Connection {
     }
 
     private func keep(_ body: RawSpan, of operation: OpCode) {
-        // The lookup pays off only if the queue may fill.
-        let isSmall =
-            2 * kept.count >= gateway.settings.keptRequestCountMax
-            && reads.hasSmallReply(operation, body, after: writes)
-        kept.append(body, of: operation, hasSmallReply: isSmall)
+        // An earlier write may replace the value.
+        let replyByteCount = reads.replyByteCount(operation, body).map {
+            operation == .getData ? max($0, writes.largestByteCount) : $0
+        }
+        kept.append(body, of: operation, replyByteCount: replyByteCount)
+        gateway.memory.add(byteCount: replyByteCount ?? 0)
     }
 
     // MARK: Results
@@ -312,7 +318,7 @@ package final class Connection {
 
     /// Bounds the replies to reads that could not wait for the client to read earlier ones.
     func checkUnreadReplies() {
-        let unreadByteCount = outbox.byteCount + (socket?.unwrittenByteCount ?? 0)
+        let unreadByteCount = outbox.byteCount + unwrittenByteCount
         if unreadByteCount > Self.unreadReplyByteCountCeiling {
             cutOff("too much output: \(unreadByteCount) bytes of replies were requested at once")
         }
@@ -353,6 +359,7 @@ package final class Connection {
     {
         let (gateway, now) = (gateway, gateway.now)
         outbox.replyByteCount += bodyByteCount
+        gateway.memory.add(byteCount: bodyByteCount)
         trace.end(operation, xid: xid, replyByteCount: bodyByteCount, receivedAt: receivedAt, of: self)
         throttle?.charge(byteCount: bodyByteCount, at: now)
         // The cached time does not advance while a request is answered at once.
@@ -387,17 +394,19 @@ package final class Connection {
         statistics.sent += 1
         gateway.statistics.sent += 1
         gateway.statistics.events += 1
+        gateway.memory.add(byteCount: path.byteCount + 32)
         gateway.outputs.markForEvent(self)
     }
 
     /// Sends an unsolicited ping reply if `KeepAlive` asks for one.
     func keepAlive() {
         let isWaiting =
-            phase == .served && lease != nil && (outstandingCount > 0 || wait == .session || wait == .writeQueue)
+            phase == .served && lease != nil
+            && (outstandingCount > 0 || wait == .session || wait?.isForCapacity == true)
         guard
             outbox.keepAlive.isDue(
-                isWaiting: isWaiting, sentCount: statistics.sent, timeout: UInt64(timeoutMilliseconds),
-                now: gateway.nowTick)
+                isWaiting: isWaiting, sentCount: statistics.sent, serverProgress: gateway.progress(for: wait),
+                timeout: UInt64(timeoutMilliseconds), now: gateway.nowTick)
         else { return }
         reply(.ping, xid: SpecialXid.ping, zxid: -1, body: RawSpan(), receivedAt: gateway.now)
     }
@@ -407,6 +416,7 @@ package final class Connection {
 
     /// Writes the pending output if the lease allows that, and ends the connection if it is finished.
     func flush() {
+        gateway.measureMemoryIfDue()
         guard let socket, !intake.isClosed, !outbox.isHeld else { return }
         let hadLargeReads = outbox.hasLargeReads
         if outbox.count > 0 || hadLargeReads {
@@ -415,6 +425,7 @@ package final class Connection {
             let byteCount = outbox.write(to: socket, gateway)
             if isBufferLarge, output.count == 0 { gateway.outputs.keepBuffer(of: outbox) }
             gateway.statistics.sentByteCount += UInt64(byteCount)
+            outbox.writtenByteCount += byteCount
             guard !outbox.hasLargeReads else { return }
             if hadLargeReads { gateway.scheduler.wake(self, from: .largeRead) }
             if outbox.isClientBehind { checkUnreadEvents() } else { gateway.scheduler.wake(self, from: .reader) }
@@ -424,7 +435,7 @@ package final class Connection {
 
     /// Only watch events count against the limit. Replies are bounded, because a slow reader's requests wait.
     func checkUnreadEvents() {
-        let unreadByteCount = (socket?.unwrittenByteCount ?? 0) + outbox.count
+        let unreadByteCount = unwrittenByteCount + outbox.count
         if unreadByteCount - outbox.replyByteCount > gateway.settings.unreadReplyByteCountMax {
             cutOff("the client is reading too slowly: \(unreadByteCount) bytes are unread")
         }
@@ -466,24 +477,4 @@ package final class Connection {
         (input, wait) = (InputBuffer(), nil)
         gateway.largeFrames.release(&intake)
     }
-}
-
-/// The state of a connection's input, apart from its bytes.
-struct Intake {
-    var cold = ColdRequests()
-    /// The full size of the large frame that has partly arrived; 0 if there is none.
-    var expectedByteCount = 0
-    /// The last turn in which input arrived while the connection waited.
-    var lastTurn: UInt64?
-    /// When the client last sent a request or read its replies, in nanoseconds of the monotonic clock.
-    var lastContactAt: Int64 = 0
-    /// Whether reads must see every previously acknowledged write.
-    var readsAreLinearizable = false
-    /// The client has its connect response, but the connection does not hold the session yet.
-    var isAttaching = false
-    var isReadHeld = false
-    /// The client has shut down its output.
-    var isEnded = false
-    /// The socket has closed. The last requests then never wait, and get no replies.
-    var isClosed = false
 }

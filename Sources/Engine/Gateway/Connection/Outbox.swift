@@ -29,6 +29,9 @@ final class Outbox {
     @safe @exclusivity(unchecked) var isClientBehind = false
     /// The bytes that the socket buffered at the last `Connection.noteDownload`.
     var lastUnwrittenByteCount = 0
+    /// All bytes that the socket was given.
+    @safe @exclusivity(unchecked) var writtenByteCount = 0
+    var watch = TransferWatch()
     /// Whether the gateway will flush the connection at the end of the turn. It is also set while the connection takes
     /// input, after which it flushes itself.
     @safe @exclusivity(unchecked) var isMarked = false

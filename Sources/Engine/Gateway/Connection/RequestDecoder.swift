@@ -20,6 +20,7 @@ struct RequestDecoder {
         if connection.lease?.hasLapsed(at: gateway.nowTick) == true, !connection.intake.isClosed {
             connection.cutOff("the session may expire, because no leader has confirmed its activity within its timeout")
         }
+        gateway.measureMemoryIfDue()
         let byteCount = takeFrames(bytes)
         connection.intake.cold.noteTaken(byteCount: byteCount)
         return byteCount
@@ -29,7 +30,7 @@ struct RequestDecoder {
         var (offset, takenCount) = (0, 0)
         let (outputStart, hadWrites) = (connection.outbox.count, connection.writes.count > 0)
         connection.reads.visitedCount = 0
-        // Requests that have waited for the throttle counted as contact when they arrived.
+        // Requests that have waited for the throttle, or were read ahead, counted as contact when they arrived.
         let waitedByteCount = connection.throttle?.scannedByteCount ?? 0
         // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
         // covers all requests in the buffer, because they all arrived before the check.
@@ -37,6 +38,7 @@ struct RequestDecoder {
             connection.machine.readsAreLinearizable = !connection.engine.isFreshByLease()
         }
         let mayBeSlow = gateway.load.mayBeSlow
+        let isMemoryRationed = gateway.load.rationsMemory
         if connection.wait == nil, connection.outbox.hasLargeReads { suspend(on: .largeRead) }
         while connection.wait == nil, bytes.byteCount - offset >= FrameLength.byteCount {
             guard connection.phase != .closing, connection.phase != .closed else { return bytes.byteCount }
@@ -51,15 +53,17 @@ struct RequestDecoder {
             }
             let frame = offset..<offset + FrameLength.byteCount + count
             guard frame.upperBound <= bytes.byteCount else {
-                if !gateway.largeFrames.expect(count, on: connection) { return bytes.byteCount }
+                if !expect(frameOf: count, isMemoryRationed: isMemoryRationed) { return bytes.byteCount }
                 break
             }
             let byteCount = offset + connection.outbox.count - outputStart
-            let wait = waitAfter(takenCount, byteCount: byteCount) ?? wait(for: frame, in: bytes, mayBeSlow: mayBeSlow)
+            var wait = waitAfter(takenCount, byteCount: byteCount)
+            if wait == nil, isMemoryRationed { wait = waitForMemory(toAnswer: bytes.extracting(frame)) }
+            if wait == nil { wait = self.wait(for: frame, in: bytes, mayBeSlow: mayBeSlow) }
             takenCount += 1
-            if let wait { suspend(on: wait) } else { offset = take(frame, in: bytes) }
+            if let wait { suspend(on: wait) } else { offset = take(frame, in: bytes, allowsRun: !isMemoryRationed) }
         }
-        if takenCount > 0, waitedByteCount == 0 || offset > waitedByteCount {
+        if takenCount > 0, !connection.intake.readAhead.isOn, waitedByteCount == 0 || offset > waitedByteCount {
             // A ping, and the start or end of a session, do not justify slowing down other clients.
             let isUrgent = connection.phase == .served && offset > FrameLength.byteCount + RequestHeader.byteCount
             noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount && isUrgent, hadWrites: hadWrites)
@@ -89,7 +93,10 @@ struct RequestDecoder {
             return .reader
         }
         let hasManyKept = connection.kept.isFull(countMax: gateway.settings.keptRequestCountMax)
-        return hasManyKept || connection.hasFilledWriteShare ? .replies : nil
+        let hasManyOutstanding =
+            connection.intake.readAhead.isOn
+            && connection.outstandingCount >= gateway.settings.outstandingRequestsPerConnectionMax
+        return hasManyKept || hasManyOutstanding || connection.hasFilledWriteShare ? .replies : nil
     }
 
     /// The wait of a connection that has used its share of this turn.
@@ -142,6 +149,18 @@ struct RequestDecoder {
         return mayBeLarge ? gateway.load.wait(forLarge: operation, body, of: connection) : nil
     }
 
+    private var mayWaitForMemory: Bool { connection.phase == .served && !connection.intake.isClosed }
+
+    private func waitForMemory(toAnswer frame: RawSpan) -> Wait? {
+        var reader = JuteReader(frame.extracting(droppingFirst: FrameLength.byteCount))
+        guard mayWaitForMemory, !connection.isLoginRequired, let header = try? RequestHeader(from: &reader) else {
+            return nil
+        }
+        let body = frame.extracting(droppingFirst: FrameLength.byteCount + RequestHeader.byteCount)
+        let byteCount = connection.reads.replyByteCount(header.operation, body) ?? .max
+        return byteCount > gateway.memory.limits.smallByteCountMax ? gateway.load.waitForMemory(of: connection) : nil
+    }
+
     private func waitForPages(from offset: Int, in bytes: RawSpan) -> Wait? {
         let engine = connection.engine
         guard offset >= connection.intake.cold.examinedByteCount, engine.reads.looksAhead else { return nil }
@@ -156,11 +175,26 @@ struct RequestDecoder {
 
     // MARK: Frames
 
+    /// Reserves the memory for a frame that has partly arrived, or waits for it.
+    ///
+    /// - Returns: false if the connection was dropped instead.
+    private func expect(frameOf byteCount: Int, isMemoryRationed: Bool) -> Bool {
+        guard byteCount > gateway.memory.limits.smallByteCountMax, connection.intake.expectedByteCount == 0 else {
+            return true
+        }
+        if isMemoryRationed, mayWaitForMemory, let wait = gateway.load.waitForMemory(of: connection) {
+            suspend(on: wait)
+            return true
+        }
+        gateway.memory.add(byteCount: byteCount)
+        return gateway.largeFrames.expect(byteCount, on: connection)
+    }
+
     /// Takes a complete frame, and any `getData` requests that can be answered together with it.
     ///
     /// - Returns: the offset of the next frame that has not been taken.
     @inline(__always)
-    private func take(_ frame: Range<Int>, in bytes: RawSpan) -> Int {
+    private func take(_ frame: Range<Int>, in bytes: RawSpan, allowsRun: Bool) -> Int {
         let (offset, throttle) = (frame.lowerBound, connection.throttle)
         let verdict = throttle?.admit(frameOf: frame.count, in: bytes.extracting(droppingFirst: offset), connection)
         if case .wait? = verdict {
@@ -171,8 +205,8 @@ struct RequestDecoder {
         if case .skip? = verdict { return frame.upperBound }
         let examinedByteCount = connection.intake.cold.examinedByteCount
         let end = examinedByteCount > offset ? min(examinedByteCount, bytes.byteCount) : bytes.byteCount
-        // Only the first request of a run has been checked against rate limits and quota counts.
-        let isRunAllowed = throttle?.allowsRuns != false && !connection.engine.isCountingQuota
+        // Only the first request of a run has been checked against rate limits, quota counts and memory.
+        let isRunAllowed = allowsRun && throttle?.allowsRuns != false && !connection.engine.isCountingQuota
         let answeredByteCount = GetRun.answer(bytes.extracting(isRunAllowed ? offset..<end : frame), on: connection)
         guard answeredByteCount == 0 else { return offset + answeredByteCount }
         take(frame: bytes.extracting(offset + FrameLength.byteCount..<frame.upperBound))
@@ -226,7 +260,10 @@ final class LargeFrames {
 
     /// Accounts for an incomplete frame. Returns false if the connection was dropped instead.
     func expect(_ byteCount: Int, on connection: Connection) -> Bool {
-        guard byteCount > Limits.largeFrameByteCountMin, connection.intake.expectedByteCount == 0 else { return true }
+        guard byteCount > Limits.largeFrameByteCountMin else {
+            connection.intake.expectedByteCount = byteCount
+            return true
+        }
         // Count the buffered reads of all connections too, because a large read request stays in memory while it waits
         // for earlier writes or for the leader.
         let keptByteCount = connection.gateway.connections.all.reduce(0) { $0 + $1.kept.byteCount }
@@ -243,5 +280,8 @@ final class LargeFrames {
         return true
     }
 
-    func release(_ intake: inout Intake) { expectedByteCount -= exchange(&intake.expectedByteCount, with: 0) }
+    func release(_ intake: inout Intake) {
+        let byteCount = exchange(&intake.expectedByteCount, with: 0)
+        if byteCount > Limits.largeFrameByteCountMin { expectedByteCount -= byteCount }
+    }
 }

@@ -321,15 +321,14 @@ final class LocalReads {
         operation == .changePage || cost(of: operation, body) > gateway.settings.smallReadCostMax
     }
 
-    /// Whether the reply to a request will be small after these writes, unless another client enlarges its znode meanwhile.
-    func hasSmallReply(_ operation: OpCode, _ body: RawSpan, after writes: WritesInFlight) -> Bool {
-        if operation == .exists || operation == .sync || operation == .ping { return true }
+    /// The approximate size of the reply to a request, unless its znode changes meanwhile; nil if it may be large.
+    func replyByteCount(_ operation: OpCode, _ body: RawSpan) -> Int? {
+        let isList = operation == .getChildren || operation == .getChildren2
+        guard isList || operation == .getData else { return operation.mayBeLargeRead ? nil : 0 }
         var reader = JuteReader(body)
-        guard operation == .getData, writes.largestByteCount <= KeptRequests.smallByteCountMax,
-            let path = try? reader.requiredString()
-        else { return false }
-        let length = tree.withLock { (try? $0.znode(at: path))?.stat.dataLength }
-        return Int(length ?? .max) <= KeptRequests.smallByteCountMax
+        guard let path = try? reader.requiredString() else { return 0 }
+        let stat = tree.withLock { (try? $0.znode(at: path))?.stat }
+        return stat.map { isList ? 64 * Int($0.numChildren) : Int($0.dataLength) } ?? 0
     }
 
     /// Whether a read must wait for the clean-up after a session with very many ephemerals.

@@ -22,6 +22,10 @@ package final class LoadControl {
     @safe @exclusivity(unchecked) var budget: WriteBudget
     /// The connection that may use the room in `budget`, although others wait for it.
     private var admittedWriter: Connection?
+    /// See `MemoryBudget.isTight`.
+    @safe @exclusivity(unchecked) var isMemoryTight = false
+    /// The connection that may make one large request, although others wait for memory.
+    private var admittedToMemory: Connection?
     let priority: TransactionPriority
     /// The connection that may start the next large read.
     private var admitted: Connection?
@@ -71,12 +75,24 @@ package final class LoadControl {
     var rationsWrites: Bool { budget.isSpent || scheduler.hasWaiting(.writeQueue) }
 
     func wait(forWriteOf byteCount: Int, of connection: Connection) -> Wait? {
-        guard budget.isSpent || admittedWriter !== connection,
+        guard budget.isSpent || admittedWriter !== connection, !connection.isOverdue,
             let rank = budget.rank(ofByteCount: connection.writes.byteCount + byteCount)
         else { return nil }
         connection.writes.rank = rank
         if !budget.isSpent { scheduler.schedulePoll() }
         return .writeQueue
+    }
+
+    /// Whether a large request or read may have to wait for `waitForMemory`.
+    var rationsMemory: Bool { isMemoryTight || scheduler.hasWaiting(.memory) }
+
+    func waitForMemory(of connection: Connection) -> Wait? {
+        if admittedToMemory === connection {
+            admittedToMemory = nil
+            return nil
+        }
+        if !isMemoryTight { scheduler.schedulePoll() }
+        return .memory
     }
 
     /// Whether any request may have to wait for `wait(forSlow:)` or for its pages.
@@ -173,13 +189,14 @@ package final class LoadControl {
 
     /// Requests a poll if a step is due. Call it when the scanner may have become idle.
     package func scheduleStep() {
-        if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue || isHerdDue || isWriteDue {
+        if isEngineDue || scheduler.hasWaiting(.poll) || isScanDue || isHerdDue || isWriteDue || isMemoryDue {
             scheduler.schedulePoll()
         }
     }
 
     private var isHerdDue: Bool { !outputs.backlog.isEmpty || scheduler.hasWaiting(.herd) }
     private var isWriteDue: Bool { scheduler.hasWaiting(.writeQueue) && !budget.isSpent }
+    private var isMemoryDue: Bool { scheduler.hasWaiting(.memory) && !isMemoryTight }
     private var isScanDue: Bool { scheduler.hasWaiting(.scanner) && !isScannerBusy }
 
     func step(_ gateway: WireGateway) {
@@ -204,6 +221,14 @@ package final class LoadControl {
                 scheduler.wake(connection, from: .writeQueue)
             }
             admittedWriter = nil
+        }
+        if isMemoryDue, let connection = scheduler.popFirst(.memory) {
+            admittedToMemory = connection
+            gateway.asOneTurn {
+                engine.catchUpForReads()
+                scheduler.wake(connection, from: .memory)
+            }
+            admittedToMemory = nil
         }
         if isHerdDue {
             gateway.statistics.herdStepCount += 1

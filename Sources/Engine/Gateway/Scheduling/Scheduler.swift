@@ -59,6 +59,15 @@ package final class Scheduler {
         suspend(connection, on: .turnEnd)
     }
 
+    /// Like `wake`, for a connection that is still in the queue of a shared wait.
+    func wakeEarly(_ connection: Connection, from wait: Wait) {
+        guard connection.wait == wait else { return }
+        waiting[wait]?.removeAll { $0 === connection }
+        if waiting[wait]?.isEmpty == true { waiting[wait] = nil }
+        connection.wait = nil
+        suspend(connection, on: .turnEnd)
+    }
+
     /// Wakes all connections of a shared wait, in order.
     func wake(_ wait: Wait) {
         guard !waiting.isEmpty else { return }

@@ -41,6 +41,8 @@ package enum Wait: String, CaseIterable, Sendable {
     case backoff
     /// The next request is a write for which the `WriteBudget` has no room.
     case writeQueue
+    /// The next request or its reply is large, and the `MemoryBudget` has no room.
+    case memory
 
     /// When a connection continues after its wake-up.
     enum Resumption { case atOnce, atTurnEnd, afterPoll }
@@ -48,7 +50,7 @@ package enum Wait: String, CaseIterable, Sendable {
     var resumption: Resumption {
         switch self {
         // The next delivery may pause again, so those that waited for this one must not wait any longer.
-        case .newInput, .turnEnd, .poll, .zxid, .session, .scanner, .herd, .delivery, .writeQueue: .atOnce
+        case .newInput, .turnEnd, .poll, .zxid, .session, .scanner, .herd, .delivery, .writeQueue, .memory: .atOnce
         case .login, .replies, .throttle, .pages: .atTurnEnd
         case .reader, .largeRead, .cleanup, .priority, .backoff: .afterPoll
         }
@@ -57,7 +59,7 @@ package enum Wait: String, CaseIterable, Sendable {
     /// Whether the connections wait for one event together. Otherwise each is woken individually.
     var isShared: Bool {
         switch self {
-        case .zxid, .scanner, .herd, .delivery, .cleanup, .priority, .backoff, .writeQueue: true
+        case .zxid, .scanner, .herd, .delivery, .cleanup, .priority, .backoff, .writeQueue, .memory: true
         case .newInput, .turnEnd, .poll, .session, .login, .replies, .reader, .throttle, .pages, .largeRead: false
         }
     }
@@ -65,10 +67,14 @@ package enum Wait: String, CaseIterable, Sendable {
     /// Whether the socket is read at most a little further meanwhile, so that TCP flow control slows the client.
     var holdsReading: Bool { self != .newInput && self != .throttle }
 
+    /// Whether the wait lasts as long as the disk or other clients make it, so that `ReadAhead` applies.
+    var isForCapacity: Bool { self == .writeQueue || self == .memory || self == .replies }
+
     /// Whether the connection waits for the server's own work. Its pings wait too, so the server keeps its session alive.
     var isDelayByServer: Bool {
         switch self {
-        case .poll, .pages, .largeRead, .scanner, .herd, .delivery, .cleanup, .priority, .backoff, .writeQueue: true
+        case .poll, .pages, .largeRead, .scanner, .herd, .delivery, .cleanup, .priority, .backoff, .writeQueue, .memory:
+            true
         case .newInput, .turnEnd, .zxid, .session, .login, .replies, .reader, .throttle: false
         }
     }

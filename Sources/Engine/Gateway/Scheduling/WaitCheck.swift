@@ -47,6 +47,7 @@ extension WireGateway {
         case .priority: load.priority.isHeld
         case .backoff: load.isPauseEndScheduled
         case .writeQueue: load.budget.isSpent || scheduler.isPollScheduled
+        case .memory: memory.isTight || scheduler.isPollScheduled
         }
     }
 }

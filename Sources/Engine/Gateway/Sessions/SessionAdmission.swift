@@ -264,10 +264,7 @@ package final class SessionAdmission {
     func endLateConnections(_ gateway: WireGateway) {
         let refusal = refusal
         for connection in gateway.connections.all {
-            // The server does not read the pings of a connection that it delays.
-            if connection.wait?.isDelayByServer == true || connection.outbox.hasLargeReads {
-                connection.heardFromClient()
-            }
+            connection.reviewDelay()
             connection.noteDownload()
             if let refusal, engine.isSidelined, connection.lease != nil {
                 redirect(connection, refusal)

@@ -300,7 +300,7 @@ package final class Journal: Sendable {
     {
         guard options.keepsChanges else { return ChangePage(.disabled) }
         let isUnread = { (end: JournalPosition) in end.zxid.wireValue > request.position.zxid }
-        if identities != nil, try !loadACLs(after: request.position.zxid) {
+        if identities != nil, try loadACLs(after: request.position.zxid) == false {
             let newest = min(state.withLock { $0.end.zxid.wireValue }, lastZxid)
             return ChangePage(.ok, position: request.position, newestZxid: newest)
         }

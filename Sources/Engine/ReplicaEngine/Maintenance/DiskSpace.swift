@@ -74,12 +74,12 @@ struct DiskSpace {
     func room(for writeClass: WriteClass) -> Int {
         let available = freeByteCount + historyByteCount - 2 * deltaByteCount
         let logAvailable = logFreeByteCount.map { $0 + logHistoryByteCount } ?? Self.unlimited
+        // Only a delete may take the room of the snapshot that frees the log.
+        let besideSnapshot = min(available - overdueLogByteCount - nextSnapshotByteCount, logAvailable)
         return switch writeClass {
         case .growth: isLow ? -1 : headroom + segmentByteCount / 2
-        case .overwrite:
-            min(available - overdueLogByteCount - nextSnapshotByteCount, logAvailable) - segmentByteCount / 2
-        case .small:
-            min(available - min(nextSnapshotByteCount, max(2 * segmentByteCount, copyByteCount / 4)), logAvailable)
+        case .overwrite: besideSnapshot - segmentByteCount / 2
+        case .small: besideSnapshot - segmentByteCount / 4
         }
     }
 

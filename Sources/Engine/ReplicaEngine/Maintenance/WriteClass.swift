@@ -13,35 +13,54 @@ enum WriteClass: Comparable, CaseIterable {
 
 /// Lets a tree grow a little on a disk that has only its reserve, so that locks and other small writes keep working.
 struct GrowthAllowance {
-    /// The size of the tree when the shortage began.
-    private var startByteCount: Int?
+    /// The size of the tree when the shortage began, and the number of its znodes that end by themselves.
+    private var start: (byteCount: Int, lockCount: Int)?
+    /// The ephemeral and container znodes that were allowed since then.
+    private var locks = (count: 0, byteCount: 0)
 
     private static let smallByteCountMax = 4_096
     /// The size of a row without its name and data.
-    private static let znodeByteCount = 128
+    fileprivate static let znodeByteCount = 128
 
-    mutating func renew() { startByteCount = nil }
+    mutating func renew() { self = GrowthAllowance() }
 
     /// Returns nil for a write that must always work: a delete, or a small ACL that a delete may need.
-    mutating func classify(_ operation: OpCode, _ body: RawSpan, in tree: inout ZnodeTree) -> WriteClass? {
-        guard let growth = Self.growth(operation, body, in: &tree) else { return nil }
+    ///
+    /// - Parameter inFlightByteCount: the size of the writes that the tree does not show yet.
+    mutating func classify(
+        _ operation: OpCode, _ body: RawSpan, behind inFlightByteCount: Int, in tree: inout ZnodeTree
+    )
+        -> WriteClass?
+    {
+        guard let growth = Growth(operation, body, in: &tree) else { return nil }
         let size = Int(tree.approximateByteCount) + Int(tree.nodeCount) * Self.znodeByteCount
-        let start = startByteCount ?? size
-        startByteCount = start
-        // Other writes must not use up the allowance of locks.
-        let allowance = min(max(start / 64, 256 * 1_024), 16 * 1_048_576) * (growth.isLock ? 2 : 1)
-        let limit = min(max(start + allowance - size, 0), Self.smallByteCountMax)
-        guard growth.byteCount <= limit else { return .growth }
+        let lockCount = tree.ephemeralCount + tree.reapableCount
+        let start = start ?? (size + inFlightByteCount, lockCount)
+        self.start = start
+        let allowance = min(max(start.byteCount / 64, 256 * 1_024), 16 * 1_048_576)
+        // Locks have their own account, which no other write can use up, not even one that is in flight or on another server.
+        let lockByteCount = (lockCount - start.lockCount) * locks.byteCount / max(locks.count, 1)
+        guard growth.byteCount <= Self.smallByteCountMax,
+            growth.byteCount - growth.lockByteCount <= max(start.byteCount + allowance - size - inFlightByteCount, 0),
+            min(growth.byteCount, growth.lockByteCount) <= max(2 * allowance - lockByteCount, 0)
+        else { return .growth }
+        locks = (locks.count + growth.lockCount, locks.byteCount + growth.lockByteCount)
         return body.byteCount <= Self.smallByteCountMax ? .small : .overwrite
     }
+}
 
-    /// The net growth if the request succeeds on this tree, and whether it creates an ephemeral or a container znode.
-    private static func growth(_ operation: OpCode, _ body: RawSpan, in tree: inout ZnodeTree) -> (
-        byteCount: Int, isLock: Bool
-    )? {
+/// By how much a request enlarges a tree if it succeeds.
+private struct Growth {
+    private(set) var byteCount = 0
+    /// The ephemeral and container znodes that it creates.
+    private(set) var lockCount = 0
+    private(set) var lockByteCount = 0
+
+    /// Fails for a request that adds nothing at all.
+    init?(_ operation: OpCode, _ body: RawSpan, in tree: inout ZnodeTree) {
+        let znodeByteCount = GrowthAllowance.znodeByteCount
         var operations = RequestOperations(operation, body: body)
         var added: Int?
-        var isLock = false
         // The size of each replaced znode without its data. No znode may count twice.
         var replaced: [[UInt8]: Int] = [:]
         while let next = operations.next() {
@@ -50,11 +69,13 @@ struct GrowthAllowance {
             switch next.effect {
             case .create:
                 guard let request = try? CreateRequest(from: &reader, hasTTL: false) else { continue }
-                if let mode = CreateMode(rawValue: request.flags), mode.isEphemeral || mode.isContainer {
-                    isLock = true
-                }
                 let aclByteCount = max(request.acl.byteCount - znodeByteCount, 0)
-                added = (added ?? 0) + znodeByteCount + path.count + (request.data?.byteCount ?? 0) + aclByteCount
+                let size = znodeByteCount + path.count + (request.data?.byteCount ?? 0) + aclByteCount
+                added = (added ?? 0) + size
+                if let mode = CreateMode(rawValue: request.flags), mode.isEphemeral || mode.isContainer {
+                    lockCount += 1
+                    lockByteCount += size
+                }
             case .setData:
                 added = (added ?? 0) + ((try? SetDataRequest(from: &reader))?.data?.byteCount ?? 0)
                 replaced[path] = 0
@@ -63,11 +84,11 @@ struct GrowthAllowance {
             case .check, .checkAbsence, .none: break
             }
         }
-        guard var byteCount = added else { return nil }
+        guard let added else { return nil }
+        byteCount = added
         for (path, overhead) in replaced {
             guard let old = unsafe try? tree.znode(at: path.span.bytes) else { continue }
             byteCount -= overhead + max(Int(old.dataByteCount), 0)
         }
-        return (byteCount, isLock)
     }
 }

@@ -74,11 +74,12 @@ final class WriteCapacity {
     }
 
     private func admitsDuringShortage(_ operation: OpCode, _ body: RawSpan, total: Int, tree: SharedTree) -> Bool {
+        let inFlightByteCount = total - slots.pending.appliedByteCount - body.byteCount
         guard !peers.othersSuffice(for: .growth),
-            let writeClass = tree.withLock({ allowance.classify(operation, body, in: &$0) })
+            let writeClass = tree.withLock({ allowance.classify(operation, body, behind: inFlightByteCount, in: &$0) })
         else { return true }
         if total <= limit(for: writeClass) { return !peers.needsShortPeer(for: writeClass) }
-        if writeClass == .overwrite { jobs.disk.hasRefusedOverwrite = true }
+        if writeClass != .growth { jobs.disk.hasRefusedOverwrite = true }
         return peers.othersSuffice(for: writeClass)
     }
 

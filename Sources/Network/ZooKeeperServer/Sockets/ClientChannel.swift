@@ -236,7 +236,9 @@ final class ClientChannel: ChannelDuplexHandler, ClientSocket {
     }
 
     var unwrittenByteCount: Int {
-        relayed?.unwrittenByteCount ?? (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        guard mayChannelHoldOutput else { return 0 }
+        return relayed?.unwrittenByteCount ?? (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes))
+            ?? 0
     }
 
     func resumeReading() { context?.read() }

@@ -1,0 +1,40 @@
+internal import CoreTypes
+
+extension Connection {
+    /// Whether the socket is read although requests wait, and has room for more; see `ReadAhead`.
+    var mayReadAhead: Bool {
+        guard intake.readAhead.isOn, wait?.isForCapacity == true, !intake.isEnded else { return false }
+        let budget = gateway.memory
+        return input.byteCount < (budget.isAmple ? ReadAhead.byteCountMax : budget.limits.smallByteCountMax)
+    }
+
+    /// Whether the client's writes must not wait any longer. A client that sends no ping while it waits would lose its session.
+    var isOverdue: Bool {
+        intake.readAhead.isOn && gateway.now - intake.lastContactAt >= Int64(timeoutMilliseconds) * 500_000
+    }
+
+    /// Keeps the session alive while the server does not read the client's pings. Called several times a second.
+    func reviewDelay() {
+        let isHeld = wait?.isForCapacity == true || wait == nil && isReadHeld
+        let hasProceeded = intake.readAhead.note(isHeld: isHeld, requestCount: statistics.received, at: gateway.now)
+        if mayReadAhead {
+            resumeReading()
+            if isOverdue { gateway.scheduler.wakeEarly(self, from: .writeQueue) }
+        } else if hasProceeded || wait?.isDelayByServer == true || outbox.hasLargeReads {
+            heardFromClient()
+        }
+    }
+
+    func memoryUse() -> MemoryBudget.Use {
+        let (unwritten, now) = (unwrittenByteCount, gateway.now)
+        let inputByteCount = max(input.byteCount, intake.expectedByteCount)
+        let isUnread = outbox.watch.isStalled(
+            at: outbox.writtenByteCount - unwritten, isPending: unwritten > 0, now: now)
+        let isUnfinished = intake.watch.isStalled(
+            at: intake.receivedByteCount, isPending: input.byteCount < intake.expectedByteCount && !isReadHeld, now: now
+        )
+        return MemoryBudget.Use(
+            byteCount: inputByteCount + kept.byteCount + kept.replyByteCount + outbox.byteCount + unwritten,
+            waitingByteCount: wait == .memory ? inputByteCount : 0, isStalled: isUnread || isUnfinished)
+    }
+}

@@ -1,0 +1,106 @@
+internal import CoreTypes
+
+/// Bounds the buffers of all connections together: their input, their unread output, and the replies that they have asked for.
+///
+/// From half of the budget, large requests and reads wait in `Wait.memory`, and clients that hold memory without progress are
+/// closed. Beyond the budget, the heaviest connections are closed.
+///
+/// Requests only count how much the buffers may have grown. All connections are measured when that could matter.
+struct MemoryBudget {
+    struct Limits {
+        var waitByteCount: Int
+        var closeByteCount: Int
+        /// A request or reply up to this size never waits.
+        var smallByteCountMax = 64 << 10
+    }
+
+    /// One connection's part of a measurement.
+    struct Use {
+        var byteCount = 0
+        /// The input that stays until the connection's wait for memory ends.
+        var waitingByteCount = 0
+        /// Whether the client has stopped reading its output, or sending a large request.
+        var isStalled = false
+    }
+
+    let limits: Limits
+    private var measuredByteCount = 0
+    private var addedByteCount = 0
+    /// The growth after which the buffers are measured again.
+    private var stepByteCount: Int
+    private(set) var isTight = false
+
+    init(_ limits: Limits) {
+        self.limits = limits
+        stepByteCount = limits.waitByteCount
+    }
+
+    @inline(__always)
+    mutating func add(byteCount: Int) { addedByteCount += byteCount }
+
+    var isMeasurementDue: Bool { addedByteCount >= stepByteCount }
+
+    /// Whether a delayed connection may be read ahead. Otherwise every check of the connections measures them.
+    var isAmple: Bool { measuredByteCount + addedByteCount < limits.waitByteCount / 2 }
+
+    /// Takes a measurement.
+    ///
+    /// - Returns: the indices of the connections to close.
+    mutating func note(_ uses: [Use]) -> [Int] {
+        var total = uses.reduce(0) { $0 + $1.byteCount }
+        var waiting = uses.reduce(0) { $0 + $1.waitingByteCount }
+        var closed: [Int] = []
+        func close(among candidates: [Int], while isNeeded: () -> Bool) {
+            for index in candidates.sorted(by: { uses[$0].byteCount > uses[$1].byteCount }) where isNeeded() {
+                closed.append(index)
+                total -= uses[index].byteCount
+                waiting -= uses[index].waitingByteCount
+            }
+        }
+        // If the waiting input counted, it could keep its own wait from ending.
+        func isShort() -> Bool { total - waiting >= limits.waitByteCount }
+        func isExceeded() -> Bool { total > limits.closeByteCount }
+        if isShort() || isExceeded() {
+            close(among: uses.indices.filter { uses[$0].isStalled }) { isShort() || isExceeded() }
+        }
+        if isExceeded() { close(among: uses.indices.filter { !uses[$0].isStalled }, while: isExceeded) }
+        isTight = isShort()
+        measuredByteCount = total
+        addedByteCount = 0
+        stepByteCount = max(limits.waitByteCount - total, limits.waitByteCount / 8, 1)
+        return closed
+    }
+}
+
+/// Notices when a count of transferred bytes has stopped growing. Times are in nanoseconds.
+struct TransferWatch {
+    private var byteCount = 0
+    private var changedAt: Int64 = 0
+
+    private static let patience: Int64 = 2_000_000_000
+
+    /// - Parameter isPending: whether there is more to transfer.
+    mutating func isStalled(at count: Int, isPending: Bool, now: Int64) -> Bool {
+        if exchange(&byteCount, with: count) < count || !isPending { changedAt = now }
+        return now - changedAt >= Self.patience
+    }
+}
+
+extension WireGateway {
+    @inline(__always)
+    func measureMemoryIfDue() { if memory.isMeasurementDue { measureMemory() } }
+
+    /// Measures the buffers of all connections, and closes those that the budget has no room for.
+    func measureMemory() {
+        let all = Array(connections.all)
+        let uses = all.map { $0.memoryUse() }
+        let closed = memory.note(uses)
+        load.isMemoryTight = memory.isTight
+        for index in closed {
+            all[index].cutOff(
+                "the server's memory for client buffers is used up, and this connection holds \(uses[index].byteCount) bytes; "
+                    + "read replies and events sooner, or give the server more memory")
+        }
+        load.scheduleStep()
+    }
+}
