@@ -76,6 +76,20 @@ def test_many_large_writes_wait_and_succeed(small):
     assert USED_UP not in small.output
 
 
+def test_large_lists_that_wait_for_memory_and_for_each_other_all_end(small):
+    with connect(small) as wire:
+        wire.create("/list")
+        for _ in range(20):
+            assert wire.multi(*[multi_create("/list/" + "n" * 40, flags=2)] * 1000).error == 0
+
+    def read(wire):
+        wire.submit_together(*[multi_get("/value")] * 8, (Op.GET_CHILDREN, Writer().string("/list").boolean(False).bytes))
+        time.sleep(0.5)
+        assert [answer(wire).error for _ in range(9)] == [0] * 9
+
+    in_parallel(small, 100, read)
+
+
 def unread_multi_reads(stack, server):
     for _ in range(30):
         stack.enter_context(connect(server)).submit(Op.MULTI_READ, multi_body(*[multi_get("/value")] * 30))

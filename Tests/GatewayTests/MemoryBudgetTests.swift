@@ -31,6 +31,26 @@ struct MemoryBudgetTests {
         #expect(budget.note(stalled + [.init(byteCount: 65)]) == [1] && !budget.isTight)
     }
 
+    @Test("takes a transfer for stalled only after two measurements without progress")
+    func newTransfer() {
+        var watch = TransferWatch()
+        let verdicts = [(false, 1), (true, 9), (true, 10), (true, 11)].map { isPending, second in
+            watch.isStalled(at: 500, isPending: isPending, now: Int64(second) * 1_000_000_000)
+        }
+        #expect(verdicts == [false, false, false, true])
+    }
+
+    @Test("expects a large value only while its write is in flight, and none from a recursive delete")
+    func largestWrite() {
+        var writes = WritesInFlight()
+        writes.add(byteCount: 1_000)
+        writes.add(byteCount: 20, share: 1 << 30)
+        #expect(writes.largestByteCount == 1_000)
+        writes.removeFirst()
+        writes.removeFirst()
+        #expect(writes.largestByteCount == 0)
+    }
+
     @Test("is not kept tight by the input that waits for it")
     mutating func waitingInput() {
         #expect(budget.note([.init(byteCount: 150, waitingByteCount: 150)]).isEmpty && !budget.isTight)

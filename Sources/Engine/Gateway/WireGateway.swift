@@ -256,9 +256,7 @@ package final class WireGateway {
 
     /// A number that changes while the requests ahead of a connection with this wait proceed.
     func progress(for wait: Wait?) -> Int {
-        wait == .memory
-            ? Int(truncatingIfNeeded: statistics.sentByteCount &+ statistics.receivedByteCount)
-            : engine.appliedByteCount
+        engine.appliedByteCount &+ (wait == .memory ? load.memoryAdmissionCount : 0)
     }
 
     private func noteCongestion() {
@@ -270,6 +268,7 @@ package final class WireGateway {
     func submit(
         _ operation: OpCode, _ body: RawSpan, sequence: UInt64, followsRead: Bool, from connection: Connection
     ) -> ErrorCode? {
+        if operation == .multi, Self.hasTooManyOperations(body) { return .badArguments }
         if let invalid = SASLNames.invalidateMalformed(operation, body) {
             return unsafe submit(operation, command: invalid.span.bytes, sequence, followsRead, connection)
         }
@@ -299,13 +298,22 @@ package final class WireGateway {
             outstandingCount += 1
             takenByteCount += command.byteCount
             load.budget.add(byteCount: command.byteCount, after: connection.writes.byteCount)
-            connection.writes.add(byteCount: command.byteCount + queueShare(ofRemovals: operation, command))
+            connection.writes.add(byteCount: command.byteCount, share: queueShare(ofRemovals: operation, command))
             if isWriteQueueFull { congestion.wasSeen = true }
             return nil
         case .diskFull: log.refusedWrite(engine.writeRefusal, at: now)
         case .stopped: connection.cutOff("the replica stopped")
         }
         return .systemError
+    }
+
+    /// The tree would take such a `multi` for a malformed one, and journals of earlier releases record that result.
+    private static func hasTooManyOperations(_ multi: RawSpan) -> Bool {
+        guard multi.byteCount / 8 > Limits.multiOperationCountMax else { return false }
+        var operations = RequestOperations(.multi, body: multi)
+        var count = 0
+        while operations.next() != nil { count += 1 }
+        return count > Limits.multiOperationCountMax
     }
 
     /// A recursive delete fills the write queue like a request that lists all of its znodes.

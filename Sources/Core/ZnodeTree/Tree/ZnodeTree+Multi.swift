@@ -73,10 +73,9 @@ extension ZnodeTree {
         var operations: [MultiOperation] = []
         operations.reserveCapacity(min(body.byteCount / 32, 1_024))
         while let next = all.next() {
-            guard operations.count < Limits.multiOperationCountMax else { throw .refused(.badArguments) }
-            guard let write = next.traits.write, next.traits.commandVersion <= meta.commandVersion else {
-                throw .refused(.marshallingError)
-            }
+            guard operations.count < Limits.multiOperationCountMax, let write = next.traits.write,
+                next.traits.commandVersion <= meta.commandVersion
+            else { throw .refused(.marshallingError) }
             operations.append(MultiOperation(kind: next.code, write: write, offset: Int32(next.fields.lowerBound)))
         }
         guard !all.isMalformed else { throw .refused(.marshallingError) }

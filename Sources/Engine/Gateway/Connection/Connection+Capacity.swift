@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import ZooKeeperWire
 
 extension Connection {
     /// Whether the socket is read although requests wait, and has room for more; see `ReadAhead`.
@@ -8,7 +9,7 @@ extension Connection {
         return input.byteCount < (budget.isAmple ? ReadAhead.byteCountMax : budget.limits.smallByteCountMax)
     }
 
-    /// Whether the client's writes must not wait any longer. A client that sends no ping while it waits would lose its session.
+    /// Whether the client's requests must not wait any longer. A client that sends no ping while it waits would lose its session.
     var isOverdue: Bool {
         intake.readAhead.isOn && gateway.now - intake.lastContactAt >= Int64(timeoutMilliseconds) * 500_000
     }
@@ -19,10 +20,15 @@ extension Connection {
         let hasProceeded = intake.readAhead.note(isHeld: isHeld, requestCount: statistics.received, at: gateway.now)
         if mayReadAhead {
             resumeReading()
-            if isOverdue { gateway.scheduler.wakeEarly(self, from: .writeQueue) }
+            if isOverdue, let wait, wait.isShared { gateway.scheduler.wakeEarly(self, from: wait) }
         } else if hasProceeded || wait?.isDelayByServer == true || outbox.hasLargeReads {
             heardFromClient()
         }
+    }
+
+    /// Nil if the reply may be large. An earlier write of this connection may replace the value that a read returns.
+    func expectedReplyByteCount(_ operation: OpCode, _ body: RawSpan) -> Int? {
+        reads.replyByteCount(operation, body).map { operation == .getData ? max($0, writes.largestByteCount) : $0 }
     }
 
     func memoryUse() -> MemoryBudget.Use {

@@ -268,10 +268,7 @@ package final class Connection {
     }
 
     private func keep(_ body: RawSpan, of operation: OpCode) {
-        // An earlier write may replace the value.
-        let replyByteCount = reads.replyByteCount(operation, body).map {
-            operation == .getData ? max($0, writes.largestByteCount) : $0
-        }
+        let replyByteCount = expectedReplyByteCount(operation, body)
         kept.append(body, of: operation, replyByteCount: replyByteCount)
         gateway.memory.add(byteCount: replyByteCount ?? 0)
     }

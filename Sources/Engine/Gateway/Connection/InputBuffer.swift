@@ -46,11 +46,16 @@ struct WritesInFlight {
     var rank = 0
     var priority = PriorityPause()
 
-    mutating func add(byteCount added: Int) {
-        largestByteCount = count == 0 ? added : max(largestByteCount, added)
+    /// - Parameter share: how much more of the queue the command takes than its size.
+    mutating func add(byteCount added: Int, share: Int = 0) {
+        largestByteCount = max(largestByteCount, added)
         count += 1
-        byteCount += added
+        byteCount += added + share
     }
 
-    mutating func removeFirst() { (count, byteCount) = (count - 1, byteCount - byteCount / max(count, 1)) }
+    mutating func removeFirst() {
+        byteCount -= byteCount / max(count, 1)
+        count -= 1
+        if count == 0 { largestByteCount = 0 }
+    }
 }

@@ -63,7 +63,8 @@ struct RequestDecoder {
             takenCount += 1
             if let wait { suspend(on: wait) } else { offset = take(frame, in: bytes, allowsRun: !isMemoryRationed) }
         }
-        if takenCount > 0, !connection.intake.readAhead.isOn, waitedByteCount == 0 || offset > waitedByteCount {
+        let isReadAhead = connection.intake.readAhead.isOn && !connection.isReadHeld
+        if takenCount > 0, !isReadAhead, waitedByteCount == 0 || offset > waitedByteCount {
             // A ping, and the start or end of a session, do not justify slowing down other clients.
             let isUrgent = connection.phase == .served && offset > FrameLength.byteCount + RequestHeader.byteCount
             noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount && isUrgent, hadWrites: hadWrites)
@@ -157,7 +158,7 @@ struct RequestDecoder {
             return nil
         }
         let body = frame.extracting(droppingFirst: FrameLength.byteCount + RequestHeader.byteCount)
-        let byteCount = connection.reads.replyByteCount(header.operation, body) ?? .max
+        let byteCount = connection.expectedReplyByteCount(header.operation, body) ?? .max
         return byteCount > gateway.memory.limits.smallByteCountMax ? gateway.load.waitForMemory(of: connection) : nil
     }
 

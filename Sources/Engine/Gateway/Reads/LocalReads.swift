@@ -323,8 +323,13 @@ final class LocalReads {
 
     /// The approximate size of the reply to a request, unless its znode changes meanwhile; nil if it may be large.
     func replyByteCount(_ operation: OpCode, _ body: RawSpan) -> Int? {
-        let isList = operation == .getChildren || operation == .getChildren2
-        guard isList || operation == .getData else { return operation.mayBeLargeRead ? nil : 0 }
+        let isList: Bool
+        switch operation {
+        case .getChildren, .getChildren2, .filteredList: isList = true
+        case .getData, .viewZnode: isList = false
+        case .getAllChildrenNumber: return 0
+        default: return operation.mayBeLargeRead || operation == .childPage ? nil : 0
+        }
         var reader = JuteReader(body)
         guard let path = try? reader.requiredString() else { return 0 }
         let stat = tree.withLock { (try? $0.znode(at: path))?.stat }

@@ -26,6 +26,7 @@ package final class LoadControl {
     @safe @exclusivity(unchecked) var isMemoryTight = false
     /// The connection that may make one large request, although others wait for memory.
     private var admittedToMemory: Connection?
+    private(set) var memoryAdmissionCount = 0
     let priority: TransactionPriority
     /// The connection that may start the next large read.
     private var admitted: Connection?
@@ -91,6 +92,8 @@ package final class LoadControl {
             admittedToMemory = nil
             return nil
         }
+        // A large read needs both admissions at once, and would otherwise move between the two queues for ever.
+        if admitted === connection && !isMemoryTight || connection.isOverdue { return nil }
         if !isMemoryTight { scheduler.schedulePoll() }
         return .memory
     }
@@ -224,6 +227,7 @@ package final class LoadControl {
         }
         if isMemoryDue, let connection = scheduler.popFirst(.memory) {
             admittedToMemory = connection
+            memoryAdmissionCount &+= 1
             gateway.asOneTurn {
                 engine.catchUpForReads()
                 scheduler.wake(connection, from: .memory)

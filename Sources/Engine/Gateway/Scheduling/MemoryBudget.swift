@@ -76,12 +76,15 @@ struct MemoryBudget {
 struct TransferWatch {
     private var byteCount = 0
     private var changedAt: Int64 = 0
+    private var wasPending = false
 
     private static let patience: Int64 = 2_000_000_000
 
     /// - Parameter isPending: whether there is more to transfer.
     mutating func isStalled(at count: Int, isPending: Bool, now: Int64) -> Bool {
-        if exchange(&byteCount, with: count) < count || !isPending { changedAt = now }
+        // The previous call may be long ago, so a transfer that began since then has not stood still.
+        let hasContinued = exchange(&wasPending, with: isPending) && isPending
+        if exchange(&byteCount, with: count) < count || !hasContinued { changedAt = now }
         return now - changedAt >= Self.patience
     }
 }

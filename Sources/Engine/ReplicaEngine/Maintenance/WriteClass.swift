@@ -13,10 +13,10 @@ enum WriteClass: Comparable, CaseIterable {
 
 /// Lets a tree grow a little on a disk that has only its reserve, so that locks and other small writes keep working.
 struct GrowthAllowance {
-    /// The size of the tree when the shortage began, and the number of its znodes that end by themselves.
-    private var start: (byteCount: Int, lockCount: Int)?
+    /// The size of the tree when the shortage began, and the numbers of its znodes that end by themselves.
+    private var start: (byteCount: Int, ephemeralCount: Int, reapableCount: Int)?
     /// The ephemeral and container znodes that were allowed since then.
-    private var locks = (count: 0, byteCount: 0)
+    private var locks = (count: 0, containerCount: 0, byteCount: 0)
 
     private static let smallByteCountMax = 4_096
     /// The size of a row without its name and data.
@@ -34,17 +34,21 @@ struct GrowthAllowance {
     {
         guard let growth = Growth(operation, body, in: &tree) else { return nil }
         let size = Int(tree.approximateByteCount) + Int(tree.nodeCount) * Self.znodeByteCount
-        let lockCount = tree.ephemeralCount + tree.reapableCount
-        let start = start ?? (size + inFlightByteCount, lockCount)
+        let start = start ?? (size + inFlightByteCount, tree.ephemeralCount, tree.reapableCount)
         self.start = start
         let allowance = min(max(start.byteCount / 64, 256 * 1_024), 16 * 1_048_576)
         // Locks have their own account, which no other write can use up, not even one that is in flight or on another server.
-        let lockByteCount = (lockCount - start.lockCount) * locks.byteCount / max(locks.count, 1)
+        // The tree counts TTL znodes together with containers.
+        let containerCount = min(tree.reapableCount - start.reapableCount, locks.containerCount)
+        let lockCount = tree.ephemeralCount - start.ephemeralCount + max(containerCount, 0)
+        let lockByteCount = lockCount * locks.byteCount / max(locks.count, 1)
         guard growth.byteCount <= Self.smallByteCountMax,
             growth.byteCount - growth.lockByteCount <= max(start.byteCount + allowance - size - inFlightByteCount, 0),
             min(growth.byteCount, growth.lockByteCount) <= max(2 * allowance - lockByteCount, 0)
         else { return .growth }
-        locks = (locks.count + growth.lockCount, locks.byteCount + growth.lockByteCount)
+        locks.count += growth.lockCount
+        locks.containerCount += growth.containerCount
+        locks.byteCount += growth.lockByteCount
         return body.byteCount <= Self.smallByteCountMax ? .small : .overwrite
     }
 }
@@ -54,6 +58,7 @@ private struct Growth {
     private(set) var byteCount = 0
     /// The ephemeral and container znodes that it creates.
     private(set) var lockCount = 0
+    private(set) var containerCount = 0
     private(set) var lockByteCount = 0
 
     /// Fails for a request that adds nothing at all.
@@ -74,6 +79,7 @@ private struct Growth {
                 added = (added ?? 0) + size
                 if let mode = CreateMode(rawValue: request.flags), mode.isEphemeral || mode.isContainer {
                     lockCount += 1
+                    if mode.isContainer { containerCount += 1 }
                     lockByteCount += size
                 }
             case .setData:

@@ -22,6 +22,8 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
     /// confirming every write would double the number of messages. Up to this many bytes can therefore be buffered at
     /// the socket without counting in `unwrittenByteCount`.
     private static let byteCountPerReceipt = 32 << 10
+    /// A larger write is split, so that its receipts show the progress of a slow download.
+    private static let sliceByteCount = 256 << 10
 
     let localAddress: SocketAddress?
     let remoteAddress: SocketAddress?
@@ -119,13 +121,23 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
         // Copy the bytes, because the caller reuses its buffer. The buffer's capacity may also far exceed its contents,
         // so keeping it would hold more memory than `unwrittenByteCount` accounts for.
         if bytes.capacity <= 1 << 16 { bytes = bytes.withUnsafeReadableBytes { ByteBuffer(bytes: $0) } }
+        var countedByteCount = 0
+        while bytes.readableBytes > Self.sliceByteCount, let slice = bytes.readSlice(length: Self.sliceByteCount) {
+            countedByteCount += send(slice, promise: nil)
+        }
+        countedByteCount += send(bytes, promise: promise)
+        if countedByteCount > 0 { noteUnwritten(countedByteCount) }
+    }
+
+    /// - Returns: the bytes that a new receipt covers; 0 if the write needs none.
+    private func send(_ bytes: ByteBuffer, promise: EventLoopPromise<Void>?) -> Int {
         let byteCount = uncountedByteCount + bytes.readableBytes
         let wantsReceipt = promise != nil || byteCount >= Self.byteCountPerReceipt
         relay.send(.write(bytes, wantsReceipt: wantsReceipt), to: socket)
         uncountedByteCount = wantsReceipt ? 0 : byteCount
-        guard wantsReceipt else { return }
+        guard wantsReceipt else { return 0 }
         receipts.append((byteCount, promise))
-        noteUnwritten(byteCount)
+        return byteCount
     }
 
     private func noteUnwritten(_ change: Int) {
