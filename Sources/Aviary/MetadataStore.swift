@@ -99,6 +99,7 @@ public final class MetadataStore: Sendable {
         try cluster?.check()
         try options.check()
         if directory.isEmpty { throw AviaryError(.badArguments, "the directory path must not be empty") }
+        if Task.isCancelled { throw CallLimit.error("opening \(directory.short)") }
         let opening = Opening(directory: directory, cluster: cluster, options: options)
         let result = await LimitedCall.run { late in
             if let store = try? late.get() { store.drop() }

@@ -64,6 +64,8 @@ public struct StoreOptions: Sendable {
         get { givenFeedByteCount ?? 1 << 30 }
         set { givenFeedByteCount = newValue }
     }
+    /// Whether the directory keeps these retention settings for later opens.
+    package var recordsRetention = true
     /// Whether to reject writes that exceed a hard quota. In a cluster, the leader's setting applies. Quotas are stored
     /// under `/zookeeper/quota`, as in ZooKeeper.
     public var enforcesQuotas = false
@@ -132,6 +134,12 @@ extension StoreOptions {
                 .badArguments,
                 "storeByteCountMax is \(storeByteCountMax), but must be at least \(Self.storeByteCountLeast)")
         }
+        if min(recoveryWindowSeconds, recoveryWindowByteCount, feedRetentionSeconds) < 0 {
+            throw AviaryError(
+                .badArguments,
+                "recoveryWindowSeconds, recoveryWindowByteCount and feedRetentionSeconds must not be negative; "
+                    + "use 0 to keep nothing, or .max for no limit")
+        }
         if logDirectory?.isEmpty == true {
             throw AviaryError(
                 .badArguments,
@@ -169,10 +177,11 @@ extension StoreOptions {
         made.snapshotIntervalMilliseconds = milliseconds(snapshotIntervalSeconds)
         made.snapshotCountKept = snapshotCountKept
         made.recoveryWindowMilliseconds = recoveryWindowSeconds > 0 ? milliseconds(recoveryWindowSeconds) : 0
-        made.recoveryWindowByteCount = givenWindowByteCount.map { max($0, 0) }
+        made.recoveryWindowByteCount = givenWindowByteCount
         made.recoveryWindowByteCountMin = Self().recoveryWindowByteCount
         made.keepsStateBeforeDeletions = true
         made.statedRetention = statedRetention
+        made.retentionOwner = recordsRetention ? .program : .tool
         made.log.archive = archiveDirectory.map { FilePath($0) }
         made.log.archiveIntervalMilliseconds = milliseconds(archiveIntervalSeconds)
         if archiveRetentionDays > 0 {

@@ -165,6 +165,26 @@ struct SafeDefaultTests {
         }
     }
 
+    @Test("an open that is cancelled, or has a negative window, creates no store")
+    func refusedOpens() async throws {
+        try await withScratchDirectory { directory in
+            var options = StoreOptions()
+            options.recoveryWindowSeconds = -1
+            await expectError(.badArguments, saying: "negative") {
+                try await MetadataStore.open(directory + "/data", options: options)
+            }
+            let cancelled = Task {
+                unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
+                await expectError(.cancelled, saying: "not performed") {
+                    try await MetadataStore.open(directory + "/data")
+                }
+            }
+            await cancelled.value
+            let names = try FileManager.default.contentsOfDirectory(atPath: directory)
+            #expect(names == [])
+        }
+    }
+
     @Test("put stores a member that the type encodes but does not decode")
     func encodeOnlyMembers() async throws {
         struct Part: Codable {

@@ -53,6 +53,28 @@ def test_a_crashed_member_gives_no_tree_without_its_undecided_slots(tmp_path):
         target.unlink(missing_ok=True)
 
 
+def test_a_member_that_runs_without_a_quorum_gives_no_dump(tmp_path):
+    with Cluster(tmp_path, 3) as cluster:
+        leader = cluster.start().leader()
+        behind, other = cluster.followers()
+        assert behind.stop() == 0
+        assert "when this member stopped" in aviaryctl("store", "dump", behind.data)
+        create(leader, "/acknowledged")
+        leader.kill()
+        other.kill()
+        behind.launch()
+        wait_until((behind.data / "control/socket").exists, 30, "the server runs")
+        assert "a server that has a quorum" in aviaryctl("store", "dump", behind.data, status=DAMAGED)
+
+
+def test_an_offline_edit_leaves_the_retention_alone(server):
+    create(server.start(), "/app")
+    assert server.stop() == 0
+    before = (server.data / "retention").read_text()
+    aviaryctl("edit", "set", server.data, "/app", "edited")
+    assert (server.data / "retention").read_text() == before
+
+
 @pytest.mark.parametrize("has_journal", [True, False])
 def test_a_lossy_repair_lists_the_writes_that_depend_on_a_lost_one(server, has_journal):
     create(server.start(), "/version")

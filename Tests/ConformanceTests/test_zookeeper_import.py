@@ -155,5 +155,7 @@ def test_exchanged_log_directories_are_refused(tmp_path):
     words = ["import-zookeeper", "early", "late", "new", "--zookeeper-log-dir"]
     said = aviaryctl(*words, "late-log", "--zookeeper-log-dir", "early-log", cwd=tmp_path, status=CORRUPT)
     assert "in the same order" in said and not (tmp_path / "new").exists()
+    said = aviaryctl(*words, "early-log", "--zookeeper-log-dir", "./early-log/", cwd=tmp_path, status=64)
+    assert "its own --zookeeper-log-dir" in said and not (tmp_path / "new").exists()
     aviaryctl(*words, "early-log", "--zookeeper-log-dir", "late-log", cwd=tmp_path)
     assert "late" in aviaryctl("store", "ls", tmp_path / "new")

@@ -113,20 +113,42 @@ struct RetentionTests {
         #expect(text == "0 950 19\n0 1000 19 19 50\n")
     }
 
+    @Test("a server's defaults replace its own earlier settings, but not those of a program")
+    func retentionOwners() {
+        func feed(of record: inout RetentionRecord, _ owner: RetentionRecord.Owner, stating time: UInt64? = nil)
+            -> UInt64
+        {
+            var options = EngineOptions()
+            options.retentionOwner = owner
+            options.feedRetentionMilliseconds = time ?? 0
+            if time != nil { options.statedRetention = [.feedMilliseconds] }
+            record.exchange(with: &options)
+            return options.feedRetentionMilliseconds
+        }
+        var record = RetentionRecord()
+        #expect(feed(of: &record, .server, stating: 5) == 5)
+        #expect(feed(of: &record, .program) == 5)
+        #expect(feed(of: &record, .server) == 0)
+        #expect(feed(of: &record, .program, stating: 7) == 7)
+        #expect(feed(of: &record, .server) == 7)
+        #expect(feed(of: &record, .server, stating: 0) == 0)
+    }
+
     @Test("the retention record has a fixed format")
     func retentionRecord() {
         var options = EngineOptions()
-        options.statedRetention = Set(RetentionRecord.Setting.allCases)
+        options.retentionOwner = .server
         var record = RetentionRecord()
         record.exchange(with: &options)
         let text = """
             aviary-retention 1
+            set-by server
             window-ms 86400000
             window-bytes-min 4294967296
             snapshots 3
             feed-ms 0
             feed-bytes 1073741824
-            crc32c be5f5a7f
+            crc32c 55f9f8ee
 
             """
         #expect(record.text == text && RetentionRecord(parsing: text) == record)

@@ -26,6 +26,9 @@ struct MistakenDelete {
         for first in stride(from: 0, to: users.count, by: 1_000) {
             try await User.all.insert(contentsOf: users[first...].prefix(1_000), into: store)
         }
+        // The mistake must begin in a later millisecond than the last insert.
+        let loaded = Date.now
+        while Date.now < loaded + 0.005 { try await store.put("/clock", "") }
         let service = Task { [store] in
             var count = 0
             while (try? await store.put("/visits", "\(count)")) != nil { count += 1 }
@@ -34,7 +37,7 @@ struct MistakenDelete {
         while try await store.write({ try await User.all.deleteAll(.all, limit: 1_000, in: $0) }) > 0 {}
         let end = ContinuousClock.now + .seconds(counts[1])
         while .now < end { try await store.put("/clock", "") }
-        let duration = try await ContinuousClock().measure(undo)
+        let duration = try await ContinuousClock().measure { try await undo(to: findMistake()) }
         service.cancel()
         let restored = try await store.read { try await User.all.records(in: $0) }
         let isIntact = try await User.all.verify(in: store).problems.isEmpty
@@ -42,24 +45,35 @@ struct MistakenDelete {
         journal.write("restored \(restored.count) in \(duration), beside \(await service.value) other writes")
     }
 
-    private func undo() async throws {
+    /// Returns a time just before the first delete.
+    private func findMistake() async throws -> Date {
+        // find: begin
+        let deletes = try await store.history.transactions(under: User.all.recordsPath) { !$0.deleted.isEmpty }
+        for delete in deletes { print("\(delete.time), zxid \(delete.zxid): \(delete.deleted.count) records") }
+        // find: end
+        return deletes[0].time - 0.001
+    }
+
+    private func undo(to start: Date) async throws {
         // undo: begin
-        // Find the first delete of the last ten minutes.
-        let start = Date.now - 600
-        let deletes = try await store.history.transactions(under: User.all.recordsPath, limit: .max) {
-            $0.time > start && !$0.deleted.isEmpty
-        }
-        guard let mistake = deletes.first else { return print("no record was deleted since \(start)") }
+        // `start` is just before the mistake began. This throws if the history does not reach back that far.
+        let past = try await store.history.openView(at: .time(start))
 
         // Insert the records that are missing now, a page at a time.
-        let past = try await store.history.openView(at: .before(mistake))
         var page = try await User.all.records(limit: 1_000, in: past)
         while !page.isEmpty {
-            try await store.write { transaction in
+            let conflicts = try await store.write { transaction in
+                var conflicts: [User] = []
                 for user in page where try await !User.all.contains(user.id, in: transaction) {
-                    try await User.all.insert(user, in: transaction)
+                    if try await User.all.find(user.email, by: User.byEmail, in: transaction) == nil {
+                        try await User.all.insert(user, in: transaction)
+                    } else {
+                        conflicts.append(user)
+                    }
                 }
+                return conflicts
             }
+            for user in conflicts { print("user \(user.id) was not restored: a newer record has its email") }
             page = try await User.all.records(following: page.last, limit: 1_000, in: past)
         }
         // undo: end

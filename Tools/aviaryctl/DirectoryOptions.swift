@@ -92,6 +92,7 @@ extension Omissions {
     func report() {
         for loss in losses { printError("LOST: \(loss)") }
         Self.warn(of: notes)
+        if let end { printError("aviaryctl: \(end)") }
     }
 
     /// For a command that only inspects the tree.

@@ -43,6 +43,7 @@ struct EditCommand: AsyncParsableCommand {
             // Only the server, which knows its settings, may end a rollback.
             options.holdsUpgrades = true
             // Retain all history, because this tool does not know the server's retention settings.
+            options.recordsRetention = false
             options.snapshotCountKept = .max
             options.recoveryWindowSeconds = .max
             options.recoveryWindowByteCount = .max

@@ -55,6 +55,9 @@ struct LineReader {
     /// Any line may have a byte order mark, because files can be concatenated.
     private mutating func text(_ line: ArraySlice<UInt8>) throws(EngineError) -> String {
         number += 1
+        if line.starts(with: [0x1F, 0x8B]) {
+            throw EngineError(.damaged, "\(place): the file is compressed with gzip; decompress it first")
+        }
         do { return try String(typed: Array(line)) } catch { throw EngineError(.damaged, "\(place): \(error)") }
     }
 

@@ -64,9 +64,6 @@ struct CreateSnapshot: AsyncParsableCommand {
 
     private typealias Members = [(name: String, value: JSONValue)]
 
-    /// How long to wait for a quorum to confirm that the server is up to date. An election fits into it.
-    private static let confirmationTimeout = Duration.seconds(10)
-
     func validate() throws {
         guard path != nil || !past.isGiven else {
             throw ValidationError("--to is required with these options; specify where to write the snapshot")
@@ -137,24 +134,14 @@ struct CreateSnapshot: AsyncParsableCommand {
         return status
     }
 
-    /// Returns once the server has every write that the cluster acknowledged before this call.
     private func waitUntilCurrent(_ link: ServerLink) async throws {
-        let start = ContinuousClock.now
-        while true {
-            // The server measures the age at its last tick, which this pause allows for.
-            let elapsed = ContinuousClock.now - start
-            try await Task.sleep(for: .milliseconds(50))
-            let status = try await readStatus(link)
-            let age = status["state_age_ms"].flatMap { Int($0) } ?? 0
-            if .milliseconds(age) < elapsed { return }
-            guard elapsed > Self.confirmationTimeout else { continue }
-            printError(
-                """
-                aviaryctl: refusing a stale backup: this server has been cut off from its cluster or behind it for at \
-                least \(age / 1_000) s; take the backup on another server, or pass --allow-stale
-                """)
-            throw ExitCode.unavailable
-        }
+        guard let age = try await Staleness.lasting(status: { try await readStatus(link) }) else { return }
+        printError(
+            """
+            aviaryctl: refusing a stale backup: this server has been cut off from its cluster or behind it for at \
+            least \(age / 1_000) s; take the backup on another server, or pass --allow-stale
+            """)
+        throw ExitCode.unavailable
     }
 
     private func download(_ link: ServerLink, to target: BackupTarget) async throws -> Members {

@@ -8,7 +8,7 @@ import ZnodeTree
 import ZooKeeperWire
 
 /// Prints the znodes of a `ZnodeSource`.
-struct StoreCommand: ParsableCommand {
+struct StoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "store",
         abstract: "Print the znodes in a data directory, an archive or a snapshot.",
@@ -165,7 +165,7 @@ struct StoreCommand: ParsableCommand {
         }
     }
 
-    struct Dump: ParsableCommand {
+    struct Dump: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Print all znodes, parents first, one per line.")
         @OptionGroup var place: SourceOptions
         @Argument(help: "The root of the subtree.")
@@ -174,12 +174,11 @@ struct StoreCommand: ParsableCommand {
         @Flag(help: "Print one JSON object per line, with data, Stat and ACL.")
         var json = false
 
-        func run() throws {
-            try exitingOnEngineError {
-                var source = place.znodes
-                source.isLossy = loss.lossy
-                try StoreCommand.dump(source.open(), from: path, json: json)
-            }
+        func run() async throws {
+            var source = place.znodes
+            source.isLossy = loss.lossy
+            await source.awaitCurrentState()
+            try exitingOnEngineError { try StoreCommand.dump(source.open(), from: path, json: json) }
         }
     }
 

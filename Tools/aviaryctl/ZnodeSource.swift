@@ -17,6 +17,13 @@ struct ZnodeSource {
     var mustBeFinal = false
     /// Whether the operator accepts a tree that may lack acknowledged writes.
     var isLossy = false
+    /// For how long the directory's running server has been stale, if `awaitCurrentState` has found that.
+    var staleMilliseconds: Int?
+
+    /// Waits until a running member of a cluster has every acknowledged write, if its newest state is wanted.
+    mutating func awaitCurrentState() async {
+        if moment == .end, isDirectory { staleMilliseconds = await Staleness.ofMember(in: path) }
+    }
 
     var isDirectory: Bool {
         var status = stat()
@@ -26,7 +33,12 @@ struct ZnodeSource {
     /// Throws if the tree may lack acknowledged writes, unless `isLossy` is set.
     func open() throws(EngineError) -> StoppedTree {
         let tree = try openAvailable(awaitsAcceptedSlots: moment == .end)
-        let omissions = tree.omissions(at: moment, isLossy: isLossy)
+        var omissions = tree.omissions(at: moment, isLossy: isLossy)
+        if let staleMilliseconds, omissions.losses.isEmpty {
+            omissions.add(
+                "any writes of the last \(staleMilliseconds / 1_000) s or more, in which this server was cut off or behind",
+                remedy: "use a server that has a quorum")
+        }
         try omissions.require(accepted: isLossy)
         omissions.report()
         return tree

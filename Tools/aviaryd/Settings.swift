@@ -109,7 +109,13 @@ struct Settings {
 
     private static func applyRetention(_ file: ConfigurationFile?, to engine: inout EngineOptions) {
         engine.journal = JournalOptions()
-        engine.statedRetention = Set(RetentionRecord.Setting.allCases)
+        let given: [RetentionRecord.Setting: Int?] = [
+            .windowMilliseconds: file?.recoveryWindowMinutes, .windowByteCount: file?.recoveryWindowMegabytes,
+            .snapshotCount: file?.snapshotCountKept, .feedMilliseconds: file?.feedRetentionMinutes,
+            .feedByteCount: file?.feedRetentionMegabytes,
+        ]
+        engine.statedRetention = Set(given.compactMapValues { $0 }.keys)
+        engine.retentionOwner = .server
         engine.feedRetentionMilliseconds = UInt64(file?.feedRetentionMinutes ?? 0) * 60_000
         engine.feedByteCountMax = (file?.feedRetentionMegabytes ?? 1_024) * 1_048_576
         if let count = file?.snapshotCountKept { engine.snapshotCountKept = count }

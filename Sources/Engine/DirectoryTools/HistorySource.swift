@@ -74,7 +74,7 @@ package struct HistorySource: Sendable {
         guard !isFile else {
             throw EngineError(
                 .directoryNotUsable,
-                "\(path) is not a readable directory; only a data directory or an archive has a history, and a backup has one state"
+                "\(path) is not a readable directory; check the path, or open a backup at .latest, its only state"
             )
         }
         let directory = try StoppedDirectory.history(

@@ -7,6 +7,8 @@ package struct Omissions: Sendable {
     package private(set) var losses: [String] = []
     /// What the tree lacks although the operator has not asked for it.
     package var notes: [String] = []
+    /// Where a source ends that is complete in itself, but whose cluster may have run on.
+    package var end: String?
     private var remedies: [String] = []
 
     /// Keeps a refusal readable.

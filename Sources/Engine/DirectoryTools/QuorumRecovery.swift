@@ -89,8 +89,7 @@ package struct QuorumRecovery {
             } catch {
                 // An older starting state needs more of the same logs.
                 try report?.omissions.require(accepted: isLossy)
-                onStep("\(error)")
-                if number == 0 { failure = error }
+                if number == 0 { failure = error } else if "\(error)" != "\(failure)" { onStep("\(error)") }
                 // Try the next starting state, unless the disk is full, which would make that fail too.
                 if error.kind == .diskFull { throw error }
             }

@@ -33,9 +33,13 @@ extension StoppedTree {
             omissions.add(undecided(laterSlotCount), remedy: remedy)
         } else if isOfStoppedServer, directory?.isSoleVoter == false, (source as? OwnLog)?.wasCleanStop == false {
             omissions.add("\(later) that only other servers have, because this member has crashed", remedy: remedy)
-        } else if laterSlotCount > 0, directory?.isArchiveOnly == true {
+        } else if directory?.isArchiveOnly == true {
             // An archive never has the newest writes, so the operator has not asked for those.
-            omissions.notes.append(undecided(laterSlotCount))
+            if laterSlotCount > 0 { omissions.notes.append(undecided(laterSlotCount)) }
+            omissions.end = "the archive ends at \(position); later writes are only in the server's directory"
+        } else if isOfStoppedServer, directory?.isSoleVoter == false {
+            omissions.end =
+                "this is the state when this member stopped, at \(position); if its cluster ran on, use a later member"
         }
         return omissions
     }

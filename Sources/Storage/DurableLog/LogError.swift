@@ -34,7 +34,8 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
             return "transaction log: \(error)"
         case .missing(let directory):
             return "transaction log: no segments in \(directory), but the store's checkpoint needs them; "
-                + "put the log back, or restore a snapshot into a new directory with aviaryctl restore"
+                + "if the log has its own directory, specify it (dataLogDir, --log-dir or logDirectory); "
+                + "otherwise put the log back, or restore a snapshot into a new directory with aviaryctl restore"
         case .identityMismatch(let path, let expected, let found):
             return "transaction log: \(path) belongs to cluster \(found.clusterID.value), "
                 + "incarnation \(found.incarnation.value), "

@@ -96,9 +96,12 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             throw ValidationError(
                 "specify the source and the new directory; only an offline import takes several sources")
         }
-        guard Set(paths.dropLast()).count == paths.count - 1, [0, paths.count - 1].contains(logSources.count) else {
+        let given = [Array(paths.dropLast()), logSources]
+        guard given.allSatisfy({ Set($0.map(resolvedPath)).count == $0.count }),
+            [0, paths.count - 1].contains(logSources.count)
+        else {
             throw ValidationError(
-                "specify each dataDir once, and --zookeeper-log-dir for each in the same order or for none")
+                "specify each dataDir once, and its own --zookeeper-log-dir for each in the same order or for none")
         }
         guard (1...65_536).contains(maxLagMegabytes) else {
             throw ValidationError("--max-lag-megabytes must be from 1 to 65536")

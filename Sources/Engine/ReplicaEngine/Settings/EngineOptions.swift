@@ -60,8 +60,10 @@ package struct EngineOptions: Sendable {
     package var recoveryWindowByteCountMin = 4 << 30
     /// Whether the window exceeds its budget to keep the state before a mass deletion; see `DeletionBursts`.
     package var keepsStateBeforeDeletions = false
-    /// The retention settings that replace those of the directory; see `RetentionRecord`. Nil ignores the directory's.
-    package var statedRetention: Set<RetentionRecord.Setting>?
+    /// The retention settings that replace those of the directory; see `RetentionRecord`.
+    package var statedRetention: Set<RetentionRecord.Setting> = []
+    /// Nil ignores the directory's retention settings.
+    package var retentionOwner: RetentionRecord.Owner?
     /// Whether snapshots are frequent enough to free the log of a small store once it has left the window.
     package var keepsFilesSmall = false
     /// The space for the snapshots that only `snapshotCountKept` retains. Requested ones do not count.

@@ -14,11 +14,22 @@ package struct RetentionRecord: Equatable {
         case feedByteCount = "feed-bytes"
     }
 
+    /// Who opens the directory.
+    package enum Owner: Sendable {
+        case program, server
+        /// A tool, whose settings last only for its own run.
+        case tool
+    }
+
     private var values: [Setting: Int] = [:]
+    /// Whether all values come from a server's configuration, which then replaces them all, with its defaults too.
+    private var isOfServer = false
+
+    private static let serverLine = "set-by server"
 
     var text: String {
         let lines = Setting.allCases.compactMap { setting in values[setting].map { "\(setting.rawValue) \($0)\n" } }
-        let body = "aviary-retention 1\n" + lines.joined()
+        let body = "aviary-retention 1\n" + (isOfServer ? Self.serverLine + "\n" : "") + lines.joined()
         return body + "crc32c \(DirectoryState.checksum(body))\n"
     }
 
@@ -32,10 +43,11 @@ package struct RetentionRecord: Equatable {
             .feedMilliseconds: Int(clamping: options.feedRetentionMilliseconds),
             .feedByteCount: options.feedByteCountMax,
         ]
-        for (setting, value) in stated where options.statedRetention?.contains(setting) == true {
-            values[setting] = value.map { max($0, 0) }
-        }
-        for (setting, value) in values where options.statedRetention?.contains(setting) == false {
+        let statesAll = options.retentionOwner == .server && (isOfServer || values.isEmpty)
+        let given = statesAll ? Set(Setting.allCases) : options.statedRetention
+        if !given.isEmpty { isOfServer = statesAll }
+        for (setting, value) in stated where given.contains(setting) { values[setting] = value.map { max($0, 0) } }
+        for (setting, value) in values where !given.contains(setting) {
             switch setting {
             case .windowMilliseconds: options.recoveryWindowMilliseconds = UInt64(value)
             case .windowByteCount: options.recoveryWindowByteCount = value
@@ -59,6 +71,7 @@ extension RetentionRecord {
             }
             values[setting] = value
         }
+        isOfServer = text.split(separator: "\n").contains { $0 == Self.serverLine }
         guard self.text == text else { return nil }
     }
 
@@ -84,10 +97,10 @@ extension EngineOptions {
     ///
     /// - Returns: the record to write once the directory is open; nil if it is unchanged.
     mutating func adoptRetention(of directory: DataDirectory) throws(EngineError) -> RetentionRecord? {
-        guard let statedRetention else { return nil }
-        let statesAll = statedRetention.count == RetentionRecord.Setting.allCases.count
-        let stored = statesAll ? try? RetentionRecord.read(in: directory) : try RetentionRecord.read(in: directory)
-        guard stored != nil || statesAll else {
+        guard let retentionOwner else { return nil }
+        let isServer = retentionOwner == .server
+        let stored = isServer ? try? RetentionRecord.read(in: directory) : try RetentionRecord.read(in: directory)
+        guard stored != nil || retentionOwner != .program else {
             throw EngineError(
                 .damaged,
                 "\(directory.path.appending(entry: .retention)) is corrupt, so the default retention could erase history; "
@@ -95,6 +108,6 @@ extension EngineOptions {
         }
         var record = stored ?? RetentionRecord()
         record.exchange(with: &self)
-        return record == stored ? nil : record
+        return record == stored || retentionOwner == .tool ? nil : record
     }
 }
