@@ -65,7 +65,7 @@ def test_the_cutover_adds_what_the_copy_lacks_or_refuses(tmp_path):
         made = aviaryctl_json("import-zookeeper", lagging.old.data, third.old.data, tmp_path / "offline")
         assert (made["source"], made["last_zxid"]) == (str(third.old.data), last)
         twice = (leader.data, f"{leader.data}/", tmp_path / "twice")
-        assert "from 1 of 3 voters" in aviaryctl("import-zookeeper", *twice, status=65)
+        assert "each dataDir once" in aviaryctl("import-zookeeper", *twice, status=64)
         one = ("import-zookeeper", lagging.old.data, tmp_path / "one")
         assert "--lossy" in aviaryctl(*one, status=65) and "LOST" in aviaryctl(*one, "--lossy")
 

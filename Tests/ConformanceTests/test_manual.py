@@ -155,6 +155,7 @@ def test_metrics(keys, tmp_path):
 def test_admin_commands(server):
     page = sections("admin-commands")
     port = free_port()
+    server.settings["aviary.showZnodes"] = "true"
     server.start(["--admin-port", str(port)])
     assert names(page["HTTP commands"]) == set(re.findall(r'href="/commands/(\w+)"', http(port, "/commands")))
     for path in names(page["Other HTTP endpoints"]):

@@ -90,7 +90,7 @@ def test_a_standalone_server_returns_after_a_failure_and_is_fenced_after_the_mov
             (new, "initLimit=30", "java.security.auth.login.config=/etc/passwd", "aviaryd --check failed"),
             (new, "initLimit=30", "dataLogDir=/var/lib/log", "cannot write there"),
             (new, "initLimit=30", "aviary.auditFile=/dev/null", "ReadWritePaths"),
-            (new, "initLimit=30", "aviary.noSuchFile=/home" + "/secret", "hides /home"),
+            (new, "initLimit=30", "noSuchFile=/home" + "/secret", "hides /home"),
             (new, "=0.0.0.0", "=127.0.0.1", "from network to loopback"),
             (new, "initLimit=30", "dataDir=/var/lib/zookeeper", "is ZooKeeper's"),
             (new, "=2182", "=22", "could not listen"),

@@ -108,6 +108,8 @@ def test_an_overwrite_publishes_neither_the_saved_nor_the_present_data(server, t
         assert "use --login" in aviaryctl(*restore, "/a/closes", status=1)
         aviaryctl(*restore, "/a", "--login", tmp_path / "login")
         assert [(owner.get(path).body[0], owner.get_acl(path).body[0]) for path in saved] == before
+        # Once the present ACL is open, only the ACL at the time of each change protects the feed.
+        assert b"new" not in feed(other) and owner.set_acl("/a/closes", OPEN_ACL).error == 0
         assert b"new" in feed(other) and b"secret" not in feed(other)
         # The ACL opened in the last change, when the secret was already replaced.
         assert feed(other).count(b"\3old") == 1
@@ -136,6 +138,7 @@ def test_a_large_list_that_fails_leaves_only_the_watches_of_other_reads(server):
 def test_no_output_passes_a_clients_unprintable_characters(server, log_format):
     port, name = free_port(), "/a\u202eb\u2028c"
     server.settings |= {"admin.enableServer": "true", "admin.serverPort": port, "audit.enable": "true"}
+    server.settings["aviary.showZnodes"] = "true"
     with connect(server.start(["--log-format", log_format]), f"{name}:x".encode()) as wire:
         wire.create(name, name.encode())
         wire.create(f"/zookeeper/quota{name}")

@@ -53,11 +53,7 @@ struct TimeTests {
             try await stores[0].create("/mine")
             let task = Task {
                 await untilCancelled()
-                do throws(any Error) {
-                    try await stores[0].delete("/mine")
-                } catch AviaryError.Code.outcomeUnknown {
-                    // Possible on a very slow machine. The delete is still applied.
-                }
+                try await MetadataStore.withCleanup { try await stores[0].delete("/mine") }
             }
             task.cancel()
             try await task.value

@@ -46,10 +46,11 @@ build_simulator() { build release --product simulate && build release --product 
 simulation() {
     build_simulator || return
     # In the first fixed seed, memberships keep a slow log busy while its values wait for the identity file. In the
-    # second, a slow follower applies a large session in small steps.
+    # second, a slow follower applies a large session in small steps. In the third, memory is short during a
+    # transaction with priority.
     simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000" \
         "$simulate --first-seed 167435131 --seeds 1 --slow --changing" "$simulate --first-seed 125826855 --seeds 1 --slow" \
-        "$simulate --first-seed $(first_seed) --seeds 200"
+        "$simulate --first-seed 211655133 --seeds 1 --transactions" "$simulate --first-seed $(first_seed) --seeds 200"
 }
 
 simulation_campaign() {

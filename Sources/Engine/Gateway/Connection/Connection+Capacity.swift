@@ -41,6 +41,7 @@ extension Connection {
         )
         return MemoryBudget.Use(
             byteCount: inputByteCount + kept.byteCount + kept.replyByteCount + outbox.byteCount + unwritten,
-            waitingByteCount: wait == .memory ? inputByteCount : 0, isStalled: isUnread || isUnfinished)
+            waitingByteCount: wait == .memory || wait == .priority ? inputByteCount : 0,
+            isStalled: isUnread || isUnfinished)
     }
 }

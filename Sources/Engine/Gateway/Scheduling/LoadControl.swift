@@ -94,6 +94,8 @@ package final class LoadControl {
         }
         // A large read needs both admissions at once, and would otherwise move between the two queues for ever.
         if admitted === connection && !isMemoryTight || connection.isOverdue { return nil }
+        // Other writers hold their memory until the transaction with priority ends.
+        if priority.holder?.session == connection.session { return nil }
         if !isMemoryTight { scheduler.schedulePoll() }
         return .memory
     }

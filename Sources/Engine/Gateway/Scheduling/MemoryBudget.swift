@@ -17,7 +17,7 @@ struct MemoryBudget {
     /// One connection's part of a measurement.
     struct Use {
         var byteCount = 0
-        /// The input that stays until the connection's wait for memory ends.
+        /// The input that stays until a wait for memory ends: its connection's, or that of a transaction with priority.
         var waitingByteCount = 0
         /// Whether the client has stopped reading its output, or sending a large request.
         var isStalled = false
