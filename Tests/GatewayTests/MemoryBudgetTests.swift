@@ -51,6 +51,15 @@ struct MemoryBudgetTests {
         #expect(writes.largestByteCount == 0)
     }
 
+    @Test("is measured again as soon as a tight budget has room")
+    mutating func release() {
+        budget.release(byteCount: 500)
+        #expect(!budget.isMeasurementDue)
+        #expect(budget.note([.init(byteCount: 110)]).isEmpty && !budget.isMeasurementDue)
+        budget.release(byteCount: 20)
+        #expect(budget.isMeasurementDue)
+    }
+
     @Test("is not kept tight by the input that waits for it")
     mutating func waitingInput() {
         #expect(budget.note([.init(byteCount: 150, waitingByteCount: 150)]).isEmpty && !budget.isTight)

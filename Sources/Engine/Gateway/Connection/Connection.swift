@@ -415,6 +415,7 @@ package final class Connection {
     func flush() {
         gateway.measureMemoryIfDue()
         guard let socket, !intake.isClosed, !outbox.isHeld else { return }
+        defer { gateway.measureMemoryIfDue() }
         let hadLargeReads = outbox.hasLargeReads
         if outbox.count > 0 || hadLargeReads {
             guard leaseVerdict == .send else { return gateway.withhold(self) }
@@ -423,6 +424,7 @@ package final class Connection {
             if isBufferLarge, output.count == 0 { gateway.outputs.keepBuffer(of: outbox) }
             gateway.statistics.sentByteCount += UInt64(byteCount)
             outbox.writtenByteCount += byteCount
+            gateway.memory.release(byteCount: byteCount)
             guard !outbox.hasLargeReads else { return }
             if hadLargeReads { gateway.scheduler.wake(self, from: .largeRead) }
             if outbox.isClientBehind { checkUnreadEvents() } else { gateway.scheduler.wake(self, from: .reader) }

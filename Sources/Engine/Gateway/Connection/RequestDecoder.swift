@@ -23,6 +23,7 @@ struct RequestDecoder {
         gateway.measureMemoryIfDue()
         let byteCount = takeFrames(bytes)
         connection.intake.cold.noteTaken(byteCount: byteCount)
+        gateway.memory.release(byteCount: byteCount)
         return byteCount
     }
 

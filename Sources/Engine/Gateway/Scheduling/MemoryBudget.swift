@@ -38,6 +38,10 @@ struct MemoryBudget {
     @inline(__always)
     mutating func add(byteCount: Int) { addedByteCount += byteCount }
 
+    /// While requests wait, released bytes bring the next measurement closer too, so the wait ends before the next periodic check.
+    @inline(__always)
+    mutating func release(byteCount: Int) { if isTight { addedByteCount += byteCount } }
+
     var isMeasurementDue: Bool { addedByteCount >= stepByteCount }
 
     /// Whether a delayed connection may be read ahead. Otherwise every check of the connections measures them.
