@@ -300,7 +300,14 @@ def test_empty_pods_bootstrap_no_second_cluster(release):
 def test_manual_from_install_to_restored_backup(release):
     blocks = re.findall(r"<!-- tested with the chart -->\n```sh\n(.*?)```", MANUAL.read_text(), re.S)
     install, backup, download, verify, erase, restore = blocks
-    release.shell("IMAGE=aviary\n" + install + backup + download + verify)
+    release.shell("IMAGE=aviary\n" + install)
+
+    def handshakes():
+        return sum(float(release.metric(ordinal, "tls_handshake_count")) for ordinal in range(3))
+
+    before = handshakes()
+    release.shell("IMAGE=aviary\n" + backup + download + verify)
+    assert handshakes() > before, "the backup was not encrypted"
     release.shell("kubectl exec aviary-0 -- aviaryctl set /greeting mistake")
     assert "second cluster" in release.refusal(restore)
     assert "hello" in release.shell(erase + restore)
