@@ -148,11 +148,17 @@ def test_overwrites_on_a_full_volume_leave_the_way_out(server):
     wait_until_writable(server)
 
 
-def test_pipelined_creates_leave_locks_their_allowance(server):
+@pytest.mark.parametrize("has_ttl", [False, True])
+def test_pipelined_creates_leave_locks_their_allowance(server, has_ttl):
     generator, refusals = random.Random(1), 0
+
+    def create():
+        operation, body = multi_create("/n", generator.randbytes(3000), flags=6 if has_ttl else 2)
+        return (21, body + (3_600_000).to_bytes(8, "big")) if has_ttl else (operation, body)
+
     with session(server) as wire:
         while refusals < 3:
-            wire.submit_together(*(multi_create("/n", generator.randbytes(3000), flags=2) for _ in range(2000)))
+            wire.submit_together(*(create() for _ in range(2000)))
             is_refused = all([wire.receive().error for _ in range(2000)])
             refusals = refusals + 1 if is_refused else 0
             time.sleep(0.5 * refusals)
