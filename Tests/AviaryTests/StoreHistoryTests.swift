@@ -59,7 +59,7 @@ struct StoreHistoryTests {
             }
             let backup = StoreHistory(directory + "/backup")
             #expect(try await backup.openView().get("/value").data?.first == 119)
-            await expectError(.directoryNotUsable, saying: "one state") { try await backup.openView(at: .zxid(1)) }
+            await expectError(.directoryNotUsable, saying: ".latest") { try await backup.openView(at: .zxid(1)) }
             try await store.close()
             // A view holds no lock.
             let ofClosed = try await StoreHistory(directory + "/data").openView(at: .zxid(zxid))

@@ -83,7 +83,7 @@ def test_large_lists_that_wait_for_memory_and_for_each_other_all_end(small):
             assert wire.multi(*[multi_create("/list/" + "n" * 40, flags=2)] * 1000).error == 0
 
     def read(wire):
-        wire.submit_together(*[multi_get("/value")] * 8, (Op.GET_CHILDREN, Writer().string("/list").boolean(False).bytes))
+        wire.submit_together(*[multi_get("/value")] * 8, multi_get("/list", op=Op.GET_CHILDREN))
         time.sleep(0.5)
         assert [answer(wire).error for _ in range(9)] == [0] * 9
 
