@@ -34,7 +34,9 @@ struct TimeTests {
                 let task = Task { try await call() }
                 await Task.yield()
                 task.cancel()
-                #expect(await code { try await task.value } == (expected == .timedOut ? .cancelled : expected))
+                // The cancellation may come before or after a write is submitted.
+                let outcome = await code { try await task.value }
+                #expect(outcome == .cancelled || outcome == .outcomeUnknown && expected == .outcomeUnknown)
             }
             // A call that starts after its deadline is never applied.
             let late = await code {
