@@ -19,7 +19,8 @@ public struct StoreOptions: Sendable {
     /// The maximum size of the store after a compaction, in bytes.
     public var storeByteCountMax = 1 << 40
     /// The size of the in-memory changes, in bytes, that triggers a background checkpoint. The members of a cluster
-    /// lower it by up to 24%, so that their checkpoints rarely coincide.
+    /// lower it by up to 24%, so that their checkpoints rarely coincide. Raise it to spend more memory on fewer disk writes: the
+    /// changes take up to 8/3 of it, or 64 MiB if that is more.
     public var checkpointByteCount = 24 * 1_048_576
     /// The maximum time before a change is checkpointed. This limits start-up time. It does not affect durability,
     /// because the transaction log holds every change since the last checkpoint.
@@ -28,8 +29,8 @@ public struct StoreOptions: Sendable {
     public var snapshotIntervalSeconds = 24 * 3_600
     /// The number of verified snapshots to retain. The recovery window can need more.
     ///
-    /// Unless this is set, a standalone store without an archive keeps older snapshots only within 1 MiB, and the last three
-    /// that the program has asked for since opening.
+    /// Unless this is set, a standalone store without an archive also keeps the last three that the program has asked for
+    /// since opening.
     public var snapshotCountKept: Int {
         get { givenSnapshotCount ?? 3 }
         set { givenSnapshotCount = newValue }
@@ -208,10 +209,10 @@ extension StoreOptions {
             (made.logByteCountPerSnapshot, made.snapshotCountKept) = (8 * 1_048_576, 1)
             made.recoveryWindowMilliseconds = 0
         } else if archiveDirectory == nil {
-            made.keepsFilesSmall = true
+            made.segmentCountPerSnapshotMax = 3
             made.log.keepsSegmentsSmall = true
             made.log.retainedTailByteCount = 0
-            if givenSnapshotCount == nil { made.olderSnapshotByteCountMax = 1_048_576 }
+            if givenSnapshotCount == nil { made.requestedSnapshotCountKept = 3 }
         }
         made.writtenByteCountPerSnapshotMin = made.logByteCountPerSnapshot
         return made

@@ -124,7 +124,7 @@ struct SafeDefaultTests {
         }
     }
 
-    @Test("writers wait while 64 MiB are in flight")
+    @Test("writers wait while the write credit is spent")
     func backpressure() async throws {
         try await StoreCluster.run(sessionTimeoutMilliseconds: 120_000) { cluster, stores in
             try await stores[0].create("/value")
@@ -138,7 +138,7 @@ struct SafeDefaultTests {
                 if case .failure(let error) = await write.result { codes.append((error as? AviaryError)?.code) }
             }
             let submittedCount = codes.count { $0 == .outcomeUnknown }
-            #expect(submittedCount <= 64 && codes.count { $0 == .timedOut } == 70 - submittedCount)
+            #expect(submittedCount <= 4 && codes.count { $0 == .timedOut } == 70 - submittedCount)
             let waiting = Task {
                 try await inParallel(20) { _ in try await stores[0].write { try await $0.put("/small", "") } }
             }

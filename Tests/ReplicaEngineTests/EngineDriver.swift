@@ -110,7 +110,6 @@ final class EngineDriver: ClientGateway {
     func slotEnded() { replies.append("slot ended") }
 
     func barrierReached(_ attachment: AttachmentID, token: UInt64) { replies.append("barrier \(token)") }
-    func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) {}
     func batchEnded() {}
     func engineStopped(_ reason: String) { stopReason = reason }

@@ -45,7 +45,7 @@ struct FillingDiskTests {
         let engine = try #require(cluster[1].engine)
         func failCheckpoint() {
             engine.maintenance.scheduler.ended(.checkpoint, failure: MaintenanceFailure("no space"), now: cluster.now)
-            engine.maintenance.scheduler.load.deltaByteCount = engine.options.deltaByteCountMax
+            engine.maintenance.scheduler.apply(0, delta: engine.options.deltaByteCountMax)
         }
         cluster[1].create("/accepted")
         failCheckpoint()

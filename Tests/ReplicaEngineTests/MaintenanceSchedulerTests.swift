@@ -11,21 +11,41 @@ import ZnodeTree
 private func tick(_ milliseconds: UInt64) -> Tick { Tick(rawValue: milliseconds) }
 
 extension MaintenanceScheduler {
-    fileprivate convenience init(replica: UInt8 = 1, used: Int = 0, packed: Int? = nil) {
-        var (options, shape) = (EngineOptions(), StoreShape())
+    fileprivate convenience init(replica: UInt8 = 1, used: Int = 0, packed: Int? = nil, budget: Int? = nil) {
+        var options = EngineOptions()
         options.replica = ReplicaID(rawValue: replica)
-        (shape.usedByteCount, shape.packedByteCount) = (used, packed ?? used)
+        options.recoveryWindowByteCount = budget
         self.init(options)
-        reset(shape, checkpointSlot: Slot(rawValue: 9), snapshotSlot: .none, now: tick(0))
+        reset(
+            StoreShape(used: used, packed: packed), checkpointSlot: Slot(rawValue: 9), snapshotSlot: .none, now: tick(0)
+        )
+        adopt(CapacityPlan(CapacitySurvey(store: shape, formerStoreByteCount: used), options))
     }
 
-    fileprivate func apply(_ commands: Int = 1, delta: Int = 1, nanoseconds: UInt64? = 1) {
-        load.noteApplied(commands: commands, bytes: 170, deltaByteCount: delta, nanoseconds: nanoseconds)
+    fileprivate func adopt(_ space: DiskSpace) { adopt(CapacityPlan(CapacitySurvey(space: space), EngineOptions())) }
+
+    fileprivate func changeBacklog(_ change: (inout MergeBacklog) -> Void) {
+        var shape = shape
+        change(&shape.backlog)
+        note(shape)
     }
 
-    fileprivate func finishCheckpoint(_ work: StoreWork = StoreWork(byteCount: 0), at milliseconds: UInt64 = 1) {
-        load.deltaByteCount = 1
-        checkpointWritten(work, slot: checkpointSlot.next, now: tick(milliseconds))
+    func apply(_ commands: Int = 1, delta: Int = 1, loadedRowCount: Int = 0, nanoseconds: UInt64? = 1) {
+        noteApplied(
+            commands: commands, bytes: 170, loadedRowCount: loadedRowCount, deltaByteCount: delta,
+            nanoseconds: nanoseconds)
+    }
+
+    func finishCheckpoint(_ work: StoreWork = StoreWork(byteCount: 0), at milliseconds: UInt64 = 1) {
+        checkpointWritten(work, slot: checkpointSlot.next, deltaByteCount: 1, now: tick(milliseconds))
+    }
+}
+
+extension StoreShape {
+    init(used: Int, packed: Int? = nil) {
+        self.init()
+        usedByteCount = used
+        packedByteCount = packed ?? used
     }
 }
 
@@ -57,20 +77,18 @@ struct MaintenanceSchedulerTests {
         scheduler.apply(delta: frozen)
         scheduler.checkpointBegan(now: tick(1), isNew: true)
         scheduler.apply(delta: frozen + 1_000_000)
-        #expect(!scheduler.mustWaitSoon)
-        scheduler.apply(delta: frozen + 4_000_000)
-        #expect(scheduler.mustWaitSoon && !scheduler.mustWait)
+        #expect(scheduler.deltaRoomByteCount > 0)
+        scheduler.apply(delta: frozen + 5_000_000)
+        #expect(scheduler.deltaRoomByteCount < 0 && !scheduler.mustWait)
         scheduler.finishCheckpoint()
-        #expect(!scheduler.mustWaitSoon)
+        #expect(scheduler.deltaRoomByteCount > options.deltaByteCountMax)
     }
 
     @Test("scattered writes to a huge store count with the page faults that their replay would cause")
     func pageFaults() {
         for (gibibytes, rowCount, isDue) in [(12, 20_000, true), (12, 20, false), (1, 20_000, false)] {
-            let scheduler = MaintenanceScheduler()
-            scheduler.load.noteStore(byteCount: gibibytes << 30)
-            scheduler.load.noteLoaded(rowCount: rowCount)
-            scheduler.apply(20_000, nanoseconds: 20_000_000)
+            let scheduler = MaintenanceScheduler(used: gibibytes << 30)
+            scheduler.apply(20_000, loadedRowCount: rowCount, nanoseconds: 20_000_000)
             #expect(scheduler.isCheckpointDue(now: tick(1)) == isDue)
         }
     }
@@ -82,7 +100,7 @@ struct MaintenanceSchedulerTests {
         while !scheduler.isDue(.snapshot, now: tick(1)), count < 100_000 {
             count += 1
             scheduler.apply()
-            scheduler.load.noteWritten(byteCount: 4_096)
+            scheduler.noteWrittenLog(byteCount: 4_096)
             guard scheduler.isCheckpointDue(now: tick(1)) else { continue }
             scheduler.checkpointBegan(now: tick(1), isNew: true)
             scheduler.finishCheckpoint()
@@ -124,7 +142,7 @@ struct MaintenanceSchedulerTests {
         scheduler.checkpointBegan(now: tick(1), isNew: true)
         var percent = 0
         func write(at fraction: Double) -> Int {
-            scheduler.throttle.note(fraction: fraction)
+            scheduler.noteCheckpointProgress(fraction: fraction)
             while !scheduler.mustWait {
                 percent += 1
                 let byteCount = frozen + options.deltaByteCountMax / 2 * percent / 100
@@ -132,9 +150,10 @@ struct MaintenanceSchedulerTests {
             }
             return percent
         }
-        scheduler.throttle.beginStep(byteCount: frozen, overdueByteCount: 2 * frozen)
+        scheduler.changeBacklog { $0.overdueByteCount = 2 * frozen }
+        scheduler.stepPrecedesCheckpoint(byteCount: frozen)
         #expect([0, 0.5, 1].map(write) == [25, 35, 44])
-        scheduler.throttle.beginCheckpoint()
+        scheduler.checkpointWriteBegan()
         #expect([0, 0.5, 1].map(write) == [44, 72, 100])
     }
 
@@ -147,7 +166,7 @@ struct MaintenanceSchedulerTests {
             return (1...100).first { (percent: Int) in
                 var now = tick(1)
                 switch (job, bySize) {
-                case (.snapshot, true): scheduler.load.noteWritten(byteCount: 1 << 25)
+                case (.snapshot, true): scheduler.noteWrittenLog(byteCount: 1 << 25)
                 case (.snapshot, false): now = tick(options.snapshotIntervalMilliseconds / 100 * UInt64(percent))
                 case (_, true): scheduler.apply(delta: (options.deltaByteCountCheckpoint / 100 + 1) * percent)
                 case (_, false): scheduler.apply(nanoseconds: options.replayMillisecondsCheckpoint * 10_000)
@@ -161,10 +180,11 @@ struct MaintenanceSchedulerTests {
     @Test("a store that grows faster than its log gets a snapshot")
     func boundsLog() {
         let scheduler = MaintenanceScheduler(used: 2 << 30)
-        scheduler.shape.usedByteCount = 5 << 30
-        scheduler.load.noteWritten(byteCount: 3 << 29)
+        scheduler.adopt(
+            CapacityPlan(CapacitySurvey(store: StoreShape(used: 5 << 30), formerStoreByteCount: 2 << 30), options))
+        scheduler.noteWrittenLog(byteCount: 3 << 29)
         #expect(!scheduler.isDue(.snapshot, now: tick(1)))
-        scheduler.load.noteWritten(byteCount: 1 << 29)
+        scheduler.noteWrittenLog(byteCount: 1 << 29)
         #expect(scheduler.isDue(.snapshot, now: tick(2)))
     }
 
@@ -183,7 +203,7 @@ struct MaintenanceSchedulerTests {
     func unexplainedFailure(job: Job) {
         let scheduler = MaintenanceScheduler()
         let causesScrub = [MaintenanceFailure("full", isOutOfSpace: true), .cancelled, failure, failure].map {
-            scheduler.scrubTick = tick(1_000)
+            scheduler.scheduleScrub(at: tick(1_000))
             scheduler.ended(job, failure: $0, now: tick(1))
             return scheduler.isDue(.scrub, now: tick(1))
         }
@@ -194,23 +214,21 @@ struct MaintenanceSchedulerTests {
     func unowedMerge() {
         let scheduler = MaintenanceScheduler()
         let merges = { scheduler.nextStep(now: tick(86_400_000))?.step == .merge }
-        scheduler.shape.backlog.runCount = 1
+        scheduler.changeBacklog { $0.runCount = 1 }
         #expect(!merges())
-        scheduler.shape.backlog.isPaid = true
+        scheduler.changeBacklog { $0.isPaid = true }
         #expect(merges())
         scheduler.began(.snapshot, now: tick(1))
         #expect(!merges())
-        scheduler.shape.backlog.isOwed = true
+        scheduler.changeBacklog { $0.isOwed = true }
         #expect(merges())
     }
 
     @Test("a large store takes its snapshots early if that keeps the window", arguments: [(4, 2), (1, 6)])
     func snapshotsFitBudget(budgetGibibytes: Int, logGibibytes: Int) {
-        let scheduler = MaintenanceScheduler(used: 6 << 30)
-        let policy = RetentionPolicy(windowMilliseconds: 1, byteCountMax: budgetGibibytes << 30, snapshotCountKept: 3)
-        scheduler.fitSnapshots(to: policy, segmentByteCount: 32 << 20)
+        let scheduler = MaintenanceScheduler(used: 6 << 30, budget: budgetGibibytes << 30)
         let due = (1...9).first { (_: Int) in
-            scheduler.load.noteWritten(byteCount: 1 << 30)
+            scheduler.noteWrittenLog(byteCount: 1 << 30)
             return scheduler.isDue(.snapshot, now: tick(1))
         }
         #expect(due == logGibibytes)
@@ -228,13 +246,13 @@ struct MaintenanceSchedulerTests {
                     if copied == 0 { scheduler.began(.compaction, now: now) }
                     copied += 1 << 20
                 } else {
-                    scheduler.shape.backlog.overdueByteCount -= 1 << 20
+                    scheduler.changeBacklog { $0.overdueByteCount -= 1 << 20 }
                 }
                 scheduler.stepDone(step, StoreWork(byteCount: 1 << 20), now: now)
             }
             let byteCount = Int.random(in: 1...Int(seed) + 4, using: &random) << 20
-            scheduler.shape.backlog.isOwed = true
-            scheduler.shape.backlog.overdueByteCount += byteCount
+            scheduler.changeBacklog { $0.isOwed = true }
+            scheduler.changeBacklog { $0.overdueByteCount += byteCount }
             scheduler.finishCheckpoint(StoreWork(byteCount: byteCount))
             written += byteCount
             #expect(scheduler.shape.backlog.overdueByteCount == byteCount)
@@ -266,11 +284,11 @@ struct MaintenanceSchedulerTests {
             freeByteCount: 3_000 << 20, segmentByteCount: 32 << 20, copyByteCount: 1_125 << 20,
             releasableByteCount: 64 << 20, newestSnapshotByteCount: 1_000 << 20)
         let due = { [Job.compaction, .snapshot].filter { scheduler.isDue($0, now: tick(9_000)) } }
-        scheduler.space = space
+        scheduler.adopt(space)
         scheduler.requestSnapshotForSpace(applied: scheduler.checkpointSlot, now: tick(1))
         #expect(due() == [] && space.logBudget(beside: .snapshot).mayGrow)
         space.freeByteCount = 1_150 << 20
-        scheduler.space = space
+        scheduler.adopt(space)
         scheduler.requestSnapshotForSpace(applied: scheduler.checkpointSlot, now: tick(1))
         #expect(due() == [.compaction, .snapshot] && space.isLow)
         scheduler.began(.snapshot, now: tick(1))
@@ -305,9 +323,11 @@ struct MaintenanceSchedulerTests {
     @Test("a small gain starts a compaction once an overwrite is refused, even if a smaller one would fit")
     func refusedOverwrite() {
         let scheduler = MaintenanceScheduler(used: 108 << 20, packed: 100 << 20)
-        scheduler.space = DiskSpace(freeByteCount: 120 << 20, segmentByteCount: 16 << 20, copyByteCount: 112 << 20)
-        #expect(scheduler.space.room(for: .overwrite) == 0 && !scheduler.isDue(.compaction, now: tick(9_000)))
-        scheduler.space.hasRefusedOverwrite = true
+        var space = DiskSpace(freeByteCount: 120 << 20, segmentByteCount: 16 << 20, copyByteCount: 112 << 20)
+        scheduler.adopt(space)
+        #expect(space.room(for: .overwrite) == 0 && !scheduler.isDue(.compaction, now: tick(9_000)))
+        space.hasRefusedOverwrite = true
+        scheduler.adopt(space)
         #expect(scheduler.isDue(.compaction, now: tick(9_000)))
     }
 

@@ -91,7 +91,7 @@ struct ReadsDuringLongWorkTests {
             return [.page, .directory, .subtree].filter { driver.engine.shouldPostpone($0, of: bytes.span.bytes) }
         }
         // Only rows that are in the store leave tombstones.
-        driver.engine.maintenance.scheduler.isCheckpointRequested = true
+        driver.engine.maintenance.scheduler.requestCheckpoint()
         run(driver) { driver.engine.threads.step() }
         #expect(waiting("/d") == [])
         driver.submit(.closeSession) { _ in }
@@ -99,7 +99,7 @@ struct ReadsDuringLongWorkTests {
         #expect(waiting("/d") == [.page])
         run(driver) { waiting("/d") == [.page, .directory, .subtree] }
         #expect(waiting("/other") == [.subtree])
-        driver.engine.maintenance.scheduler.isCheckpointRequested = true
+        driver.engine.maintenance.scheduler.requestCheckpoint()
         run(driver) { !driver.engine.hasDeferredWork }
         #expect(waiting("/d") == [.page])
         run(driver) { !driver.engine.threads.step() }

@@ -271,7 +271,6 @@ final class RealClient: ClientGateway {
     func sessionEvent(_ event: SessionEvent) { session = event.session }
     func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
-    func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) {}
     func batchEnded() {}
     func engineStopped(_ reason: String) {}

@@ -367,7 +367,6 @@ final class TestReplica: ClientGateway, PeerOutbox {
 
     func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) { replies.append("sync \(token)") }
-    func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) { servingChanges.append(isServing) }
     func batchEnded() {}
     func engineStopped(_ reason: String) { stopReason = reason }

@@ -29,8 +29,15 @@ struct ThrottledStoreTests {
 
     /// Makes the replica wait for a checkpoint until its throttle is opened.
     private func throttle(_ replica: TestReplica, now: Tick) {
-        replica.engine?.maintenance.scheduler.began(.checkpoint, now: now)
-        replica.engine?.maintenance.scheduler.throttle = WriteThrottle(frozenByteCount: 1, share: 0)
+        let scheduler = replica.engine?.maintenance.scheduler
+        scheduler?.apply(0, delta: 1)
+        scheduler?.checkpointBegan(now: now, isNew: true)
+        scheduler?.apply(0, delta: Self.deltaByteCountMax / 4)
+    }
+
+    private func openThrottle(of replica: TestReplica) {
+        replica.engine?.maintenance.scheduler.checkpointWriteBegan()
+        replica.engine?.maintenance.scheduler.noteCheckpointProgress(fraction: 1)
     }
 
     @Test("throttled followers keep applying, slow the leader only if its quorum needs them, and never stop it")
@@ -48,7 +55,7 @@ struct ThrottledStoreTests {
         cluster.wait("a write after little growth", milliseconds: 200) { leader.has("/light") }
         leader.create("/growth", data: [UInt8](repeating: 1, count: 300_000))
         cluster.pass(milliseconds: 100)
-        followers[0].engine?.maintenance.scheduler.throttle = .open
+        openThrottle(of: followers[0])
         leader.create("/prompt")
         cluster.wait("a write with one able follower", milliseconds: 200) { leader.has("/prompt") }
     }
@@ -58,7 +65,7 @@ struct ThrottledStoreTests {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
         for number in 0..<8 {
-            leader.engine?.maintenance.scheduler.throttle = .open
+            openThrottle(of: leader)
             cluster.settle()
             throttle(leader, now: cluster.now)
             leader.create("/\(number)")

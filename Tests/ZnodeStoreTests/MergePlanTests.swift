@@ -108,7 +108,7 @@ struct MergePlanTests {
         let byteCount = checkpointByteCount(rate: rate)
         let models = [0, 256 << 20].map { space in
             var model = StoreModel(byteCount: size, partitionCount: min(max(mebibytes / 8, 1), 24))
-            model.tuning.smallStoreRunByteCount = space
+            model.tuning.allowedRunByteCount = space
             for _ in 0..<min((2 << 30) / byteCount, 1_000) {
                 model.checkpoint(byteCount: byteCount, isOverloaded: false)
             }
@@ -118,6 +118,19 @@ struct MergePlanTests {
         #expect(models[1].factor <= models[0].factor * (mebibytes == 80 && rate > 10 ? 0.85 : 1.1))
         #expect(models[1].runByteCountMax <= max(min(3 * size, 256 << 20), size * 3 / 4) * 5 / 4 + byteCount)
         #expect(models[1].runCountMax <= 54)
+    }
+
+    @Test("returns the space of a lowered allowance without a burst of merges")
+    func loweredAllowance() {
+        var model = StoreModel(byteCount: 1 << 30, partitionCount: 128)
+        for allowance in [4 << 30, 0] {
+            for _ in 0..<300 {
+                model.tuning.allowRuns(byteCount: allowance, baseByteCount: 1 << 30, checkpointByteCount: 24 << 20)
+                model.checkpoint(byteCount: 24 << 20, isOverloaded: true)
+            }
+        }
+        #expect(model.runByteCountMax > 1 << 30 && model.burstByteCountMax <= 128 << 20)
+        #expect(model.manifest.runs.reduce(0) { $0 + $1.rowByteCount } <= 1 << 30)
     }
 
     @Test("spreads its steps evenly over the checkpoints", arguments: [1, 4, 6, 24], [false, true])

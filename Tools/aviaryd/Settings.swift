@@ -61,7 +61,7 @@ struct Settings {
             engine.storeByteCountMax = gigabytes << 30
         }
         if let megabytes = file?.snapshotMegabytes { engine.logByteCountPerSnapshot = megabytes * 1_048_576 }
-        engine.smallStoreRunByteCount = min(engine.logByteCountPerSnapshot, EngineOptions().logByteCountPerSnapshot)
+        engine.memoryByteCount = ResourceLimits.current.memoryByteCount ?? 0
         if let count = file?.commandsPerCheckpointMax { engine.commandsPerCheckpointMax = count }
         engine.log.groupWaitMicroseconds = file?.groupWaitMicroseconds.map(UInt64.init)
         Settings.applyArchive(place, file, to: &engine)

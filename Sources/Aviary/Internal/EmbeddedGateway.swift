@@ -339,8 +339,6 @@ final class EmbeddedGateway: ClientGateway {
 
     func barrierReached(_ attachment: AttachmentID, token: UInt64) { barriers.removeValue(forKey: token)?(true) }
 
-    func congestionChanged(_ isCongested: Bool) {}
-
     func batchEnded() { deliver() }
 
     func deliver() {

@@ -352,7 +352,9 @@ final class EngineDriver: @unchecked Sendable {
         passTime()
         // Further writes fail at once on such a replica, so they need no room.
         let refusesWrites = engine.stopReason != nil || replica != nil && engine.isLeftOut
-        mailbox.note(backlogByteCount: refusesWrites ? 0 : engine.unappliedByteCount + gateway.heldByteCount)
+        mailbox.note(
+            backlogByteCount: refusesWrites ? 0 : engine.unappliedByteCount + gateway.heldByteCount,
+            creditByteCount: engine.writeCreditByteCount)
     }
 
     /// Takes all work out of the mailbox, and runs the jobs and submits the writes in their order.

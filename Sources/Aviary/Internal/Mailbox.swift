@@ -13,12 +13,11 @@ final class Mailbox: @unchecked Sendable {
     private var inbox = Inbox()
     /// The size of the writes that the driver has taken, and that are not applied yet.
     private var backlogByteCount = 0
+    /// The engine's `WriteCredit`. Each running thread can exceed it by one write.
+    private var creditByteCount = EngineOptions().writeCreditByteCounts.lowerBound
     /// The writers that wait for room, oldest first.
     private var waiting: Deque<LimitedCall<Bool>> = []
     private let isFullFlag = Atomic(false)
-
-    /// Each running thread can exceed it by one write.
-    static let byteCountMax = 64 * 1_048_576
 
     /// The result of appending a write.
     enum Outcome {
@@ -74,9 +73,10 @@ final class Mailbox: @unchecked Sendable {
     }
 
     /// Called by the driver after each iteration.
-    func note(backlogByteCount count: Int) {
+    func note(backlogByteCount: Int, creditByteCount: Int) {
         locked { inbox in
-            backlogByteCount = count
+            self.backlogByteCount = backlogByteCount
+            self.creditByteCount = creditByteCount
             admitNext(&inbox)
         }
     }
@@ -84,7 +84,7 @@ final class Mailbox: @unchecked Sendable {
     /// Resumes one writer if there is room. Its append resumes the next.
     @inline(__always)
     private func admitNext(_ inbox: inout Inbox) {
-        let hasRoom = inbox.bytes.count + backlogByteCount < Self.byteCountMax
+        let hasRoom = inbox.bytes.count + backlogByteCount < creditByteCount
         if hasRoom, !isFull, waiting.isEmpty { return }
         while hasRoom || inbox.stop != nil, let next = waiting.popFirst() {
             if next.end(true), inbox.stop == nil { break }

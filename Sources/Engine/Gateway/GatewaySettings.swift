@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import ReplicaEngine
 internal import ZnodeTree
 
 /// The limits of a `WireGateway`. The first group comes from the server's configuration, which documents it.
@@ -37,8 +38,6 @@ package struct GatewaySettings: Sendable {
     package var keptOutputByteCountMax = 1 << 16
     /// The requests of a connection that may wait for its earlier writes; 16 times as many if their replies are small.
     package var keptRequestCountMax = 64
-    /// The initial size of the `WriteBudget`, which is also its limit on a slow disk, and whether it adapts.
-    package var writeBudget = (byteCountMin: 4 << 20, adapts: true)
     /// Replaces the limits of the `MemoryBudget`: large reads wait from this size, and no connection is closed for its size.
     package var memoryWaitByteCount: Int?
     /// A read that costs more is encoded on another thread.
@@ -72,7 +71,7 @@ package struct GatewaySettings: Sendable {
         if let memoryWaitByteCount {
             return MemoryBudget.Limits(waitByteCount: memoryWaitByteCount, closeByteCount: .max, smallByteCountMax: 4)
         }
-        let wait = memoryByteCount / 8
+        let wait = EngineOptions.memoryShare(of: memoryByteCount)
         let largest = max(keeperFrameByteCountMax, unreadReplyByteCountMax)
         return MemoryBudget.Limits(waitByteCount: wait, closeByteCount: wait + max(wait, largest + wait / 4))
     }

@@ -49,7 +49,7 @@ package final class WireGateway {
     @safe @exclusivity(unchecked) package private(set) var outstandingCount = 0
     /// The total size of the commands that have not been passed to the transaction log.
     @safe @exclusivity(unchecked) private var takenByteCount = 0
-    private var congestion = (ofEngine: false, wasSeen: false)
+    private var wasWriteQueueFull = false
     /// When the connections are next checked for timeouts.
     private var connectionCheckAt: Int64 = 0
     /// Why the engine has stopped; nil while it runs.
@@ -249,18 +249,16 @@ package final class WireGateway {
 
     // MARK: Commands
 
-    var isWriteQueueFull: Bool { outstandingCount >= settings.outstandingRequestCountMax }
-
     /// While this is true, connections that have outstanding requests are not read.
-    var isCongested: Bool { congestion.ofEngine || isWriteQueueFull }
+    var isWriteQueueFull: Bool { outstandingCount >= settings.outstandingRequestCountMax }
 
     /// A number that changes while the requests ahead of a connection with this wait proceed.
     func progress(for wait: Wait?) -> Int {
         engine.appliedByteCount &+ (wait == .memory ? load.memoryAdmissionCount : 0)
     }
 
-    private func noteCongestion() {
-        guard exchange(&congestion.wasSeen, with: isCongested), !congestion.wasSeen else { return }
+    private func noteWriteQueue() {
+        guard exchange(&wasWriteQueueFull, with: isWriteQueueFull), !wasWriteQueueFull else { return }
         for connection in connections.all { connection.resumeReading() }
     }
 
@@ -289,7 +287,8 @@ package final class WireGateway {
         let identities = connection.reads.identities
         let result = engine.submit(
             kind: operation.rawValue, session: connection.session, attachment: connection.attachment,
-            sequence: sequence, identities: identities.bytes, body: command, followsRead: followsRead)
+            sequence: sequence, identities: identities.bytes, body: command, followsRead: followsRead,
+            earlierByteCount: connection.writes.byteCount)
         scheduler.scheduleTurnEnd()
         connection.writes.priority.hasWaited = false
         switch result {
@@ -297,9 +296,8 @@ package final class WireGateway {
             if connection.intake.cold.hasSkippedWrites { engine.reads.noteUnexamined() }
             outstandingCount += 1
             takenByteCount += command.byteCount
-            load.budget.add(byteCount: command.byteCount, after: connection.writes.byteCount)
             connection.writes.add(byteCount: command.byteCount, share: queueShare(ofRemovals: operation, command))
-            if isWriteQueueFull { congestion.wasSeen = true }
+            if isWriteQueueFull { wasWriteQueueFull = true }
             return nil
         case .diskFull: log.refusedWrite(engine.writeRefusal, at: now)
         case .stopped: connection.cutOff("the replica stopped")
@@ -445,10 +443,7 @@ extension WireGateway: ClientGateway {
         connection(of: attachment)?.reached(token: token)
     }
 
-    package func congestionChanged(_ isCongested: Bool) {
-        congestion.ofEngine = isCongested
-        noteCongestion()
-    }
+    package var needsMemory: Bool { memory.isHalfUsed }
 
     package func servingChanged(_ isServing: Bool) {
         // A connection that has not sent a connect request stays open: it may be a monitor with a four-letter word.
@@ -459,11 +454,11 @@ extension WireGateway: ClientGateway {
 
     package func commandsDropped() {
         outstandingCount = 0
-        noteCongestion()
+        noteWriteQueue()
     }
 
     package func batchEnded() {
-        noteCongestion()
+        noteWriteQueue()
         scheduler.wake(.zxid)
         load.batchEnded(at: now)
         sessions.reviewReadOnlySessions(self)

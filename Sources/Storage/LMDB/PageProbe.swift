@@ -81,10 +81,16 @@ internal import CLMDBPages
     }
 
     /// Reads pages from the disk in parallel, and verifies them. The next search reports a failure.
-    package static func load(_ pages: [ColdPage]) {
+    ///
+    /// - Parameter blockByteCount: the size of the aligned block to read around each page, if that is more than the page.
+    package static func load(_ pages: [ColdPage], blockByteCount: Int) {
         // The last page usually arrives last, so the thread sleeps only once.
         for (index, page) in pages.enumerated() {
-            unsafe aviary_file_request(page.file, page.number, 1, index == pages.count - 1)
+            let file = unsafe page.file.pointee
+            let blockCount = unsafe max(blockByteCount / file.page_size, 1)
+            let first = page.number - page.number % blockCount
+            let count = unsafe min(blockCount, file.page_count - first)
+            unsafe aviary_file_request(page.file, first, count, index == pages.count - 1)
         }
         for page in pages { unsafe aviary_file_verify(page.file, page.number, 1) }
     }

@@ -17,8 +17,9 @@ package final class ZnodeStore: ZnodeBase {
     package let conversionNotice: String?
     let readers = ReaderRegistry()
     let residency: Residency
-    /// The pages that requests have waited for, which `WarmUp` resets.
-    let loadedPageCount = Atomic(0)
+    /// Whether a `WarmUp` is reading the store.
+    let isWarmingUp = Atomic(false)
+    let allowedRunByteCount: Atomic<Int>
     /// Locked during each change.
     let writer: Mutex<StoreWriter>
     let state: Mutex<State>
@@ -71,6 +72,7 @@ package final class ZnodeStore: ZnodeBase {
     init(_ tables: TableSet, _ directory: StoreDirectory, _ options: ZnodeStoreOptions, notice: String?)
         throws(StoreError)
     {
+        allowedRunByteCount = Atomic(options.tuning.allowedRunByteCount)
         residency = Residency(byteCountMax: options.residentByteCountMax)
         let writer = try StoreWriter(tables, in: directory.current, options)
         state = Mutex(State(tables: tables, shape: writer.shape))

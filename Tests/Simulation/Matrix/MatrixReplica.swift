@@ -170,7 +170,6 @@ extension MatrixReplica: ClientGateway {
 
     func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
-    func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) {}
     func batchEnded() {}
     func engineStopped(_ reason: String) { stopReason = reason }

@@ -48,7 +48,6 @@ final class SimulatedHost: GatewayHost {
         (settings.outputByteCountPause, settings.smallReadCostMax, settings.isAudited) = (200, 2, true)
         (settings.sharedByteCountMin, settings.notifiedCountMax, settings.newWatchCountMax) = (16, 1, 2)
         settings.keptOutputByteCountMax = 64
-        if world.options.hasSmallWriteBudget { settings.writeBudget = (byteCountMin: 2_000, adapts: false) }
         if world.options.hasSmallMemoryBudget { settings.memoryWaitByteCount = 300 }
         if world.options.hasRateLimits {
             settings.rateLimits.limits[.session] = RateLimitSettings.Limit(requestCount: 60, byteCount: 0)

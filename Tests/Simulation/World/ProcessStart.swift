@@ -180,6 +180,9 @@ final class ProcessStart {
             options.log.groupByteCountMax = 4_096
             options.log.steppedSyncMilliseconds = 700
         }
+        if world.options.hasSmallSteps, world.options.hasSmallWriteBudget {
+            options.writeCreditByteCounts = 2_000...2_000
+        }
         if world.options.sharesSlotsEarly { options.unsharedSlotCountMax = 2 }
         options.enforcesQuotas = world.origin.hasTenant
         options.commandsPerCheckpointMax = plan.commandsPerCheckpoint

@@ -197,7 +197,6 @@ extension SimulatedReplica: ClientGateway {
 
     func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
-    func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) {
         if isServing { return world.installed(self) }
         world.losePrograms(of: self)

@@ -3,7 +3,8 @@ enum SubsystemRule {
     private static let root = "Sources/Engine/ReplicaEngine/"
     /// Lowest first.
     private static let folders = [
-        "Bootstrap", "Settings", "Addresses", "Background", "State", "Health", "Reads", "Commands", "Maintenance",
+        "Bootstrap", "Settings", "Addresses", "Background", "Capacity", "State", "Health", "Reads", "Commands",
+        "Maintenance",
         "Integrity", "Replication", "Sessions", "Membership", "Driver", "Status", "Opening",
     ]
     private static let declarations: Set<String> = ["struct", "class", "enum", "protocol", "typealias"]

@@ -30,6 +30,8 @@ package struct StoreShape: Sendable {
     package var backlog = MergeBacklog()
     /// The tables that were replaced, but are not freed yet.
     package var retiredByteCount = 0
+    /// How long all changes since the store was opened have waited for the disk.
+    package var diskNanoseconds: UInt64 = 0
 
     package init() {}
 

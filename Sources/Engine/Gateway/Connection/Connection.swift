@@ -173,7 +173,7 @@ package final class Connection {
         if holdsReading || throttle?.isFull == true { return true }
         let count = outstandingCount
         guard count > 0 else { return false }
-        return count >= gateway.settings.outstandingRequestsPerConnectionMax || gateway.isCongested
+        return count >= gateway.settings.outstandingRequestsPerConnectionMax || gateway.isWriteQueueFull
             || hasFilledWriteShare
     }
 

@@ -42,7 +42,7 @@ struct WritesInFlight {
     private(set) var byteCount = 0
     /// The size of the largest since none was in flight.
     private(set) var largestByteCount = 0
-    /// The position in the queue of `Wait.writeQueue`; see `WriteBudget.rank`.
+    /// The position in the queue of `Wait.writeQueue`; see `LoadControl.wait(forWriteOf:of:)`.
     var rank = 0
     var priority = PriorityPause()
 

@@ -19,9 +19,10 @@ package final class LoadControl {
     @safe @exclusivity(unchecked) var share: FairShare
     @safe @exclusivity(unchecked) private(set) var backoff = Backoff()
     @safe @exclusivity(unchecked) private var sample: WriteSample?
-    @safe @exclusivity(unchecked) var budget: WriteBudget
-    /// The connection that may use the room in `budget`, although others wait for it.
+    /// The connection that may use the `WriteCredit`, although others wait for it.
     private var admittedWriter: Connection?
+    /// The rank of the last connection whose wait for the credit has ended.
+    private var admittedRank = 0
     /// See `MemoryBudget.isTight`.
     @safe @exclusivity(unchecked) var isMemoryTight = false
     /// The connection that may make one large request, although others wait for memory.
@@ -44,7 +45,6 @@ package final class LoadControl {
         (self.engine, self.scheduler, self.host, usesBackoff) = (engine, scheduler, host, settings.usesBackoff)
         (self.outputs, herd) = (outputs, HerdPacer(scheduler, costMax: settings.newWatchCountMax))
         share = FairShare(cost: settings.shareCost, contendedCost: settings.contendedShareCost)
-        budget = WriteBudget(byteCountMin: settings.writeBudget.byteCountMin, adapts: settings.writeBudget.adapts)
         priority = TransactionPriority(engine)
     }
 
@@ -73,14 +73,16 @@ package final class LoadControl {
     }
 
     /// Whether a write may have to wait for `wait(forWriteOf:)`.
-    var rationsWrites: Bool { budget.isSpent || scheduler.hasWaiting(.writeQueue) }
+    var rationsWrites: Bool { engine.isWriteCreditSpent || scheduler.hasWaiting(.writeQueue) }
 
+    /// Heavy writers wait by rank, as in fair queuing: those with the most bytes wait longest.
     func wait(forWriteOf byteCount: Int, of connection: Connection) -> Wait? {
-        guard budget.isSpent || admittedWriter !== connection, !connection.isOverdue,
-            let rank = budget.rank(ofByteCount: connection.writes.byteCount + byteCount)
+        let total = connection.writes.byteCount + byteCount
+        guard engine.isWriteCreditSpent || admittedWriter !== connection, !connection.isOverdue,
+            engine.isHeavyWriter(ofByteCount: total)
         else { return nil }
-        connection.writes.rank = rank
-        if !budget.isSpent { scheduler.schedulePoll() }
+        connection.writes.rank = admittedRank + total
+        if !engine.isWriteCreditSpent { scheduler.schedulePoll() }
         return .writeQueue
     }
 
@@ -158,7 +160,6 @@ package final class LoadControl {
     func tick(at now: Int64) {
         scheduler.wake(.cleanup)
         herd.tick()
-        reviewBudget(at: now)
         if sample?.isValid == false { sample = nil }
         if priority.changesHands(at: now) || priority.isHeld { scheduler.wake(.priority) }
         scheduleStep()
@@ -173,14 +174,6 @@ package final class LoadControl {
             backoff.noteWrite(latency: end - sample.receivedAt, wasContended: sample.isContended, at: end)
         }
         if !engine.isDeliveryPaused { scheduler.wake(.delivery) }
-        if rationsWrites { reviewBudget(at: now) } else { budget.note(queuedByteCount: engine.unappliedByteCount) }
-    }
-
-    private func reviewBudget(at now: Int64) {
-        budget.note(queuedByteCount: engine.unappliedByteCount)
-        budget.review(
-            appliedByteCount: engine.appliedByteCount, syncNanoseconds: engine.smallSyncNanoseconds,
-            segmentByteCount: engine.leastSegmentByteCount, isDeltaNearlyFull: engine.isDeltaNearlyFull, at: now)
         if isWriteDue { scheduler.schedulePoll() }
     }
 
@@ -200,7 +193,7 @@ package final class LoadControl {
     }
 
     private var isHerdDue: Bool { !outputs.backlog.isEmpty || scheduler.hasWaiting(.herd) }
-    private var isWriteDue: Bool { scheduler.hasWaiting(.writeQueue) && !budget.isSpent }
+    private var isWriteDue: Bool { scheduler.hasWaiting(.writeQueue) && !engine.isWriteCreditSpent }
     private var isMemoryDue: Bool { scheduler.hasWaiting(.memory) && !isMemoryTight }
     private var isScanDue: Bool { scheduler.hasWaiting(.scanner) && !isScannerBusy }
 
@@ -220,7 +213,7 @@ package final class LoadControl {
         admitted = nil
         if isWriteDue, let connection = scheduler.popFirst(.writeQueue) {
             admittedWriter = connection
-            budget.admittedRank = max(budget.admittedRank, connection.writes.rank)
+            admittedRank = max(admittedRank, connection.writes.rank)
             gateway.asOneTurn {
                 engine.catchUpForReads()
                 scheduler.wake(connection, from: .writeQueue)

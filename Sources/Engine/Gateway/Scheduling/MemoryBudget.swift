@@ -47,6 +47,8 @@ struct MemoryBudget {
     /// Whether a delayed connection may be read ahead. Otherwise every check of the connections measures them.
     var isAmple: Bool { measuredByteCount + addedByteCount < limits.waitByteCount / 2 }
 
+    var isHalfUsed: Bool { measuredByteCount >= limits.waitByteCount / 2 }
+
     /// Takes a measurement.
     ///
     /// - Returns: the indices of the connections to close.

@@ -39,7 +39,7 @@ package enum Wait: String, CaseIterable, Sendable {
     case priority
     /// The connection has used its share during a pause of `Backoff`.
     case backoff
-    /// The next request is a write for which the `WriteBudget` has no room.
+    /// The next request is a write for which the `WriteCredit` has no room.
     case writeQueue
     /// The next request or its reply is large, and the `MemoryBudget` has no room.
     case memory

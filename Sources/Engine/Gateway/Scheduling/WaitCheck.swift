@@ -46,7 +46,7 @@ extension WireGateway {
         case .delivery: engine.isDeliveryPaused
         case .priority: load.priority.isHeld
         case .backoff: load.isPauseEndScheduled
-        case .writeQueue: load.budget.isSpent || scheduler.isPollScheduled
+        case .writeQueue: engine.isWriteCreditSpent || scheduler.isPollScheduled
         case .memory: memory.isTight || scheduler.isPollScheduled
         }
     }

@@ -30,16 +30,16 @@ package final class DiskStore: EngineStore {
     ///
     /// - Parameters:
     ///   - byteCountMax: the limit on the store's size.
-    ///   - smallStoreRunByteCount: see `StoreTuning`.
+    ///   - runByteCountMax: the initial value of `allowRuns`.
     ///   - checkedByteCountMax: the size up to which all pages are checked on opening. A larger store is checked
     ///     only after repeated crashes of the process.
     package init(
-        _ directory: DataDirectory, byteCountMax: Int, smallStoreRunByteCount: Int = 0,
+        _ directory: DataDirectory, byteCountMax: Int, runByteCountMax: Int = 0,
         checkedByteCountMax: Int = Limits.auditedAtOpenByteCountMax
     ) throws(EngineError) {
         var options = ZnodeStoreOptions()
         options.byteCountMax = byteCountMax
-        options.tuning.smallStoreRunByteCount = smallStoreRunByteCount
+        options.tuning.allowedRunByteCount = runByteCountMax
         options.pagesCheckedByteCountMax = checkedByteCountMax
         fileSystem = directory.fileSystem
         path = directory.storePath
@@ -96,6 +96,8 @@ package final class DiskStore: EngineStore {
     }
 
     package var shape: StoreShape { opened.withLock { $0 }?.shape ?? StoreShape() }
+
+    package func allowRuns(byteCount: Int) { opened.withLock { $0 }?.allowRuns(byteCount: byteCount) }
 
     package func perform(_ step: StoreStep, _ control: JobControl) throws(MaintenanceFailure) -> StoreWork {
         try change { () throws(StoreError) in try store.perform(step, progress: control.makeWriteProgress()) }

@@ -19,6 +19,9 @@ package protocol EngineStore: ZnodeBase {
 
     var shape: StoreShape { get }
 
+    /// Lets the runs take this much space from the next checkpoint on (article *Merging*).
+    func allowRuns(byteCount: Int)
+
     /// Runs on the thread that writes checkpoints.
     func perform(_ step: StoreStep, _ control: JobControl) throws(MaintenanceFailure) -> StoreWork
 
@@ -69,6 +72,7 @@ package protocol EngineStore: ZnodeBase {
 
 extension EngineStore {
     package var warning: String? { nil }
+    package func allowRuns(byteCount: Int) {}
     package func tick(now: Tick) -> String? { nil }
     package func claim(for cluster: ClusterID) throws(EngineError) {}
     /// Bytes on disk.

@@ -127,7 +127,9 @@ extension ReplicaEngine {
         }
         if appliedSlot > before { step { $0.applied(through: appliedSlot, into: &$1) } }
         if isClustered { paceLeader() }
-        if hasWorked { for gateway in gateways.all { gateway.batchEnded() } }
+        guard hasWorked else { return }
+        replication.intake.reviewCredit()
+        for gateway in gateways.all { gateway.batchEnded() }
     }
 
     func paceLeader() {
@@ -240,9 +242,9 @@ extension ReplicaEngine {
                 $0.commandVersion
             )
         }
-        maintenance.scheduler.load.noteLoaded(rowCount: rowCount)
-        maintenance.scheduler.load.noteApplied(
-            commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
+        maintenance.scheduler.noteApplied(
+            commands: batch?.commandCount ?? 1, bytes: bytes.count, loadedRowCount: rowCount,
+            deltaByteCount: deltaByteCount,
             nanoseconds: maintenance.deferred.slotNanoseconds)
         integrity.digests.history.add(batch, in: slot)
         slots.noteApplied(slot, sequence: sequence)
@@ -286,7 +288,6 @@ extension ReplicaEngine {
         integrity.reset()
         maintenance.reset(to: tree)
         for gateway in gateways.all { gateway.commandsDropped() }
-        replication.intake.noteCongestion()
         step { $0.installed(through: slot, memberships, into: &$1) }
         _ = try? log.append(chosenThrough: slot)
         maintenance.jobs.releaseLog()
@@ -343,7 +344,7 @@ extension ReplicaEngine {
         guard maintenance.deferred.hasBackgroundWork, !isInstalling else { return }
         do throws(StorageFault) {
             if try maintenance.deferred.step() >= options.deltaByteCountCheckpoint {
-                maintenance.scheduler.isCheckpointRequested = true
+                maintenance.scheduler.requestCheckpoint()
             }
         } catch {
             return storeFailed("reading the store failed while completing a large write: \(error)")

@@ -15,7 +15,14 @@ extension ReplicaEngine {
     /// Whether clients should use another server, because this one cannot write and the others can.
     package var isSidelined: Bool { replication.capacity.isSidelined }
 
-    package var isCongested: Bool { replication.intake.proposals.isCongested }
+    /// The bytes of writes that may be in flight; see `WriteCredit`.
+    package var writeCreditByteCount: Int { replication.intake.credit.byteCount }
+
+    /// Whether heavy writers must wait.
+    package var isWriteCreditSpent: Bool { replication.intake.credit.isSpent(byteCountInFlight: unappliedByteCount) }
+
+    /// Whether a client with this many bytes of writes is a heavy writer.
+    package func isHeavyWriter(ofByteCount byteCount: Int) -> Bool { replication.intake.credit.isHeavy(byteCount) }
 
     /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.
     package func register(_ gateway: any ClientGateway) {
@@ -63,27 +70,17 @@ extension ReplicaEngine {
     ///  - identities: the connection's authenticated identities and address, as `CommandWriter` encodes them.
     ///   - body: the request as received, without its header. It is copied.
     ///   - followsRead: whether a read or a barrier of the attachment must be answered before the command is executed.
+    ///   - earlierByteCount: the size of the attachment's writes in flight.
     package func submit(
         kind: Int32, session: SessionID, attachment: AttachmentID, sequence: UInt64, identities: RawSpan,
-        body: RawSpan, followsRead: Bool = false
+        body: RawSpan, followsRead: Bool = false, earlierByteCount: Int = 0
     ) -> SubmitResult {
-        // Sessions can still open and close when writes are rejected, because readers need them and they use little
-        // space.
-        let isWrite = kind != OpCode.closeSession.rawValue
-        var refusal = replication.intake.refusal(
-            ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? log.sessionsRoomByteCount : 0)
         let operation = OpCode(rawValue: kind)
-        if isWrite, refusal == .accepted,
-            replication.capacity.isStuck
-                || !replication.capacity.admits(
-                    operation, body, behind: replication.intake.proposals.byteCount, tree: shared)
-        {
-            refusal = .diskFull
-        }
-        guard refusal == .accepted else {
-            maintenance.jobs.disk.hasRefused = true
-            return refusal
-        }
+        let result = replication.capacity.admit(
+            operation, body, byteCount: identities.byteCount + body.byteCount,
+            behind: replication.intake.proposals.byteCount)
+        guard result == .accepted else { return result }
+        replication.intake.noteWrite(ofClientWith: earlierByteCount + body.byteCount)
         let header = CommandHeader(kind: kind, session: session, attachment: attachment, sequence: sequence)
         if followsRead { readPoints.add(.init(attachment: attachment, sequence: sequence)) }
         if operation != .setData, TicketAdmission.applies(to: operation, body) {
@@ -195,14 +192,6 @@ extension ReplicaEngine {
 
     /// The approximate current duration of a sync, in nanoseconds; 0 before the first sync.
     package var syncNanoseconds: UInt64 { log.syncNanoseconds }
-
-    /// The same for a sync of a few bytes.
-    package var smallSyncNanoseconds: UInt64 { log.smallSyncNanoseconds }
-
-    package var leastSegmentByteCount: Int { log.leastSegmentByteCount }
-
-    /// Whether the deltas are close to the limit at which all writes wait for the running checkpoint.
-    package var isDeltaNearlyFull: Bool { maintenance.scheduler.mustWaitSoon }
 
     /// Closes the current batch, so that its results can be delivered before later commands are applied.
     package func endBatch() { replication.intake.closeCurrent() }

@@ -30,7 +30,7 @@ extension ReplicaEngine {
 
     /// Starts a checkpoint soon, even if none is due.
     package func requestCheckpoint() {
-        maintenance.scheduler.isCheckpointRequested = true
+        maintenance.scheduler.requestCheckpoint()
         maintenance.jobs.startDueWork()
     }
 

@@ -14,7 +14,6 @@ extension ReplicaEngine {
         {
             guard propose(batch) else { break }
         }
-        replication.intake.noteCongestion()
     }
 
     /// Proposes the first waiting batch in the next slot. Returns false if consensus refuses it, because too many

@@ -44,6 +44,7 @@ extension ReplicaEngine {
         stepDeferredWork()
         maintenance.jobs.tick()
         replication.capacity.tick(now: time.now)
+        replication.intake.reviewCredit()
         if let notice = journal?.takeNotice() { diagnostics.log(notice) }
         if stopReason == nil { noteStoreSize() }
     }

@@ -22,7 +22,7 @@ final class BackgroundJobs {
     let maintainer: StoreMaintainer
     let snapshotter: Snapshotter
     let history: HistoryKeeper
-    let disk: DiskWatcher
+    let capacity: CapacityKeeper
 
     /// The total number of bytes written to the transaction log, as of the last tick or snapshot.
     private var logByteCount: UInt64 = 0
@@ -50,18 +50,15 @@ final class BackgroundJobs {
         maintainer = StoreMaintainer(state: state, scheduler: scheduler)
         snapshotter = Snapshotter(state: state, scheduler: scheduler)
         history = HistoryKeeper(state: state, scheduler: scheduler, scrubber: scrubber)
-        disk = DiskWatcher(state: state, records: records, scheduler: scheduler, receiver: receiver, history: history)
         scheduler.reset(
             store.shape, checkpointSlot: state.parts.replay.storeSlot, snapshotSlot: state.parts.snapshotSlot,
             now: time.now)
-        // Restarts must not postpone the next snapshot.
-        scheduler.load.written.sinceSnapshot = log.byteCount(after: state.parts.snapshotSlot)
-        // If the replay has left two deltas, both are checkpointed at once, and the first writers wait for neither.
         let (byteCount, isCut) = state.parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
-        scheduler.load.deltaByteCount = byteCount
-        scheduler.isCheckpointRequested = isCut
-        scheduler.load.commandsSinceCheckpoint = state.parts.replay.activeCommandCount
-        scheduler.load.activeReplayNanoseconds = isCut ? 0 : state.parts.replay.replayNanoseconds
+        scheduler.resume(
+            after: state.parts.replay, deltaByteCount: byteCount, isCut: isCut,
+            writtenByteCount: log.byteCount(after: state.parts.snapshotSlot))
+        capacity = CapacityKeeper(
+            state: state, records: records, scheduler: scheduler, receiver: receiver, history: history)
     }
 
     /// Whether no maintenance thread uses the store or the snapshots.
@@ -182,10 +179,9 @@ final class BackgroundJobs {
     func tick() {
         place.tick()
         noteWrittenLog()
-        scheduler.load.noteStore(byteCount: scheduler.shape.usedByteCount)
         if let finding = store.tick(now: time.now) { faults.corruptionFound(finding) }
         maintainer.noteProgress()
-        if disk.isDue(logByteCount: logByteCount) { measureDisk() }
+        if capacity.isDue(logByteCount: logByteCount) { updatePlan() }
         review()
         guard !snapshotter.waiters.isEmpty || !maintainer.waiters.isEmpty else { return }
         if !records.isAppliedDurable, !records.hasRoomForValues, let shortage = records.shortage {
@@ -195,7 +191,7 @@ final class BackgroundJobs {
 
     private func noteWrittenLog() {
         let written = log.writtenByteCount
-        scheduler.load.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
+        scheduler.noteWrittenLog(byteCount: Int(written - exchange(&logByteCount, with: written)))
     }
 
     private func review() {
@@ -206,7 +202,7 @@ final class BackgroundJobs {
     /// Called in every event-loop iteration.
     func startDueWork() {
         guard faults.stopReason == nil else { return }
-        scheduler.isCheckpointDeferred = deferred.isPending
+        scheduler.deferCheckpoint(deferred.isPending)
         guard !receiver.isInstalling else {
             maintainer.writeFrozen(mayHold: false)
             maintainer.windDown()
@@ -243,10 +239,10 @@ final class BackgroundJobs {
         scrubber.control.isHurried.store(scheduler.isScrubHurried, ordering: .relaxed)
     }
 
-    private func measureDisk() {
+    private func updatePlan() {
         guard faults.stopReason == nil else { return }
         let control = scheduler[.snapshot].isRunning ? snapshotter.current.control : nil
-        disk.update(
+        capacity.update(
             temporaryByteCount: control?.fileByteCount.load(ordering: .relaxed) ?? 0,
             isFreeingTables: maintainer.runningStep == .release)
     }
@@ -256,7 +252,11 @@ final class BackgroundJobs {
     func checkpointEnded(_ slot: Slot, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
         needsReview = true
         maintainer.checkpointEnded(slot, result, nanoseconds: nanoseconds)
-        guard case .failure(let failure) = result else { return releaseLog() }
+        guard case .failure(let failure) = result else {
+            releaseLog()
+            if capacity.checkpointWritten() { updatePlan() }
+            return
+        }
         if !failure.isCancellation { failUncheckpointed(failure) }
     }
 
@@ -273,7 +273,7 @@ final class BackgroundJobs {
             records.release(checkpoint: scheduler.checkpointSlot, snapshot: max(report.slot, scheduler.snapshotSlot))
         }
         snapshotter.ended(result)
-        measureDisk()
+        updatePlan()
     }
 
     /// Called after a peer's snapshot has replaced the store. That snapshot is now the directory's newest.

@@ -26,7 +26,6 @@ final class HistoryKeeper {
     private var removing: [Slot]?
     private var nextRemoval = Tick(rawValue: 0)
     private var origin: HistoryPoint?
-    private var volumeByteCount: Int?
     /// Until then, the window is shorter because history has yielded its space.
     private var lossEnd = Tick(rawValue: 0)
     private var isLossRecorded = true
@@ -35,8 +34,6 @@ final class HistoryKeeper {
     /// The snapshot at which the budget last took the whole window.
     private var resetSlot = Slot.none
 
-    /// Even a small volume allows this much of an embedded store's derived budget.
-    private static let budgetByteCountMin = 64 * 1_048_576
     private static let retryMilliseconds: UInt64 = 10_000
     private static let warningMillisecondsRange: ClosedRange<UInt64> = 3_600_000...86_400_000
 
@@ -76,25 +73,17 @@ final class HistoryKeeper {
     }
 
     var policy: RetentionPolicy {
-        // The log between two snapshots is about as large as the store.
-        let storeByteCount = scheduler.shape.usedByteCount
-        let largest = snapshots.map(\.byteCount).max() ?? 0
-        let wanted = max(options.recoveryWindowByteCountMin, 2 * (max(storeByteCount, largest) + largest))
-        let affordable = max(
-            (volumeByteCount ?? .max) / 4, options.keepsStateBeforeDeletions ? Self.budgetByteCountMin : 0)
-        let olderCount = options.olderSnapshotByteCountMax / max(snapshots.first?.byteCount ?? 0, 1)
         var policy = RetentionPolicy(
             windowMilliseconds: Int64(options.recoveryWindowMilliseconds),
-            byteCountMax: options.recoveryWindowByteCount ?? min(wanted, affordable),
-            snapshotCountKept: min(max(options.snapshotCountKept, 1) - 1, olderCount) + 1,
+            byteCountMax: scheduler.plan.historyByteCountMax, snapshotCountKept: options.snapshotCountKept,
             corruptLogSlot: scrubber.corruptLogSlot)
-        if options.olderSnapshotByteCountMax < .max { policy.requestedSnapshots = requested }
+        policy.requestedSnapshots = requested
         policy.protectedSlot = deletions?.protectedSlot(since: wallClock().rawValue - policy.windowMilliseconds)
         return policy
     }
 
     func noteRequested(_ slot: Slot) {
-        requested = (requested.filter { $0 != slot } + [slot]).suffix(max(options.snapshotCountKept, 1))
+        requested = (requested.filter { $0 != slot } + [slot]).suffix(options.requestedSnapshotCountKept)
     }
 
     var metrics: [Metric] {
@@ -138,10 +127,8 @@ final class HistoryKeeper {
 
     /// Removes the history that has left the window or the budget, or whose space is needed.
     ///
-    /// - Parameter volumeByteCount: the size of the log's volume.
     /// - Returns: whether history has yielded space.
-    func trim(_ shortage: RetentionPolicy.Shortage, volumeByteCount: Int?) -> Bool {
-        self.volumeByteCount = volumeByteCount
+    func trim(_ shortage: RetentionPolicy.Shortage) -> Bool {
         deletions?.save()
         guard scheduler.snapshotSlot > .none else {
             // Later, the driver would have to scan the first segment for it.

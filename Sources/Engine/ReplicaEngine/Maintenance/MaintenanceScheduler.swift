@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import ZnodeTree
 
 /// Decides when each job runs, and when writers wait for one. It has no clock, thread or file. The article *Maintenance*
-/// has the rules.
+/// has the rules, and the `CapacityPlan` supplies the sizes.
 final class MaintenanceScheduler {
     struct JobState {
         /// A compaction also runs between its steps.
@@ -19,19 +19,16 @@ final class MaintenanceScheduler {
     }
 
     private let options: EngineOptions
-    /// Gives each of five consecutive replicas different periods. They receive the same writes, so they would otherwise
-    /// always write their large checkpoints and snapshots together, and slow down every quorum.
-    private let periodPercent: Int
 
-    @safe @exclusivity(unchecked) var load = WriteLoad()
-    var shape = StoreShape()
-    @safe @exclusivity(unchecked) var space = DiskSpace()
+    @safe @exclusivity(unchecked) private(set) var load = WriteLoad()
+    private(set) var shape = StoreShape()
+    @safe @exclusivity(unchecked) private(set) var plan: CapacityPlan
+    @safe @exclusivity(unchecked) private var throttle: WriteThrottle
     /// The next checkpoint waits for the clean-up of a large write.
-    @safe @exclusivity(unchecked) var isCheckpointDeferred = false
-    @safe @exclusivity(unchecked) var isCheckpointRequested = false
-    @safe @exclusivity(unchecked) var throttle = WriteThrottle.open
+    @safe @exclusivity(unchecked) private var isCheckpointDeferred = false
+    @safe @exclusivity(unchecked) private var isCheckpointRequested = false
     /// When the next periodic scrub is due; nil if there are none.
-    var scrubTick: Tick?
+    private var scrubTick: Tick?
 
     private(set) var checkpointSlot = Slot.none
     /// A new store has no checkpoint, not even of slot 0.
@@ -39,10 +36,7 @@ final class MaintenanceScheduler {
     /// The slot of the newest verified snapshot.
     private(set) var snapshotSlot = Slot.none
     /// The size of the store when the last snapshot began, or at startup.
-    private var formerStoreByteCount = 0
-    @safe @exclusivity(unchecked) private var historyStepByteCount = Int.max
-    /// Limits the log between the snapshots of a small store. Segments grow with the writes, so it is some hundred syncs.
-    @safe @exclusivity(unchecked) private var segmentStepByteCount = Int.max
+    private(set) var formerStoreByteCount = 0
     /// How often jobs have failed for lack of space.
     private(set) var spaceFailureCount = 0
 
@@ -59,15 +53,31 @@ final class MaintenanceScheduler {
 
     init(_ options: EngineOptions) {
         self.options = options
-        periodPercent = 100 - (Int(options.replica.rawValue) + 4) % 5 * 6
+        plan = CapacityPlan(CapacitySurvey(), options)
+        throttle = WriteThrottle(deltaByteCountMax: plan.deltaByteCountMax)
     }
 
     /// Starts with a store that was just opened, or replaced by a peer's snapshot. No job may be running.
     func reset(_ shape: StoreShape, checkpointSlot: Slot, snapshotSlot: Slot, now: Tick) {
-        (self.shape, self.checkpointSlot, self.snapshotSlot) = (shape, checkpointSlot, snapshotSlot)
+        (self.checkpointSlot, self.snapshotSlot) = (checkpointSlot, snapshotSlot)
         (load, isCheckpointRequested, hasCheckpoint) = (WriteLoad(), false, checkpointSlot > .none)
         formerStoreByteCount = shape.usedByteCount
+        note(shape)
         for job in Job.allCases { self[job] = JobState(beganAt: now) }
+    }
+
+    /// Takes over the deltas that the replay at startup has left.
+    ///
+    /// - Parameters:
+    ///   - isCut: whether there are two. Both are then checkpointed at once, and the first writers wait for neither.
+    ///   - writtenByteCount: the log since the last snapshot. Restarts must not postpone the next one.
+    func resume(after replay: ReplayReport, deltaByteCount: Int, isCut: Bool, writtenByteCount: Int) {
+        load.written.sinceSnapshot = writtenByteCount
+        load.deltaByteCount = deltaByteCount
+        load.commandsSinceCheckpoint = replay.activeCommandCount
+        load.activeReplayNanoseconds = isCut ? 0 : replay.replayNanoseconds
+        isCheckpointRequested = isCut
+        throttle.allow(min(deltaByteCount + plan.deltaByteCountMax / 2, options.grownDeltaByteCountMax))
     }
 
     private(set) subscript(job: Job) -> JobState {
@@ -93,7 +103,38 @@ final class MaintenanceScheduler {
 
     var isCheckpointRunning: Bool { checkpoint.isRunning }
 
+    private var space: DiskSpace { plan.space }
+
+    // MARK: Measurements
+
+    func adopt(_ plan: CapacityPlan) {
+        self.plan = plan
+        throttle.allow(plan.deltaByteCountMax)
+    }
+
+    func note(_ shape: StoreShape) {
+        self.shape = shape
+        load.noteStore(byteCount: shape.usedByteCount)
+    }
+
+    /// See `WriteLoad.noteApplied` and `WriteLoad.noteLoaded`.
+    func noteApplied(commands: Int, bytes: Int, loadedRowCount: Int, deltaByteCount: Int, nanoseconds: UInt64?) {
+        load.noteLoaded(rowCount: loadedRowCount)
+        load.noteApplied(commands: commands, bytes: bytes, deltaByteCount: deltaByteCount, nanoseconds: nanoseconds)
+    }
+
+    func noteWrittenLog(byteCount: Int) { load.noteWritten(byteCount: byteCount) }
+
+    /// Records the progress of the running checkpoint, or of the step that precedes it.
+    func noteCheckpointProgress(fraction: Double) { throttle.note(fraction: fraction) }
+
     // MARK: Events
+
+    func requestCheckpoint() { isCheckpointRequested = true }
+
+    func deferCheckpoint(_ isDeferred: Bool) { isCheckpointDeferred = isDeferred }
+
+    func scheduleScrub(at tick: Tick?) { scrubTick = tick }
 
     func request(_ job: Job, after slot: Slot) {
         if !self[job].requests.contains(slot) { self[job].requests.append(slot) }
@@ -118,9 +159,17 @@ final class MaintenanceScheduler {
     func checkpointBegan(now: Tick, isNew: Bool) {
         began(.checkpoint, now: now)
         isCheckpointRequested = !isNew
-        throttle = isNew ? WriteThrottle(frozenByteCount: load.deltaByteCount) : .open
-        if isNew { load.deltaFrozen() }
+        guard isNew else { return throttle.open() }
+        throttle.freeze(byteCount: load.deltaByteCount, plannedByteCountMax: plan.deltaByteCountMax)
+        load.deltaFrozen()
     }
+
+    /// Called when the running checkpoint lets a step of about this size go first.
+    func stepPrecedesCheckpoint(byteCount: Int) {
+        throttle.beginStep(byteCount: byteCount, overdueByteCount: shape.backlog.overdueByteCount)
+    }
+
+    func checkpointWriteBegan() { throttle.beginCheckpoint() }
 
     func ended(_ job: Job, failure: MaintenanceFailure? = nil, now: Tick) {
         let wasFailing = self[job].lastFailure?.isUnexplained == true
@@ -138,7 +187,9 @@ final class MaintenanceScheduler {
     /// Shortens the pause after a failure.
     func retry(_ job: Job, by latest: Tick) { self[job].notBefore = min(self[job].notBefore, latest) }
 
-    func checkpointWritten(_ work: StoreWork, slot: Slot, now: Tick) {
+    /// - Parameter deltaByteCount: the size of the remaining delta.
+    func checkpointWritten(_ work: StoreWork, slot: Slot, deltaByteCount: Int, now: Tick) {
+        load.deltaByteCount = deltaByteCount
         ended(.checkpoint, now: now)
         lastCheckpointMilliseconds = now.rawValue - min(checkpoint.beganAt, now).rawValue
         checkpointSlot = slot
@@ -236,11 +287,10 @@ final class MaintenanceScheduler {
             now >= checkpoint.notBefore
         else { return false }
         let headroom = space.headroom
-        return isCheckpointRequested || load.deltaByteCount >= staggered(options.deltaByteCountCheckpoint)
+        return isCheckpointRequested || load.deltaByteCount >= plan.checkpoint.deltaByteCount
             || load.commandsSinceCheckpoint >= options.commandsPerCheckpointMax
-            || load.activeReplayNanoseconds >= staggered(options.replayMillisecondsCheckpoint * 1_000_000)
-            // A snapshot makes the log obsolete only up to the last checkpoint.
-            || load.written.sinceCheckpoint >= staggered(writtenByteCountPerSnapshotMin / 2)
+            || load.activeReplayNanoseconds >= plan.checkpoint.replayNanoseconds
+            || load.written.sinceCheckpoint >= plan.checkpoint.writtenByteCount
             || 2 * load.deltaByteCount >= max(headroom, options.deltaByteCountCheckpoint / 4)
             || now
                 >= checkpoint.beganAt.adding(
@@ -294,29 +344,10 @@ final class MaintenanceScheduler {
 
     private func isSnapshotDue(now: Tick, logDivisor: Int) -> Bool {
         guard checkpointSlot > snapshotSlot else { return false }
-        let padded =
-            load.written.sinceSnapshot >= writtenByteCountPerSnapshotMin ? load.written.sinceSnapshot : 0
-        // A snapshot of a large store costs more than the log it frees, so wait until the log is about as large.
-        // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
-        // To keep the window, snapshots may be up to four times as frequent as that.
-        var ofStore = min(shape.usedByteCount, formerStoreByteCount) * periodPercent / 100
-        if ofStore / 4 <= historyStepByteCount { ofStore = min(ofStore, historyStepByteCount) }
-        let limit = max(min(logByteCountPerSnapshot, historyStepByteCount), ofStore)
-        return max(load.logByteCountSinceSnapshot, padded) / logDivisor >= limit
-            || now >= others.snapshot.beganAt.adding(milliseconds: staggered(options.snapshotIntervalMilliseconds))
-    }
-
-    /// The window advances from snapshot to snapshot, so the log between two must fit in its budget.
-    func fitSnapshots(to policy: RetentionPolicy, segmentByteCount: Int) {
-        let isUsable = policy.windowMilliseconds > 0 && policy.byteCountMax >= 2 * segmentByteCount
-        historyStepByteCount = isUsable ? policy.byteCountMax / 2 : .max
-        if options.keepsFilesSmall { segmentStepByteCount = 3 * segmentByteCount }
-    }
-
-    private var logByteCountPerSnapshot: Int { min(options.logByteCountPerSnapshot, segmentStepByteCount) }
-
-    private var writtenByteCountPerSnapshotMin: Int {
-        min(options.writtenByteCountPerSnapshotMin, historyStepByteCount, segmentStepByteCount)
+        let padded = load.written.sinceSnapshot >= plan.snapshot.writtenByteCountMin ? load.written.sinceSnapshot : 0
+        let interval = options.staggered(options.snapshotIntervalMilliseconds)
+        return max(load.logByteCountSinceSnapshot, padded) / logDivisor >= plan.snapshot.logByteCount
+            || now >= others.snapshot.beganAt.adding(milliseconds: interval)
     }
 
     /// Requests a snapshot if that frees more than the headroom.
@@ -330,30 +361,27 @@ final class MaintenanceScheduler {
     /// False for a while after a snapshot or a checkpoint has failed.
     func mayTakeSnapshot(now: Tick) -> Bool { checkpoint.lastFailure == nil && now >= others.snapshot.notBefore }
 
-    private func staggered<Limit: BinaryInteger>(_ limit: Limit) -> Limit {
-        limit - limit / 100 * Limit(100 - periodPercent)
-    }
-
     // MARK: Writers
 
     /// Whether writers must wait for the running checkpoint, which bounds memory use.
     var mustWait: Bool { load.deltaByteCount >= writerByteCountMax }
 
-    /// Whether the large writes that a slow disk has in flight could make all writers wait for the running checkpoint.
-    var mustWaitSoon: Bool {
-        checkpoint.isRunning && load.deltaByteCount >= throttle.heavyLimit(deltaByteCountMax: options.deltaByteCountMax)
-    }
+    /// By how much the deltas can grow before they come close to that limit. The margin is for light writers.
+    var deltaRoomByteCount: Int { writerByteCountMax - deltaMarginByteCount - load.deltaByteCount }
 
     /// Whether a follower should slow its leader down. The margin absorbs bursts.
-    var isAheadOfCheckpoint: Bool { load.deltaByteCount - options.deltaByteCountMax / 16 >= writerByteCountMax }
+    var isAheadOfCheckpoint: Bool { load.deltaByteCount - deltaMarginByteCount >= writerByteCountMax }
 
     /// Whether a follower must stop applying. It has then slowed its leader down in vain.
-    var isOutOfMemory: Bool { load.deltaByteCount >= options.deltaByteCountMax / 2 * 3 }
+    var isOutOfMemory: Bool { load.deltaByteCount >= throttle.deltaByteCountMax / 2 * 3 }
+
+    private var deltaMarginByteCount: Int { options.deltaByteCountMax / 16 }
 
     /// The size of the deltas at which writers wait.
     private var writerByteCountMax: Int {
-        if checkpoint.isRunning { return throttle.limit(deltaByteCountMax: options.deltaByteCountMax) }
-        return isCheckpointDeferred || checkpoint.lastFailure?.isCancellation == true ? options.deltaByteCountMax : .max
+        if checkpoint.isRunning { return throttle.limit }
+        let isDelayed = isCheckpointDeferred || checkpoint.lastFailure?.isCancellation == true
+        return isDelayed ? throttle.deltaByteCountMax : .max
     }
 
     /// How long the last checkpoint took, or the running one if that is longer.
@@ -364,6 +392,6 @@ final class MaintenanceScheduler {
 
     /// Whether checkpoints are failing and the deltas have reached their memory limit. No writes are accepted then.
     var isStuck: Bool {
-        load.deltaByteCount >= options.deltaByteCountMax && checkpoint.lastFailure?.isCancellation == false
+        load.deltaByteCount >= throttle.deltaByteCountMax && checkpoint.lastFailure?.isCancellation == false
     }
 }

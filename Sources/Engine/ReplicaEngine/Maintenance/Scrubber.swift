@@ -55,7 +55,7 @@ final class Scrubber {
         let resumed = stored.map { min(max($0, firstDelay(false)), options.intervalMilliseconds) }
         let delay = wasClean ? resumed ?? firstDelay(true) : firstDelay(false)
         if delay < stored ?? .max { record.write(delay: delay, at: wallClock()) }
-        scheduler.scrubTick = time.now.adding(milliseconds: delay)
+        scheduler.scheduleScrub(at: time.now.adding(milliseconds: delay))
     }
 
     /// A finding in a snapshot or a segment that is still in use.
@@ -89,7 +89,7 @@ final class Scrubber {
         (control, waiters) = (JobControl(), ([], waiters.next))
         scheduler.began(.scrub, now: time.now)
         let (interval, now) = (options?.intervalMilliseconds, wallClock())
-        scheduler.scrubTick = interval.map { time.now.adding(milliseconds: $0) }
+        scheduler.scheduleScrub(at: interval.map { time.now.adding(milliseconds: $0) })
         let scrub = Scrub(control: control, bytesPerSecond: options?.bytesPerSecond ?? .max)
         thread.perform { [store, log, snapshots, record] in
             let findings = scrub.run(store, log, snapshots)

@@ -62,7 +62,7 @@ final class Snapshotter {
             if !failure.isCancellation { diagnostics.counters.failedSnapshots += 1 }
             scheduler.ended(.snapshot, failure: failure, now: time.now)
             // History may yield its space to the next attempt, and writes may be waiting for the log that it frees.
-            if failure.isOutOfSpace, scheduler.space.mayFitSnapshot {
+            if failure.isOutOfSpace, scheduler.plan.space.mayFitSnapshot {
                 scheduler.retry(.snapshot, by: time.now.adding(milliseconds: 10_000))
             }
         }

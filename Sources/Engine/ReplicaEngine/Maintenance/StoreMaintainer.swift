@@ -79,7 +79,7 @@ final class StoreMaintainer {
     func noteProgress() {
         guard scheduler.isCheckpointRunning else { return }
         let control = frozen == nil ? checkpoint : step.control
-        scheduler.throttle.note(fraction: Double(control.done.load(ordering: .relaxed)) / 1_000)
+        scheduler.noteCheckpointProgress(fraction: Double(control.done.load(ordering: .relaxed)) / 1_000)
     }
 
     /// Asks for a wake-up at the next progress if writers wait for it.
@@ -109,7 +109,7 @@ final class StoreMaintainer {
         }
         if exchange(&isHeld, with: false) { diagnostics.counters.heldCheckpoints += 1 }
         frozen = nil
-        scheduler.throttle.beginCheckpoint()
+        scheduler.checkpointWriteBegan()
         let slot = delta.meta.appliedSlot
         perform { [store, journal, control = checkpoint] () throws(MaintenanceFailure) in
             guard !control.isCancelled else { throw .cancelled }
@@ -121,12 +121,13 @@ final class StoreMaintainer {
     }
 
     func checkpointEnded(_ slot: Slot, _ result: Result<StoreWork, MaintenanceFailure>, nanoseconds: UInt64) {
-        scheduler.shape = store.shape
+        scheduler.note(store.shape)
         switch result {
         case .success(let work):
             invariant(slot >= scheduler.checkpointSlot, "the checkpoint went back")
+            let deltaByteCount: Int
             do throws(StorageFault) {
-                scheduler.load.deltaByteCount = try shared.withLock { tree throws(StorageFault) in
+                deltaByteCount = try shared.withLock { tree throws(StorageFault) in
                     try tree.dropFrozen()
                     return tree.limitedByteCount
                 }
@@ -135,7 +136,7 @@ final class StoreMaintainer {
                 scheduler.ended(.checkpoint, now: time.now)
                 return faults.storeFailed("reading the store failed after a checkpoint: \(error)")
             }
-            scheduler.checkpointWritten(work, slot: slot, now: time.now)
+            scheduler.checkpointWritten(work, slot: slot, deltaByteCount: deltaByteCount, now: time.now)
             diagnostics.counters.checkpoints += 1
             diagnostics.counters.lastCheckpointMilliseconds = nanoseconds / 1_000_000
         case .failure(let failure):
@@ -182,10 +183,7 @@ final class StoreMaintainer {
         let control = JobControl(onAwaitedProgress: wake)
         self.step = (control, isOwed)
         updateRests()
-        if frozen != nil {
-            scheduler.throttle.beginStep(
-                byteCount: stepByteCount, overdueByteCount: scheduler.shape.backlog.overdueByteCount)
-        }
+        if frozen != nil { scheduler.stepPrecedesCheckpoint(byteCount: stepByteCount) }
         perform { [store] () throws(MaintenanceFailure) in
             try store.perform(step, control)
         } outcome: { result, _ in
@@ -195,7 +193,7 @@ final class StoreMaintainer {
 
     func stepEnded(_ step: StoreStep, _ result: Result<StoreWork, MaintenanceFailure>) {
         runningStep = nil
-        scheduler.shape = store.shape
+        scheduler.note(store.shape)
         switch result {
         case .success(let work):
             if step != .release { stepByteCount = max(stepByteCount, work.byteCount) }

@@ -35,8 +35,7 @@ extension ReplicaEngine {
             FilePath(directory), options: options,
             openStore: { directory throws(EngineError) in
                 try DiskStore(
-                    directory, byteCountMax: options.storeByteCountMax,
-                    smallStoreRunByteCount: options.smallStoreRunByteCount)
+                    directory, byteCountMax: options.storeByteCountMax, runByteCountMax: options.runByteCountMax)
             },
             closedStore: ClosedDiskStore(), wake: onProgress)
     }

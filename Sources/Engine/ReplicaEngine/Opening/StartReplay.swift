@@ -22,10 +22,10 @@ struct StartReplay {
         let (bytes, output) = (replay.proposal, replay.output)
         output.keepsEvents = false
         output.changes = journal?.makeRecorder()
-        // Only a rebuild replays more than the deltas of one process can hold.
+        // Only a rebuild, or a start with less memory, replays more than the deltas of one process can hold.
+        let deltaByteCountMax = comparison == nil ? options.grownDeltaByteCountMax : options.deltaByteCountMax
         var byteCountMax =
-            (source.isShared ? options.deltaByteCountMax / 2 * 3 : options.deltaByteCountMax) + options
-            .deltaByteCountCheckpoint / 3
+            (source.isShared ? deltaByteCountMax / 2 * 3 : deltaByteCountMax) + options.deltaByteCountCheckpoint / 3
         var lookahead = store.byteCount > Limits.auditedAtOpenByteCountMax ? source.makeLookahead() : nil
         try replay.run { () throws(EngineError) in
             lookahead?.load(proposal: bytes.bytes, &tree)

@@ -3,10 +3,10 @@ internal import ZnodeTree
 
 /// Collects commands into batches, and holds the batches until they are proposed or, in a cluster, applied.
 final class CommandIntake {
+    private let time: DriverClock
     private let consensus: ConsensusDriver
     private let slots: Slots
     private let cluster: ClusterView
-    private let gateways: Gateways
     private let records: RecordLog
     private let capacity: WriteCapacity
     private let unsharedSlotCountMax: Int
@@ -22,16 +22,18 @@ final class CommandIntake {
     @safe @exclusivity(unchecked) private var appliedNumber: UInt64 = 0
     /// The total size of this replica's own commands that were applied.
     @safe @exclusivity(unchecked) private(set) var appliedByteCount = 0
+    @safe @exclusivity(unchecked) private(set) var credit: WriteCredit
     private let scratch = ByteBuilder(capacity: 256)
 
     init(state: EngineState, records: RecordLog, capacity: WriteCapacity) {
         consensus = state.consensus
         cluster = state.cluster
-        gateways = state.gateways
+        time = state.time
         self.records = records
         slots = state.slots
         self.capacity = capacity
         unsharedSlotCountMax = state.parts.options.unsharedSlotCountMax
+        credit = WriteCredit(byteCounts: state.parts.options.writeCreditByteCounts, now: time.now)
     }
 
     var hasDecisions: Bool { !decisions.isEmpty }
@@ -48,9 +50,9 @@ final class CommandIntake {
         cluster.isClustered ? outstanding.firstAwaitedNumber ?? proposals.batchNumber + 1 : appliedNumber + 1
     }
 
-    /// See `WriteCapacity.refusal`.
-    func refusal(ofByteCount byteCount: Int, leaving leftByteCount: Int = 0) -> SubmitResult {
-        capacity.refusal(ofByteCount: byteCount, behind: proposals.byteCount, leaving: leftByteCount)
+    /// See `WriteCapacity.refusal`; for a command that is not a client's write.
+    func refusal(ofByteCount byteCount: Int) -> SubmitResult {
+        capacity.refusal(ofByteCount: byteCount, behind: proposals.byteCount, leaving: 0)
     }
 
     /// Whether the leader queues a forwarded batch.
@@ -77,7 +79,7 @@ final class CommandIntake {
         return .accepted
     }
 
-    /// Adds a command that `refusal` has accepted.
+    /// Adds a command that `WriteCapacity` has accepted.
     func take(_ header: CommandHeader, identities: RawSpan, body: RawSpan) {
         if cluster.isClustered, header.isDecision {
             let byteCount = CommandHeader.encodedByteCount + body.byteCount
@@ -88,7 +90,6 @@ final class CommandIntake {
         let byteCount = CommandHeader.encodedByteCount + identities.byteCount + body.byteCount
         while !proposals.hasTaken(header, identities: identities, body: body, byteCount: byteCount) { closeCurrent() }
         if cluster.isClustered { expect(header) }
-        noteCongestion()
     }
 
     /// Records that a gateway is waiting for the command's result, so the command survives a change of leader.
@@ -114,11 +115,14 @@ final class CommandIntake {
         if cluster.isClustered { outstanding.append(batch) } else { enqueue(batch) }
     }
 
-    @inline(__always)
-    func noteCongestion() {
-        guard proposals.updateCongestion() else { return }
-        for gateway in gateways.all { gateway.congestionChanged(proposals.isCongested) }
+    func reviewCredit() {
+        credit.review(
+            appliedByteCount: appliedByteCount, capacity.creditConditions,
+            syncNanoseconds: capacity.smallSyncNanoseconds, now: time.now)
     }
+
+    /// - Parameter byteCount: the size of a client's writes in flight, with its new one.
+    func noteWrite(ofClientWith byteCount: Int) { if credit.isHeavy(byteCount) { credit.noteHeavyWrite() } }
 
     /// Stops waiting for the result of an attachment's open-session or attach-session command. The command may already
     /// be in a closed batch, or still in the current one.
@@ -173,7 +177,6 @@ final class CommandIntake {
             if !batch.isTaken || batch.isReleased { proposals.reuse(batch) }
         }
         invariant(proposals.byteCount >= 0, "more bytes were completed than submitted")
-        noteCongestion()
     }
 
     /// Keeps a batch for reuse, unless the forwarder or a record that waits for the log still holds it.

@@ -14,11 +14,7 @@ struct ProposalQueue {
     /// The bytes of this replica's own commands in flight. They count until they are applied in a cluster, or until
     /// they are proposed on a standalone server.
     var byteCount = 0
-    private(set) var isCongested = false
     private var spares: [ProposalBatch] = []
-
-    /// Above this many bytes in flight, gateways are asked to stop submitting until the amount has halved.
-    private static let congestionByteCount = 8 * 1_048_576
 
     /// Larger batches are not reused, or a few large commands would pin their memory forever.
     private static let keptByteCountMax = 2 * 1_048_576
@@ -54,13 +50,6 @@ struct ProposalQueue {
         waiting.removeAll()
         current = ProposalBatch()
         byteCount = 0
-    }
-
-    /// Updates `isCongested`, and returns true if it changed.
-    mutating func updateCongestion() -> Bool {
-        let before = isCongested
-        isCongested = byteCount > (before ? Self.congestionByteCount / 2 - 1 : Self.congestionByteCount)
-        return isCongested != before
     }
 
     /// Returns an empty batch, reusing a spare one if possible.

@@ -8,6 +8,7 @@ final class WriteCapacity {
     private let diagnostics: Diagnostics
     private let faults: Faults
     private let log: DurableLog
+    private let tree: SharedTree
     private let slots: Slots
     private let cluster: ClusterView
     private let records: RecordLog
@@ -33,6 +34,7 @@ final class WriteCapacity {
         diagnostics = state.diagnostics
         faults = state.faults
         log = state.parts.log
+        tree = state.parts.shared
         slots = state.slots
         cluster = state.cluster
         self.records = records
@@ -42,7 +44,7 @@ final class WriteCapacity {
     }
 
     func tick(now: Tick) {
-        let space = scheduler.space
+        let space = scheduler.plan.space
         growthLimit = limit(for: .growth)
         if space.isLow ? peers.othersSuffice(for: .growth) : !needsShortPeer { allowance.renew() }
         guard cluster.isClustered else { return }
@@ -58,35 +60,50 @@ final class WriteCapacity {
 
     /// The total size of the proposals up to which this disk has room. The log, the store and its copy must each hold a write.
     private func limit(for writeClass: WriteClass) -> Int {
-        let room = scheduler.space.room(for: writeClass)
-        return room < 0 ? -1 : jobs.disk.appliedByteCount + room / 3
+        let room = scheduler.plan.space.room(for: writeClass)
+        return room < 0 ? -1 : jobs.capacity.appliedByteCount + room / 3
     }
 
     /// By how much the tree can grow, as far as this replica knows.
-    var growthByteCountMax: Int { needsShortPeer ? 0 : max(scheduler.space.room(for: .growth) / 3, 0) }
+    var growthByteCountMax: Int { needsShortPeer ? 0 : max(scheduler.plan.space.room(for: .growth) / 3, 0) }
 
-    /// Whether the disk reserve admits a write, after `queuedByteCount` bytes that have no slot yet.
+    /// Accepts or refuses a client's command, after `queuedByteCount` bytes that have no slot yet.
+    ///
+    /// - Parameter byteCount: its size with the identities.
     @inline(__always)
-    func admits(_ operation: OpCode, _ body: RawSpan, behind queuedByteCount: Int, tree: SharedTree) -> Bool {
-        let total = slots.pending.appliedByteCount + slots.pending.byteCount + queuedByteCount + body.byteCount
-        return total <= growthLimit && !needsShortPeer
-            || admitsDuringShortage(operation, body, total: total, tree: tree)
+    func admit(_ operation: OpCode, _ body: RawSpan, byteCount: Int, behind queuedByteCount: Int) -> SubmitResult {
+        // Sessions can still open and close when writes are rejected, because readers need them and they use little space.
+        let isWrite = operation != .closeSession
+        var result = refusal(
+            ofByteCount: byteCount, behind: queuedByteCount, leaving: isWrite ? log.sessionsRoomByteCount : 0)
+        if isWrite, result == .accepted, isStuck || !reserveAdmits(operation, body, behind: queuedByteCount) {
+            result = .diskFull
+        }
+        if result != .accepted { jobs.capacity.noteRefusal() }
+        return result
     }
 
-    private func admitsDuringShortage(_ operation: OpCode, _ body: RawSpan, total: Int, tree: SharedTree) -> Bool {
+    @inline(__always)
+    private func reserveAdmits(_ operation: OpCode, _ body: RawSpan, behind queuedByteCount: Int) -> Bool {
+        let total = slots.pending.appliedByteCount + slots.pending.byteCount + queuedByteCount + body.byteCount
+        return total <= growthLimit && !needsShortPeer
+            || admitsDuringShortage(operation, body, total: total)
+    }
+
+    private func admitsDuringShortage(_ operation: OpCode, _ body: RawSpan, total: Int) -> Bool {
         let inFlightByteCount = total - slots.pending.appliedByteCount - body.byteCount
         guard !peers.othersSuffice(for: .growth),
             let writeClass = tree.withLock({ allowance.classify(operation, body, behind: inFlightByteCount, in: &$0) })
         else { return true }
         if total <= limit(for: writeClass) { return !peers.needsShortPeer(for: writeClass) }
-        if writeClass != .growth { jobs.disk.hasRefusedOverwrite = true }
+        if writeClass != .growth { jobs.capacity.noteRefusedOverwrite() }
         return peers.othersSuffice(for: writeClass)
     }
 
     /// Why growth is refused, and the remedy.
     var lowSpaceText: String {
         let remedy = "delete znodes, which still works, or free space on the volume"
-        let space = scheduler.space
+        let space = scheduler.plan.space
         let isExhausted = space.room(for: .small) < 0 || peers.needsShortPeer(for: .small)
         let refused =
             isExhausted ? "creates and sets are refused" : "creates and sets are refused beyond a small allowance"
@@ -95,8 +112,16 @@ final class WriteCapacity {
         }
         let effect = peers.othersSuffice(for: .growth) ? "this server may soon fall behind" : refused
         return
-            "the disk of \(jobs.disk.fullerDirectory) has less free space than its reserve (disk_reserve_bytes), so \(effect); \(remedy)"
+            "the disk of \(jobs.capacity.fullerDirectory) has less free space than its reserve (disk_reserve_bytes), so \(effect); \(remedy)"
     }
+
+    /// What the `WriteCredit` depends on, apart from the writes themselves.
+    var creditConditions: WriteCredit.Conditions {
+        WriteCredit.Conditions(
+            segmentByteCount: log.leastSegmentByteCount, deltaRoomByteCount: scheduler.deltaRoomByteCount)
+    }
+
+    var smallSyncNanoseconds: UInt64 { log.smallSyncNanoseconds }
 
     /// Whether the deltas are at their limit, and wait for the running checkpoint.
     var mustWait: Bool { scheduler.mustWait }
@@ -108,7 +133,7 @@ final class WriteCapacity {
     var writeRefusal: MaintenanceFailure {
         if let shortage = records.shortage { return shortage }
         guard isStuck, let failure = scheduler[.checkpoint].lastFailure else {
-            let reservesSpace = needsShortPeer || scheduler.space.freeByteCount < DiskSpace.unlimited
+            let reservesSpace = needsShortPeer || scheduler.plan.space.freeByteCount < DiskSpace.unlimited
             return MaintenanceFailure(
                 reservesSpace ? lowSpaceText : "the transaction log's disk is full; free some space", isOutOfSpace: true
             )

@@ -21,8 +21,11 @@ package struct EngineOptions: Sendable {
     package var views = ViewLimits()
     /// The limit on the store's size after a compaction.
     package var storeByteCountMax = 1 << 40
-    /// The space that a small store may use for runs, in exchange for fewer merges (article *Merging*).
-    package var smallStoreRunByteCount = 0
+    /// The memory of which the deltas may take a share while the disk is the bottleneck; see `CapacityPlan`.
+    package var memoryByteCount = 0
+    /// The range of the write credit of a log with full segments. One sync of a slow disk, and one round trip, carry about the
+    /// upper bound.
+    package var writeCreditByteCounts = 4 * 1_048_576...16 * 1_048_576
     /// The delta's size at which a checkpoint starts.
     package var deltaByteCountCheckpoint = Limits.deltaByteCountCheckpoint
     /// The combined size of the deltas at which writers wait for a checkpoint.
@@ -42,6 +45,8 @@ package struct EngineOptions: Sendable {
     package var snapshotIntervalMilliseconds: UInt64 = 24 * 3_600_000
     /// The bytes of log that trigger a snapshot, after which the older segments can be recycled.
     package var logByteCountPerSnapshot = 256 * 1_048_576
+    /// The same in segments. They grow with the writes, so a low count keeps the log of a small store small.
+    package var segmentCountPerSnapshotMax = 1 << 30
     /// The log's size on disk from which its padding counts towards `logByteCountPerSnapshot`.
     package var writtenByteCountPerSnapshotMin = 256 * 1_048_576
     /// The bytes of log retained for lagging peers, beyond this replica's own needs. A peer that lags further receives
@@ -52,6 +57,8 @@ package struct EngineOptions: Sendable {
     package var undurableByteCountMax = Limits.undurableByteCountMax
     /// The least number of verified snapshots to keep.
     package var snapshotCountKept = 3
+    /// The number of further snapshots to keep because callers have asked for them, and may be about to copy them.
+    package var requestedSnapshotCountKept = 0
     /// How far back every point in time can be restored.
     package var recoveryWindowMilliseconds: UInt64 = 24 * 3_600_000
     /// The budget for the files that only the recovery window needs; nil derives it from the volume.
@@ -64,10 +71,6 @@ package struct EngineOptions: Sendable {
     package var statedRetention: Set<RetentionRecord.Setting> = []
     /// Nil ignores the directory's retention settings.
     package var retentionOwner: RetentionRecord.Owner?
-    /// Whether snapshots are frequent enough to free the log of a small store once it has left the window.
-    package var keepsFilesSmall = false
-    /// The space for the snapshots that only `snapshotCountKept` retains. Requested ones do not count.
-    package var olderSnapshotByteCountMax = Int.max
     /// Whether writes that grow the tree are refused while deletes still have room; see `DiskSpace`.
     package var reservesDiskSpace = true
     /// Whether new sessions get the password that ZooKeeper derives from their ID, so that an export can keep them.

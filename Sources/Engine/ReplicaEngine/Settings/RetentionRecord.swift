@@ -52,9 +52,7 @@ package struct RetentionRecord: Equatable {
             case .windowMilliseconds: options.recoveryWindowMilliseconds = UInt64(value)
             case .windowByteCount: options.recoveryWindowByteCount = value
             case .windowByteCountMin: options.recoveryWindowByteCountMin = value
-            case .snapshotCount:
-                options.snapshotCountKept = value
-                options.olderSnapshotByteCountMax = .max
+            case .snapshotCount: options.snapshotCountKept = value
             case .feedMilliseconds: options.feedRetentionMilliseconds = UInt64(value)
             case .feedByteCount: options.feedByteCountMax = value
             }

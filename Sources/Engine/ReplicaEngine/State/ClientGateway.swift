@@ -45,9 +45,8 @@ package protocol ClientGateway: AnyObject {
     /// A barrier from `ReplicaEngine.barrier` was reached: all commands accepted before it have been applied here.
     func barrierReached(_ attachment: AttachmentID, token: UInt64)
 
-    /// The engine has become congested (true) or has recovered (false). A gateway stops reading requests during
-    /// congestion.
-    func congestionChanged(_ isCongested: Bool)
+    /// Whether the clients' buffers are so large that the deltas must return the memory that they have borrowed.
+    var needsMemory: Bool { get }
 
     /// Called with false when this replica starts to install a peer's snapshot, and with true when it has finished. In
     /// between, the gateway must close its connections and accept none. Outstanding commands get no result.
@@ -70,6 +69,9 @@ extension ClientGateway {
 
     /// The default for gateways that execute no reads for clients.
     package var hasReadAwaitingQuota: Bool { false }
+
+    /// The default for gateways without buffers.
+    package var needsMemory: Bool { false }
 
     /// The default for gateways whose clients do not reconnect.
     package func sessionRenewed(_ event: SessionEvent, awaitedBy attachment: AttachmentID, since: Tick) {}

@@ -62,7 +62,7 @@ extension ReplicaEngine {
                 storeMetrics: store.metrics,
                 receiving: maintenance.receiver.status, sending: maintenance.snapshotSender.status(now: time.now),
                 pendingByteCount: replication.intake.proposals.byteCount,
-                isCongested: replication.intake.proposals.isCongested,
+                isCongested: isWriteCreditSpent || replication.capacity.mustWait,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: commands.records.isDiskBehind,
                 isVoting: isVoting, holdsLease: consensus.state.leasedSlot(at: time.now) != nil,
                 stopReason: stopReason, acls: acls, journal: journal, transactions: tree.transactionCounts,

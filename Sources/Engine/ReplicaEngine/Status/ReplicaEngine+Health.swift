@@ -91,14 +91,15 @@ extension ReplicaEngine {
     }
 
     private var spaceCondition: HealthCondition? {
-        let space = maintenance.scheduler.space
+        let space = maintenance.scheduler.plan.space
         if space.isLow || replication.capacity.needsShortPeer {
             return HealthCondition(.lowDiskSpace, error: replication.capacity.lowSpaceText)
         }
         guard space.isFilling else { return nil }
         return HealthCondition(
             .diskFilling,
-            cause: "the disk of \(maintenance.jobs.disk.fullerDirectory) has little space left for the tree to grow",
+            cause:
+                "the disk of \(maintenance.jobs.capacity.fullerDirectory) has little space left for the tree to grow",
             remedy: "delete znodes, or free space on the volume or enlarge it")
     }
 
@@ -120,7 +121,7 @@ extension ReplicaEngine {
                 "log_dir_free_bytes", freeByteCount(directory.logPath),
                 "Free bytes on the file system of the transaction log; -1 if unknown."),
             .gauge(
-                "disk_reserve_bytes", options.reservesDiskSpace ? maintenance.scheduler.space.reserveByteCount : 0,
+                "disk_reserve_bytes", options.reservesDiskSpace ? maintenance.scheduler.plan.space.reserveByteCount : 0,
                 "Free bytes below which history yields its space, and then the tree cannot grow."),
             .gauge(
                 "snapshot_age_seconds", healthMonitor.snapshotAgeSeconds ?? -1,

@@ -186,7 +186,6 @@ extension RootClosing: ClientGateway {
     func servingChanged(_ isServing: Bool) { (attachment, session, retryAt) = (.none, nil, .min) }
     func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
-    func congestionChanged(_ isCongested: Bool) {}
     func batchEnded() {}
     func engineStopped(_ reason: String) {}
 }

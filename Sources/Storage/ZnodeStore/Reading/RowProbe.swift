@@ -49,21 +49,18 @@ struct RowProbe: ~Copyable {
 
     /// Reads the missing pages of all lookups, one level of the B-trees at a time.
     ///
-    /// - Returns: the number of those pages.
-    static func load(_ list: inout LookupList, in tables: TableSet) -> Int {
+    /// - Parameter blockByteCount: see `PageProbe.load`.
+    static func load(_ list: inout LookupList, in tables: TableSet, blockByteCount: Int) {
         var probe = RowProbe(remembers: false)
         var loaded: [LookupList.Lookup] = []
-        var pageCount = 0
         for _ in 0..<roundCountMax where !list.lookups.isEmpty {
             for index in list.lookups.indices { list.lookups[index].coldPage = nil }
             probe.probe(&list, in: tables)
             loaded += list.lookups.lazy.filter { $0.coldPage == nil }
             list.lookups.removeAll { $0.coldPage == nil }
-            PageProbe.load(probe.cold)
-            pageCount += probe.cold.count
+            PageProbe.load(probe.cold, blockByteCount: blockByteCount)
         }
         list.lookups += loaded
-        return pageCount
     }
 
     /// Must be called when the reader leaves its view.

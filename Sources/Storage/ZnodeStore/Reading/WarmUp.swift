@@ -9,10 +9,10 @@ package final class WarmUp: Sendable {
     private let hasEnded = Atomic(false)
     private let finding = Mutex<StoreError?>(nil)
 
-    private static let readByteCounts = 1_048_576...8 * 1_048_576
-    /// The disk serves its queue in order. Each page that requests have added to it extends the next read by about the bytes
-    /// that the disk could have delivered instead.
-    private static let byteCountPerLoadedPage = 65_536
+    private static let readByteCount = 1_048_576
+    /// Meanwhile a request's miss loads an aligned block of this size. It takes one of the volume's operations either way, and
+    /// so does the warm-up's work instead of delaying it.
+    static let missByteCount = 65_536
 
     /// Returns nil if the store was read when it was opened, or does not fit in memory.
     package init?(_ store: ZnodeStore) {
@@ -34,20 +34,18 @@ package final class WarmUp: Sendable {
     }
 
     private func run(_ store: ZnodeStore) {
-        defer { hasEnded.store(true, ordering: .relaxed) }
-        var byteCount = Self.readByteCounts.lowerBound
+        store.isWarmingUp.store(true, ordering: .relaxed)
+        defer {
+            store.isWarmingUp.store(false, ordering: .relaxed)
+            hasEnded.store(true, ordering: .relaxed)
+        }
         for number in store.tables.manifest.tables.map(\.number) {
             // A table that has replaced this one is in the page cache already.
             guard let table = store.tables.tables[number] else { continue }
             do throws(StoreError) {
                 for pages in try store.tables.neededPages(ofTable: number) {
-                    try table.file.verifyAll(in: pages) { lastByteCount in
-                        if lastByteCount > 0 {
-                            let wanted =
-                                store.loadedPageCount.exchange(0, ordering: .relaxed) * Self.byteCountPerLoadedPage
-                            byteCount = min(max(wanted, Self.readByteCounts.lowerBound), Self.readByteCounts.upperBound)
-                        }
-                        return hasEnded.load(ordering: .relaxed) ? nil : byteCount
+                    try table.file.verifyAll(in: pages) { _ in
+                        hasEnded.load(ordering: .relaxed) ? nil : Self.readByteCount
                     }
                 }
             } catch {

@@ -91,7 +91,8 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     }
 
     package func loadPages(of list: inout LookupList) {
-        store.loadedPageCount.add(unsafe RowProbe.load(&list, in: view.tables), ordering: .relaxed)
+        let blockByteCount = store.isWarmingUp.load(ordering: .relaxed) ? WarmUp.missByteCount : 0
+        unsafe RowProbe.load(&list, in: view.tables, blockByteCount: blockByteCount)
     }
 
     package func renew() throws(StorageFault) {

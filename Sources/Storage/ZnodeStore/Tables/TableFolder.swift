@@ -8,6 +8,7 @@ struct TableFolder {
     /// A temporary folder has no manifest and syncs nothing, and each table loses its name once it is mapped.
     var isTemporary = false
     let fileSystem: any FileSystem
+    let diskTimer = DiskTimer()
 
     init(_ path: FilePath, fileSystem: any FileSystem) {
         self.path = path
@@ -39,8 +40,10 @@ struct TableFolder {
         guard !isTemporary else { return }
         let bytes = manifest.encoded()
         do throws(FileError) {
-            if !manifest.tables.isEmpty { try fileSystem.syncDirectory(path) }
-            try fileSystem.replaceFile(manifestPath, with: bytes.bytes)
+            try diskTimer.measure { () throws(FileError) in
+                if !manifest.tables.isEmpty { try fileSystem.syncDirectory(path) }
+                try fileSystem.replaceFile(manifestPath, with: bytes.bytes)
+            }
         } catch {
             throw StoreError(tableFile: error)
         }

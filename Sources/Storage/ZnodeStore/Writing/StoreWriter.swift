@@ -15,6 +15,7 @@ final class StoreWriter: @unchecked Sendable {
     var owner: ClusterID?
     var scale = ProgressScale()
     private let options: ZnodeStoreOptions
+    private var tuning: StoreTuning
     private var plan: MergePlan
     private var queue = CombinationQueue()
     /// The combinations that have a file, by number.
@@ -32,7 +33,8 @@ final class StoreWriter: @unchecked Sendable {
         self.tables = tables
         self.folder = folder
         self.options = options
-        plan = MergePlan(tables.manifest, queue, options.tuning)
+        tuning = options.tuning
+        plan = MergePlan(tables.manifest, queue, tuning)
         meta = try StoreView(tables).meta()
         nextNumber = tables.manifest.nextNumber
         updatePlan()
@@ -44,10 +46,12 @@ final class StoreWriter: @unchecked Sendable {
         shape.packedByteCount = tables.manifest.packedByteCount(meta)
         shape.backlog = plan.backlog
         shape.retiredByteCount = retired.reduce(0) { $0 + $1.file.geometry.byteCount }
+        shape.diskNanoseconds = folder.diskTimer.nanoseconds
         return shape
     }
 
-    func write(_ delta: Delta, progress: WriteProgress) throws(StoreError) -> StoreWork {
+    /// - Parameter runByteCount: the space that the runs should take from now on.
+    func write(_ delta: Delta, runByteCount: Int, progress: WriteProgress) throws(StoreError) -> StoreWork {
         // This happens only if the merge has failed, or was cancelled, for many checkpoints.
         while tables.manifest.runs.count == TableSet.runCountMax { _ = try merge(plan.oldest) { _ in progress(0) } }
         var counts = CheckpointCounts()
@@ -75,6 +79,8 @@ final class StoreWriter: @unchecked Sendable {
         meta = delta.meta
         lastCheckpoint = counts
         queue.noteCheckpoint(rowByteCount: rowByteCount)
+        tuning.allowRuns(
+            byteCount: runByteCount, baseByteCount: tables.manifest.baseByteCount, checkpointByteCount: work.byteCount)
         updatePlan()
         return work
     }
@@ -120,7 +126,7 @@ final class StoreWriter: @unchecked Sendable {
         defer { updatePlan() }
         return try commit(takeNumber()) { number throws(StoreError) in
             var merge = try PartitionMerge(
-                partition, of: tables.unloaded(), options.tuning, number: number, in: folder)
+                partition, of: tables.unloaded(), tuning, number: number, in: folder)
             try merge.write(progress: progress)
             guard merge.output.rowByteCount > 0 else { return (merge.manifest(with: Manifest.Table()), nil) }
             let (table, open) = try merge.output.finish(progress: progress)
@@ -146,7 +152,7 @@ final class StoreWriter: @unchecked Sendable {
             try output.verifyLastFlush()
             // A table of a temporary store must lose its name within one step.
             try writer.advance(
-                by: folder.isTemporary ? .max / 2 : options.tuning.tableByteCountMin, from: places,
+                by: folder.isTemporary ? .max / 2 : tuning.tableByteCountMin, from: places,
                 of: tables.unloaded(), progress: progress)
             if writer.isComplete {
                 _ = try commit(combination.number) { _ throws(StoreError) in
@@ -174,12 +180,12 @@ final class StoreWriter: @unchecked Sendable {
             folder.remove(table: number)
         }
         // A snapshot or a compaction must still fit.
-        let isTaken = queue.add(number: nextNumber, manifest, options.tuning) { byteCount in
-            byteCount <= options.tuning.tableByteCountMin
+        let isTaken = queue.add(number: nextNumber, manifest, tuning) { byteCount in
+            byteCount <= tuning.tableByteCountMin
                 || (try? folder.fileSystem.freeByteCount(folder.path)) ?? 0 >= byteCount + manifest.baseByteCount
         }
         if isTaken { nextNumber += 1 }
-        plan = MergePlan(manifest, queue, options.tuning)
+        plan = MergePlan(manifest, queue, tuning)
     }
 
     private func takeNumber() -> Int { exchange(&nextNumber, with: nextNumber + 1) }

@@ -155,7 +155,9 @@ final class TableWriter {
             let end = min(start + Self.pieceByteCount, byteCount)
             let fraction = 0.5 + 0.5 * Double(end - first) / Double(byteCount - first)
             guard progress(fraction) else { throw StoreError(.cancelled, path.string, "write") }
-            if end == byteCount, syncs { try file.sync() } else { try file.writeOut(start..<end) }
+            try folder.diskTimer.measure {
+                if end == byteCount, syncs { try file.sync() } else { try file.writeOut(start..<end) }
+            }
         }
     }
 }

@@ -12,11 +12,16 @@ extension ZnodeStore {
         _ delta: Delta, progress: WriteProgress = { _ in true }
     ) throws(StoreError) -> StoreWork {
         let work = try withWriter { writer throws(StoreError) in
-            try writer.write(delta) { progress(writer.scale.scaled($0)) }
+            try writer.write(delta, runByteCount: allowedRunByteCount.load(ordering: .relaxed)) {
+                progress(writer.scale.scaled($0))
+            }
         }
         state.withLock { $0.writtenByteCount += UInt64(work.byteCount) }
         return work
     }
+
+    /// Lets the runs take this much space from the next checkpoint on. Non-blocking and thread-safe.
+    package func allowRuns(byteCount: Int) { allowedRunByteCount.store(byteCount, ordering: .relaxed) }
 
     /// Non-blocking and thread-safe.
     package var shape: StoreShape { state.withLock { $0.shape } }

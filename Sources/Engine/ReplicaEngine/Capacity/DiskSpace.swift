@@ -1,6 +1,6 @@
 internal import DurableLog
 
-/// How much of the disk the tree and the log may still take (article *Maintenance*).
+/// How much of the disk the tree and the log may still take (article *Capacity*).
 struct DiskSpace {
     /// Includes the temporary files of the running jobs.
     var freeByteCount = DiskSpace.unlimited

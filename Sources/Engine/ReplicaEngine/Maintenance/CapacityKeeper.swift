@@ -4,18 +4,21 @@ internal import PosixIO
 internal import SystemPackage
 internal import ZnodeTree
 
-/// Measures the disk, and divides its space among the writes, the jobs, the log and the history.
-final class DiskWatcher {
+/// Takes the `CapacitySurvey`, and hands its plan to the scheduler, the store, the log and the history.
+final class CapacityKeeper {
     private let options: EngineOptions
     private let time: DriverClock
     private let directory: DataDirectory
     private let log: DurableLog
+    private let store: any EngineStore
+    private let gateways: Gateways
     private let slots: Slots
     private let records: RecordLog
     private let scheduler: MaintenanceScheduler
     private let receiver: SnapshotReceiver
     private let history: HistoryKeeper
 
+    private var pressure: DiskPressure
     private var dataDemand = SpaceDemand()
     private var logDemand = SpaceDemand()
     private var dueTick = Tick(rawValue: 0)
@@ -23,13 +26,13 @@ final class DiskWatcher {
     private var logByteCount: UInt64 = 0
     private var jobFailureCount = 0
     private var availableByteCount = Int.max
-    /// The total size of the applied proposals that `MaintenanceScheduler.space` includes.
+    /// The total size of the applied proposals that the plan includes.
     private(set) var appliedByteCount = 0
     private var segmentByteCount = 0
     private var hasReleasedLog = false
     /// Whether a write was refused for lack of space since the last measurement.
-    var hasRefused = false
-    var hasRefusedOverwrite = false
+    private var hasRefused = false
+    private var hasRefusedOverwrite = false
 
     init(
         state: EngineState, records: RecordLog, scheduler: MaintenanceScheduler, receiver: SnapshotReceiver,
@@ -44,10 +47,25 @@ final class DiskWatcher {
         options = state.parts.options
         directory = state.parts.directory
         log = state.parts.log
+        store = state.parts.store
+        gateways = state.gateways
+        pressure = DiskPressure(now: time.now)
+        scheduler.adopt(CapacityPlan(survey(DiskSpace(segmentByteCount: log.segmentByteCount)), options))
     }
 
     var fullerDirectory: FilePath {
-        scheduler.space.headroom < scheduler.space.dataHeadroom ? directory.logPath : directory.path
+        scheduler.plan.space.headroom < scheduler.plan.space.dataHeadroom ? directory.logPath : directory.path
+    }
+
+    func noteRefusal() { hasRefused = true }
+
+    func noteRefusedOverwrite() { hasRefusedOverwrite = true }
+
+    /// - Returns: whether the plan is outdated.
+    func checkpointWritten() -> Bool {
+        let former = pressure.factor
+        pressure.note(diskNanoseconds: scheduler.shape.diskNanoseconds, endsCheckpoint: true, now: time.now)
+        return pressure.factor != former
     }
 
     func isDue(logByteCount written: UInt64) -> Bool {
@@ -70,25 +88,33 @@ final class DiskWatcher {
             temporaryByteCount: temporaryByteCount + retiredByteCount,
             availableByteCountMax: isRemoving ? availableByteCount : .max)
         availableByteCount = space.freeByteCount + space.historyByteCount
-        let hasNewBudget =
-            options.reservesDiskSpace && log.limit(to: space.logBudget(beside: scheduler.jobNeedingSpace))
+        pressure.note(diskNanoseconds: scheduler.shape.diskNanoseconds, endsCheckpoint: false, now: time.now)
+        let plan = CapacityPlan(survey(space), options)
+        scheduler.adopt(plan)
+        store.allowRuns(byteCount: plan.runByteCountMax)
+        let hasNewBudget = log.limit(to: plan.space.logBudget(beside: scheduler.jobNeedingSpace))
         if hasNewBudget || !hasReleasedLog, !receiver.isInstalling {
             hasReleasedLog = true
             records.release(checkpoint: scheduler.checkpointSlot, snapshot: scheduler.snapshotSlot)
         }
-        if history.trim(shortage(space), volumeByteCount: directory.fileSystem.volumeByteCount(directory.logPath)) {
+        if history.trim(shortage(space)) {
             dataDemand.paid(now: time.now)
             logDemand.paid(now: time.now)
             if areWritesWaiting, scheduler[.snapshot].lastFailure?.isOutOfSpace == true {
                 scheduler.retry(.snapshot, by: time.now.adding(milliseconds: SpaceDemand.settlingMilliseconds))
             }
         }
-        scheduler.fitSnapshots(to: history.policy, segmentByteCount: segmentByteCount)
-        guard options.reservesDiskSpace else { return }
         let isIdleShortage =
             max(space.dataDeficit, space.logDeficit) > 0 && !dataDemand.hasWriters && !logDemand.hasWriters
-        scheduler.space = space
         if !isIdleShortage { scheduler.requestSnapshotForSpace(applied: slots.applied, now: time.now) }
+    }
+
+    private func survey(_ space: DiskSpace) -> CapacitySurvey {
+        CapacitySurvey(
+            space: space, logVolumeByteCount: directory.fileSystem.volumeByteCount(directory.logPath),
+            store: scheduler.shape, formerStoreByteCount: scheduler.formerStoreByteCount,
+            largestSnapshotByteCount: history.snapshots.map(\.byteCount).max() ?? 0, pressure: pressure.factor,
+            doClientsNeedMemory: gateways.all.contains { $0.needsMemory })
     }
 
     private func measure() -> DiskSpace {

@@ -1,0 +1,93 @@
+import CoreTypes
+import Testing
+import ZnodeTree
+
+@testable import ReplicaEngine
+
+private let mebibyte = 1 << 20
+
+@Suite("The capacity plan")
+struct CapacityPlanTests {
+    private func plan(
+        pressure: Double = 16, memory: Int = 64 << 30, free: Int = 1 << 40, history: Int = 0, budget: Int = 1 << 40,
+        doClientsNeedMemory: Bool = false
+    ) -> CapacityPlan {
+        var options = EngineOptions()
+        options.memoryByteCount = memory
+        options.recoveryWindowByteCount = budget
+        let space = DiskSpace(freeByteCount: free, historyByteCount: history, segmentByteCount: 32 * mebibyte)
+        return CapacityPlan(
+            CapacitySurvey(space: space, pressure: pressure, doClientsNeedMemory: doClientsNeedMemory), options)
+    }
+
+    /// The limit of the deltas, the log of a snapshot, and the space of the runs.
+    private func mebibytes(_ plan: CapacityPlan) -> [Int] {
+        [plan.deltaByteCountMax, plan.snapshot.logByteCount, plan.runByteCountMax].map { $0 / mebibyte }
+    }
+
+    @Test("only a disk that is the bottleneck enlarges the deltas, the log and the runs")
+    func growth() {
+        #expect(mebibytes(plan(pressure: 1)) == [64, 256, 256])
+        #expect(mebibytes(plan()) == [1_024, 4_096, 4_096])
+        #expect(plan().checkpoint == (384 * mebibyte, 1_600_000_000, 2_048 * mebibyte))
+    }
+
+    @Test("growth takes only its share of the memory, and yields it to clients")
+    func memory() {
+        #expect(mebibytes(plan(memory: 3 << 30)) == [256, 1_024, 1_024])
+        #expect(mebibytes(plan(memory: 0)) == [64, 256, 256])
+        #expect(mebibytes(plan(doClientsNeedMemory: true)) == [64, 256, 256])
+    }
+
+    @Test("growth takes neither the reserve, nor the history, nor the window")
+    func space() {
+        #expect(mebibytes(plan(free: (2_048 + 96) * mebibyte, history: 1 << 40)) == [256, 512, 1_024])
+        #expect(mebibytes(plan(free: 0, history: 1 << 40)) == [64, 256, 256])
+        #expect(plan(budget: 2 << 30).snapshot.logByteCount == 1 << 30)
+    }
+
+    @Test("the pressure rises while checkpoints mostly wait for the disk, and ends with the load")
+    func pressure() {
+        var pressure = DiskPressure(now: Tick(rawValue: 0))
+        var (milliseconds, waited) = (UInt64(0), UInt64(0))
+        func pass(_ elapsed: UInt64, percent: UInt64, endsCheckpoint: Bool = true) -> Double {
+            milliseconds += elapsed
+            waited += elapsed * percent * 10_000
+            pressure.note(diskNanoseconds: waited, endsCheckpoint: endsCheckpoint, now: Tick(rawValue: milliseconds))
+            return pressure.factor
+        }
+        #expect([50, 51, 13, 90, 90, 10].map { pass(1_000, percent: $0) } == [1, 4, 4, 16, 16, 12.8])
+        #expect(pass(999, percent: 0) == 12.8 && pass(59_000, percent: 0, endsCheckpoint: false) == 12.8)
+        #expect(pass(1, percent: 0, endsCheckpoint: false) == 1)
+    }
+
+    @Test("deltas return their memory within two checkpoints, and no writer stops for that")
+    func shrinking() {
+        let scheduler = MaintenanceScheduler(EngineOptions())
+        scheduler.adopt(plan())
+        scheduler.apply(delta: 300 * mebibyte)
+        #expect(!scheduler.isCheckpointDue(now: Tick(rawValue: 1)))
+        scheduler.adopt(plan(doClientsNeedMemory: true))
+        #expect(scheduler.isCheckpointDue(now: Tick(rawValue: 1)) && !scheduler.isOutOfMemory)
+        for frozen in [300, 32] {
+            scheduler.apply(delta: frozen * mebibyte)
+            scheduler.checkpointBegan(now: Tick(rawValue: 1), isNew: true)
+            #expect(!scheduler.mustWait && !scheduler.isOutOfMemory)
+            scheduler.checkpointWriteBegan()
+            scheduler.noteCheckpointProgress(fraction: 1)
+            scheduler.apply(delta: (frozen + 32) * mebibyte)
+            #expect(scheduler.mustWait)
+            scheduler.finishCheckpoint()
+        }
+        scheduler.apply(delta: 96 * mebibyte)
+        #expect(scheduler.isOutOfMemory)
+    }
+
+    @Test("from every state that writes reach, deletes lead back to health", arguments: 1...60)
+    func deletesLeadOut(seed: UInt64) throws {
+        var model = CapacityModel(seed: seed)
+        try model.fill()
+        try model.delete()
+        #expect(model.scheduler.plan.space.room(for: .growth) > 0)
+    }
+}
