@@ -4,8 +4,8 @@ internal import ZooKeeperWire
 /// A write returns after it is synced to disk and applied locally. Concurrent writes share one sync.
 ///
 /// A write that throws was not applied, unless the code is `stopped` or `outcomeUnknown`. Any write in a cluster or
-/// inside `withTimeout` can throw `outcomeUnknown`. A write waits while 4 to 16 MiB of earlier ones are in flight,
-/// depending on the disk's speed. In a cancelled task, it throws `cancelled`.
+/// inside `withTimeout` can throw `outcomeUnknown`. A write waits while the earlier ones in flight exceed 16 MiB,
+/// or what the disk completes in half a second. In a cancelled task, it throws `cancelled`.
 extension MetadataStore {
     /// Creates a znode.
     ///

@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from support.small_memory import with_memory
 from support.wire import Op, Wire, Writer, multi_body, multi_create, multi_get, multi_set
 from test_bad_input import resident_megabytes
 
@@ -20,10 +21,8 @@ USED_UP = "memory for client buffers is used up"
 @pytest.fixture
 def small(server, tmp_path):
     """A server that finds little memory in /proc/meminfo. It must stay within that."""
-    (meminfo := tmp_path / "meminfo").write_text(f"MemTotal: {MEGABYTES << 10} kB\n")
-    script = 'mount --bind "$0" /proc/meminfo && exec "$@"'
     server.settings["maxClientCnxns"] = 0
-    server.start(wrapper=["unshare", "--mount" if os.geteuid() == 0 else "-Urm", "sh", "-c", script, str(meminfo)])
+    server.start(wrapper=with_memory(tmp_path, MEGABYTES))
     assert server.figure("available_memory_bytes") == MEGABYTES << 20
     with connect(server) as wire:
         assert wire.create("/value", VALUE).error == 0

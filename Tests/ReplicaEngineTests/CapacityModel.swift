@@ -57,9 +57,9 @@ struct CapacityModel {
                 doClientsNeedMemory = Int.random(in: 0..<4, using: &random) == 0
             }
             try maintain()
-            let writeClass: WriteClass = Bool.random(using: &random) ? .growth : .overwrite
+            let writeClass = try #require(WriteClass.allCases.randomElement(using: &random))
             let byteCount = min(scheduler.plan.space.room(for: writeClass) / 3, stepByteCount)
-            hasRefusedOverwrite = writeClass == .overwrite && byteCount <= 0
+            hasRefusedOverwrite = writeClass != .growth && byteCount <= 0
             if byteCount > 0 { try write(byteCount, growth: writeClass == .growth ? byteCount : 0) }
         }
     }

@@ -9,7 +9,7 @@ private let mebibyte = 1 << 20
 @Suite("The capacity plan")
 struct CapacityPlanTests {
     private func plan(
-        pressure: Double = 16, memory: Int = 64 << 30, free: Int = 1 << 40, history: Int = 0, budget: Int = 1 << 40,
+        pressure: Double = 8, memory: Int = 64 << 30, free: Int = 1 << 40, history: Int = 0, budget: Int = 1 << 40,
         doClientsNeedMemory: Bool = false
     ) -> CapacityPlan {
         var options = EngineOptions()
@@ -28,8 +28,8 @@ struct CapacityPlanTests {
     @Test("only a disk that is the bottleneck enlarges the deltas, the log and the runs")
     func growth() {
         #expect(mebibytes(plan(pressure: 1)) == [64, 256, 256])
-        #expect(mebibytes(plan()) == [1_024, 4_096, 4_096])
-        #expect(plan().checkpoint == (384 * mebibyte, 1_600_000_000, 2_048 * mebibyte))
+        #expect(mebibytes(plan()) == [512, 2_048, 2_048])
+        #expect(plan().checkpoint == (192 * mebibyte, 800_000_000, 1_024 * mebibyte))
     }
 
     @Test("growth takes only its share of the memory, and yields it to clients")
@@ -46,6 +46,31 @@ struct CapacityPlanTests {
         #expect(plan(budget: 2 << 30).snapshot.logByteCount == 1 << 30)
     }
 
+    @Test("growth respects a stated size, a log on its own volume, and a disabled reserve")
+    func restrictions() {
+        var options = EngineOptions()
+        options.memoryByteCount = 64 << 30
+        options.recoveryWindowByteCount = 1 << 40
+        var space = DiskSpace(freeByteCount: 96 * mebibyte, logFreeByteCount: 1 << 40, segmentByteCount: 32 * mebibyte)
+        space.releasableByteCount = 2 << 30
+        #expect(mebibytes(CapacityPlan(CapacitySurvey(space: space, pressure: 8), options)) == [64, 2_048, 256])
+        space.freeByteCount = 1 << 40
+        options.grownByteCountMax = options.logByteCountPerSnapshot
+        #expect(mebibytes(CapacityPlan(CapacitySurvey(space: space, pressure: 8), options)) == [512, 256, 256])
+        (options.grownByteCountMax, options.reservesDiskSpace) = (.max, false)
+        #expect(mebibytes(CapacityPlan(CapacitySurvey(space: space, pressure: 8), options)) == [64, 256, 256])
+    }
+
+    @Test("after a replay of grown deltas, writers have room for half as much during the first checkpoint")
+    func resumed() {
+        var options = EngineOptions()
+        options.memoryByteCount = 64 << 30
+        let scheduler = MaintenanceScheduler(options)
+        scheduler.resume(after: ReplayReport(), deltaByteCount: 300 * mebibyte, isCut: true, writtenByteCount: 0)
+        scheduler.checkpointBegan(now: Tick(rawValue: 1), isNew: false)
+        #expect(scheduler.deltaRoomByteCount == 146 * mebibyte)
+    }
+
     @Test("the pressure rises while checkpoints mostly wait for the disk, and ends with the load")
     func pressure() {
         var pressure = DiskPressure(now: Tick(rawValue: 0))
@@ -56,8 +81,8 @@ struct CapacityPlanTests {
             pressure.note(diskNanoseconds: waited, endsCheckpoint: endsCheckpoint, now: Tick(rawValue: milliseconds))
             return pressure.factor
         }
-        #expect([50, 51, 13, 90, 90, 10].map { pass(1_000, percent: $0) } == [1, 4, 4, 16, 16, 12.8])
-        #expect(pass(999, percent: 0) == 12.8 && pass(59_000, percent: 0, endsCheckpoint: false) == 12.8)
+        #expect([50, 51, 13, 90, 90, 10].map { pass(1_000, percent: $0) } == [1, 4, 4, 8, 8, 6.4])
+        #expect(pass(999, percent: 0) == 6.4 && pass(59_000, percent: 0, endsCheckpoint: false) == 6.4)
         #expect(pass(1, percent: 0, endsCheckpoint: false) == 1)
     }
 
@@ -65,11 +90,11 @@ struct CapacityPlanTests {
     func shrinking() {
         let scheduler = MaintenanceScheduler(EngineOptions())
         scheduler.adopt(plan())
-        scheduler.apply(delta: 300 * mebibyte)
+        scheduler.apply(delta: 150 * mebibyte)
         #expect(!scheduler.isCheckpointDue(now: Tick(rawValue: 1)))
         scheduler.adopt(plan(doClientsNeedMemory: true))
         #expect(scheduler.isCheckpointDue(now: Tick(rawValue: 1)) && !scheduler.isOutOfMemory)
-        for frozen in [300, 32] {
+        for frozen in [150, 32] {
             scheduler.apply(delta: frozen * mebibyte)
             scheduler.checkpointBegan(now: Tick(rawValue: 1), isNew: true)
             #expect(!scheduler.mustWait && !scheduler.isOutOfMemory)

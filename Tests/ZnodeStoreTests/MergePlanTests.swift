@@ -133,6 +133,17 @@ struct MergePlanTests {
         #expect(model.manifest.runs.reduce(0) { $0 + $1.rowByteCount } <= 1 << 30)
     }
 
+    @Test("a reopened store keeps the runs that a larger allowance has left", arguments: [32, 100])
+    func reopened(checkpointCount: Int) {
+        var model = StoreModel(byteCount: 1 << 30, partitionCount: 128)
+        model.tuning.allowedRunByteCount = 4 << 30
+        for _ in 0..<checkpointCount { model.checkpoint(byteCount: 24 << 20, isOverloaded: true) }
+        var tuning = StoreTuning()
+        #expect(MergePlan(model.manifest, CombinationQueue(), tuning).backlog.overdueByteCount > 256 << 20)
+        tuning.allowExistingRuns(of: model.manifest)
+        #expect(MergePlan(model.manifest, CombinationQueue(), tuning).backlog.overdueByteCount == 0)
+    }
+
     @Test("spreads its steps evenly over the checkpoints", arguments: [1, 4, 6, 24], [false, true])
     func steadyState(runMebibytes: Int, isOverloaded: Bool) {
         var model = StoreModel(byteCount: 512 << 20, partitionCount: 64)

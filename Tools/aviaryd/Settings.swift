@@ -60,7 +60,10 @@ struct Settings {
         {
             engine.storeByteCountMax = gigabytes << 30
         }
-        if let megabytes = file?.snapshotMegabytes { engine.logByteCountPerSnapshot = megabytes * 1_048_576 }
+        if let megabytes = file?.snapshotMegabytes {
+            engine.logByteCountPerSnapshot = megabytes * 1_048_576
+            engine.grownByteCountMax = engine.logByteCountPerSnapshot
+        }
         engine.memoryByteCount = ResourceLimits.current.memoryByteCount ?? 0
         if let count = file?.commandsPerCheckpointMax { engine.commandsPerCheckpointMax = count }
         engine.log.groupWaitMicroseconds = file?.groupWaitMicroseconds.map(UInt64.init)

@@ -43,6 +43,7 @@ final class Mailbox: @unchecked Sendable {
     ) -> Outcome {
         locked { inbox in
             guard inbox.stop == nil else { return .refused }
+            defer { admitNext(&inbox) }
             let offset = inbox.bytes.count
             body(inbox.bytes)
             guard inbox.bytes.count - offset <= Limits.embeddedWriteByteCountMax else {
@@ -52,7 +53,6 @@ final class Mailbox: @unchecked Sendable {
             inbox.writes.append(
                 WriteRequest(
                     kind: kind, session: session, bytes: offset..<inbox.bytes.count, completion: completion))
-            admitNext(&inbox)
             return inbox.isPolled ? .willBeSeen : .needsWaking
         }
     }

@@ -38,6 +38,9 @@ package struct Lookahead {
     /// Limits the rows that are loaded between two applied slots.
     private static let loadedCountMax = 4_096
 
+    /// The size of the deltas from which no more rows are loaded.
+    package var deltaByteCountMax = Limits.deltaByteCountMax
+
     package init() {}
 
     package var isFull: Bool { requests.count >= Self.pathCountMax || paths.count >= Self.byteCountMax }
@@ -65,7 +68,7 @@ package struct Lookahead {
             var reader = try? CommandReader(proposal, from: ProposalHeader.encodedByteCount, count: count)
         else { return }
         // The rows of slots that cannot be applied yet must not grow the deltas without limit.
-        let hasRoom = tree.loadedRowCount < Self.loadedCountMax && tree.deltaByteCount < Limits.deltaByteCountMax
+        let hasRoom = tree.loadedRowCount < Self.loadedCountMax && tree.deltaByteCount < deltaByteCountMax
         loadsRows = hasRoom && !tree.hasDeferredWork && !tree.isWithinSlot
         while !isFull, reader.remaining > 0, let command = try? reader.next() {
             add(OpCode(rawValue: command.header.kind), body: proposal.extracting(command.body), &tree)

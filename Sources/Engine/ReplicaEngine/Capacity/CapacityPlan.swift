@@ -28,17 +28,20 @@ struct CapacityPlan {
 
         let memoryByteCount = survey.doClientsNeedMemory ? options.deltaByteCountMax : options.grownDeltaByteCountMax
         let pressure = min(survey.pressure, Double(memoryByteCount) / Double(max(options.deltaByteCountMax, 1)))
-        // Speed takes only free space, and never that of the reserve or the history.
+        // Growth takes only free space, and never that of the reserve or the history. Without a reserve, none is known to be spare.
         let runByteCount = max(survey.store.usedByteCount - survey.store.packedByteCount, 0)
+        let logByteCount = measured.logFreeByteCount == nil ? measured.releasableByteCount : 0
         let spareByteCount =
-            2 * measured.deltaByteCount + runByteCount + measured.releasableByteCount - measured.dataDeficit
+            options.reservesDiskSpace
+            ? 2 * measured.deltaByteCount + runByteCount + logByteCount - measured.dataDeficit : 0
         func grown(_ usual: Int, within limit: Int) -> Int {
             pressure > 1 ? max(usual, Int(min(Double(usual) * pressure, Double(limit)))) : usual
         }
         deltaByteCountMax = grown(options.deltaByteCountMax, within: spareByteCount / 8)
-        runByteCountMax = grown(options.runByteCountMax, within: spareByteCount / 2)
+        runByteCountMax = grown(options.runByteCountMax, within: min(spareByteCount / 2, options.grownByteCountMax))
         let logRoom =
-            measured.logFreeByteCount == nil ? spareByteCount : measured.releasableByteCount - measured.logDeficit
+            measured.logFreeByteCount == nil || !options.reservesDiskSpace
+            ? spareByteCount : measured.releasableByteCount - measured.logDeficit
 
         // The window advances from snapshot to snapshot, so the log between two must fit in its budget.
         let keepsWindow = options.recoveryWindowMilliseconds > 0 && historyByteCountMax >= 2 * measured.segmentByteCount
@@ -49,7 +52,7 @@ struct CapacityPlan {
         // snapshots may be up to four times as frequent as that.
         var ofStore = options.staggered(min(survey.store.usedByteCount, survey.formerStoreByteCount))
         if ofStore / 4 <= windowStep { ofStore = min(ofStore, windowStep) }
-        let logLimit = min(step, logRoom / 4)
+        let logLimit = min(step, logRoom / 4, options.grownByteCountMax)
         snapshot = (
             logByteCount: grown(max(min(options.logByteCountPerSnapshot, step), ofStore), within: logLimit),
             writtenByteCountMin: grown(min(options.writtenByteCountPerSnapshotMin, step), within: logLimit)

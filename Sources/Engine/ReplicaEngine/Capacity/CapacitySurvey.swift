@@ -24,7 +24,8 @@ struct DiskPressure {
     /// The start of the current period, and the store's waits before it.
     private var period: (start: Tick, diskNanoseconds: UInt64)
 
-    static let factorMax = 16.0
+    /// A start after a crash reads the runs and the log of the deltas, so a larger factor would make it slower than ZooKeeper's.
+    static let factorMax = 8.0
     /// A period spans a checkpoint and the pause before it, within these limits.
     private static let periodMilliseconds: ClosedRange<UInt64> = 1_000...60_000
     /// Larger deltas lower the share, so the factor stays between these two.

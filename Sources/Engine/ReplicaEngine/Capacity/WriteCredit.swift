@@ -36,6 +36,9 @@ struct WriteCredit {
 
     func isSpent(byteCountInFlight: Int) -> Bool { byteCountInFlight >= byteCount && !heavyWrite.isOwed }
 
+    /// The credit of writers that wait in one queue, whatever their size.
+    var queuedByteCount: Int { heavyWrite.isOwed ? byteCounts.upperBound : byteCount }
+
     /// Whether a client with this many bytes of writes waits while the credit is spent.
     func isHeavy(_ writeByteCount: Int) -> Bool { writeByteCount > byteCounts.lowerBound / 1_024 }
 

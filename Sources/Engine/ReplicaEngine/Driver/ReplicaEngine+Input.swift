@@ -16,7 +16,7 @@ extension ReplicaEngine {
     package var isSidelined: Bool { replication.capacity.isSidelined }
 
     /// The bytes of writes that may be in flight; see `WriteCredit`.
-    package var writeCreditByteCount: Int { replication.intake.credit.byteCount }
+    package var writeCreditByteCount: Int { replication.intake.credit.queuedByteCount }
 
     /// Whether heavy writers must wait.
     package var isWriteCreditSpent: Bool { replication.intake.credit.isSpent(byteCountInFlight: unappliedByteCount) }

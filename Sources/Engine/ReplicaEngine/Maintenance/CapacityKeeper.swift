@@ -49,7 +49,7 @@ final class CapacityKeeper {
         log = state.parts.log
         store = state.parts.store
         gateways = state.gateways
-        pressure = DiskPressure(now: time.now)
+        pressure = DiskPressure(now: time.now, diskNanoseconds: scheduler.shape.diskNanoseconds)
         scheduler.adopt(CapacityPlan(survey(DiskSpace(segmentByteCount: log.segmentByteCount)), options))
     }
 

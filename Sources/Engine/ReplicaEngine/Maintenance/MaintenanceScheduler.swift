@@ -77,7 +77,8 @@ final class MaintenanceScheduler {
         load.commandsSinceCheckpoint = replay.activeCommandCount
         load.activeReplayNanoseconds = isCut ? 0 : replay.replayNanoseconds
         isCheckpointRequested = isCut
-        throttle.allow(min(deltaByteCount + plan.deltaByteCountMax / 2, options.grownDeltaByteCountMax))
+        let room = max(deltaByteCount, plan.deltaByteCountMax) / 2
+        throttle.allow(min(deltaByteCount + room, options.grownDeltaByteCountMax))
     }
 
     private(set) subscript(job: Job) -> JobState {

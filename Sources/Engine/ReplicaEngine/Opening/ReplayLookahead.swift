@@ -14,6 +14,8 @@ struct ReplayLookahead {
     init(_ log: DurableLog, lastSlot: Slot) {
         self.log = log
         self.lastSlot = lastSlot
+        // The replay limits the deltas itself.
+        lookahead.deltaByteCountMax = .max
     }
 
     /// Called before each slot is applied. Waits for the disk.

@@ -38,7 +38,10 @@ struct StartReplay {
             if tree.deltaByteCount > byteCountMax {
                 journal?.flush()
                 // On a full disk, the server still starts if the rest fits in memory.
-                if try checkpoint(&tree, &report) == false { byteCountMax = .max }
+                if let failure = try checkpoint(&tree, &report) {
+                    byteCountMax = options.memoryByteCount > 0 ? options.memoryByteCount / 4 * 3 : .max
+                    guard tree.deltaByteCount <= byteCountMax else { throw Self.outOfMemory(after: failure) }
+                }
             }
             // The previous run may have ended with a checkpoint in progress and an almost full active delta, so the
             // replay can hold two deltas' worth of commands. Split it into two deltas, because a single checkpoint of
@@ -59,11 +62,13 @@ struct StartReplay {
 
     /// Writes the deltas to the store. Recovery has synced the log, so the store does not get ahead of it.
     ///
-    /// - Returns: false if the store cannot be written now.
-    private func checkpoint(_ tree: inout ZnodeTree, _ report: inout ReplayReport) throws(EngineError) -> Bool {
+    /// - Returns: the failure if the store cannot be written now.
+    private func checkpoint(_ tree: inout ZnodeTree, _ report: inout ReplayReport) throws(EngineError)
+        -> MaintenanceFailure?
+    {
         while report.storeSlot < tree.appliedSlot {
             let delta = if let frozen = tree.frozenDelta { frozen } else { tree.freeze() }
-            guard (try? store.writeCheckpoint(delta)) != nil else { return false }
+            do { try store.writeCheckpoint(delta) } catch { return error }
             report.storeSlot = delta.meta.appliedSlot
             do throws(StorageFault) { try tree.dropFrozen() } catch {
                 throw EngineError(.damagedStore, "reading the store failed during log replay: \(error)")
@@ -73,7 +78,14 @@ struct StartReplay {
         while store.shape.backlog.overdueByteCount > 0 {
             guard (try? store.perform(.merge, JobControl())) != nil, (try? tree.renewReader()) != nil else { break }
         }
-        return true
+        return nil
+    }
+
+    private static func outOfMemory(after failure: MaintenanceFailure) -> EngineError {
+        EngineError(
+            failure.isOutOfSpace ? .diskFull : .directoryNotUsable,
+            "cannot replay the transaction log: its changes do not fit in memory, and a checkpoint failed: \(failure.message); "
+                + "free disk space or give the server more memory, and start it again")
     }
 }
 

@@ -9,6 +9,7 @@ package final class BackgroundReads {
     private let faults: Faults
     private let slots: Slots
     private let receiver: SnapshotReceiver
+    private let scheduler: MaintenanceScheduler
     private let intake: CommandIntake
     private let store: any EngineStore
     private let shared: SharedTree
@@ -34,12 +35,13 @@ package final class BackgroundReads {
     /// Each scan holds a reader of the store and a copy of the active delta's names.
     private static let scanCountMax = 64
 
-    init(state: EngineState, receiver: SnapshotReceiver, intake: CommandIntake) {
+    init(state: EngineState, maintenance: MaintenanceSubsystem, intake: CommandIntake) {
         time = state.time
         diagnostics = state.diagnostics
         faults = state.faults
         slots = state.slots
-        self.receiver = receiver
+        receiver = maintenance.receiver
+        scheduler = maintenance.scheduler
         self.intake = intake
         store = state.parts.store
         shared = state.parts.shared
@@ -113,6 +115,7 @@ package final class BackgroundReads {
     private func add(
         _ pending: PendingValues, through last: Slot, to lookahead: inout Lookahead, _ tree: inout ZnodeTree
     ) {
+        lookahead.deltaByteCountMax = scheduler.plan.deltaByteCountMax
         while !lookahead.isLarge, requestedSlot < last, let value = pending[requestedSlot.next] {
             requestedSlot = requestedSlot.next
             guard let batch = value.batch, batch.number == 0 || batch.needsLookahead || !isDrivenByServer else {

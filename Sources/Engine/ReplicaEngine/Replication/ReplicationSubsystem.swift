@@ -16,7 +16,7 @@ struct ReplicationSubsystem {
             state: state, records: records, scheduler: maintenance.scheduler, jobs: maintenance.jobs,
             peers: PeerSpace(state: state, reports: reports))
         intake = CommandIntake(state: state, records: records, capacity: capacity)
-        reads = BackgroundReads(state: state, receiver: maintenance.receiver, intake: intake)
+        reads = BackgroundReads(state: state, maintenance: maintenance, intake: intake)
         hosts = SessionHosts(state.parts.shared, state.cluster)
         let fetches = FetchResponder(state: state, records: records, reads: reads)
         sender = ConsensusSender(state: state, records: records, hosts: hosts, fetches: fetches)

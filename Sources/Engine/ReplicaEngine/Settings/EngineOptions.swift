@@ -45,7 +45,9 @@ package struct EngineOptions: Sendable {
     package var snapshotIntervalMilliseconds: UInt64 = 24 * 3_600_000
     /// The bytes of log that trigger a snapshot, after which the older segments can be recycled.
     package var logByteCountPerSnapshot = 256 * 1_048_576
-    /// The same in segments. They grow with the writes, so a low count keeps the log of a small store small.
+    /// The size up to which that log, and the store's runs, may grow while the disk is the bottleneck.
+    package var grownByteCountMax = Int.max
+    /// A limit of that log in segments. They grow with the writes, so a low count keeps the log of a small store small.
     package var segmentCountPerSnapshotMax = 1 << 30
     /// The log's size on disk from which its padding counts towards `logByteCountPerSnapshot`.
     package var writtenByteCountPerSnapshotMin = 256 * 1_048_576

@@ -89,7 +89,7 @@ extension EngineStatus {
             .gauge("scrub_findings", counters.scrubFindings.count, "Problems found by the last scrub."),
             .gauge("delta_bytes", deltaByteCount, "Bytes of changes held in memory since the last checkpoint."),
             .gauge("pending_bytes", pendingByteCount, "Bytes of commands that wait for a log slot."),
-            .flag("congested", isCongested, "1 while requests wait for a checkpoint or for the transaction log."),
+            .flag("congested", isCongested, "1 while the write credit is spent, or writes wait for a checkpoint."),
             .counter(
                 "congestion_count", counters.congestions,
                 "Times that requests had to wait for a checkpoint or for the transaction log."),

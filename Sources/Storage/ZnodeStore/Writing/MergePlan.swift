@@ -76,6 +76,18 @@ struct MergePlan {
     }
 }
 
+extension StoreTuning {
+    /// Raises `allowedRunByteCount` until no merge is overdue, because an earlier process may have allowed more runs.
+    mutating func allowExistingRuns(of manifest: Manifest) {
+        let baseByteCount = manifest.baseByteCount
+        while allowedRunByteCount < 3 * baseByteCount,
+            MergePlan(manifest, CombinationQueue(), self).backlog.overdueByteCount > 0
+        {
+            allowedRunByteCount += baseByteCount / 4 + 1
+        }
+    }
+}
+
 extension Manifest.Partition {
     /// The approximate size of the rows that its merge writes, with an allowance for the syncs.
     var cost: Int { max(table.rowByteCount, pendingByteCount) + MergePlan.stepByteCount }

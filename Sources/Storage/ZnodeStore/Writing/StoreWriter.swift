@@ -34,6 +34,7 @@ final class StoreWriter: @unchecked Sendable {
         self.folder = folder
         self.options = options
         tuning = options.tuning
+        tuning.allowExistingRuns(of: tables.manifest)
         plan = MergePlan(tables.manifest, queue, tuning)
         meta = try StoreView(tables).meta()
         nextNumber = tables.manifest.nextNumber
