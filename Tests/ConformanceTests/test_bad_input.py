@@ -11,6 +11,7 @@ import pytest
 from support.bystander import Bystander
 from support.clients import fresh_path, kazoo
 from support.jute import Writer
+from support.limits import resident_megabytes
 from support.server import wait_until
 from support.wire import OPEN_ACL, Closed, Op, Wire, create_body, multi_get
 
@@ -227,11 +228,6 @@ def test_a_reader_that_does_not_read(shared, bystander):
                 break
         wait_until(lambda: bystander.count > before + 50, deadline - time.monotonic(), "the other client goes on")
         assert 1_000_000 < shared.figure("response_bytes") - sent < 100_000_000, "it asked for 400 MB"
-
-
-def resident_megabytes(pid: int, field: str = "VmRSS") -> float:
-    with open(f"/proc/{pid}/status") as status:
-        return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
 
 
 def test_many_connections_come_and_go(server):
