@@ -59,9 +59,8 @@ ELSEWHERE = {
         "ConformanceTests/test_logins.py: test_before_a_login_there_is_little_memory_and_time",
     "Failed TLS handshakes per address":
         "ConformanceTests/test_tls.py: test_an_address_that_fails_all_the_time_is_paced",
+    "Children of a znode": "ZnodeTreeTests/ZnodeTreeTests.swift: childCountLimit",
 }
-#: The rows that no test machine can reach.
-UNREACHABLE = {"Children of a znode"}
 
 
 @pytest.mark.smoke
@@ -70,7 +69,7 @@ def test_every_row_of_the_manual_has_a_case():
     for page, heading in TABLES:
         section = (DOCS / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
         table |= {cells[0]: " | ".join(cells[1:]) for cells in rows(section)[2:]}
-    assert set(table) == set(TRIED) | set(ELSEWHERE) | UNREACHABLE
+    assert set(table) == set(TRIED) | set(ELSEWHERE)
     assert [(row, phrase) for row, phrases in TRIED.items() for phrase in phrases if phrase not in table[row]] == []
     for path, name in (place.split(": ") for place in ELSEWHERE.values()):
         assert f" {name}(" in (CHECKOUT / "Tests" / path).read_text()
@@ -232,6 +231,22 @@ def test_watches_per_connection(server):
         with pytest.raises(Closed):
             wire.exists("/further", watch=True)
         server.wait_for_output("exceeded the limit of 1048576 watches")
+
+
+@tries("The watches of all connections", "Half of the memory", "The connections with the most are closed")
+def test_the_watches_of_all_connections(server):
+    def watch(wire, numbers):
+        for number in numbers:
+            wire.exists(f"/{number:05}" + "n" * 65_000, watch=True)
+
+    with capped(server) as light, connect(server) as heavy:
+        watch(heavy, range(2_900))
+        assert heavy.ping().error == 0
+        watch(light, range(2_900, 4_000))
+        assert heavy.is_closed() and server.figure("watch_count") == 1_100
+        server.wait_for_output("memory for watches is used up")
+        with pytest.raises((Closed, ConnectionError)):
+            watch(light, range(4_000, 8_000))
 
 
 @pytest.mark.parametrize("word", [b"wchc", b"wchp"])

@@ -1,4 +1,4 @@
-"""While the disk is the bottleneck, the deltas grow with the memory. A crash then loses nothing, even with less memory."""
+"""While the disk is the bottleneck, the deltas grow. A crash then loses nothing, even with less memory."""
 
 import os
 

@@ -213,6 +213,18 @@ struct ZnodeTreeTests {
         #expect(driver.events.isEmpty)
     }
 
+    @Test("a create is refused once the number of children would overflow")
+    func childCountLimit() throws {
+        let driver = try TreeDriver()
+        try driver.open()
+        _ = try driver.create("/a")
+        let path = Array("/a".utf8)
+        let parent = try unsafe driver.tree.node(at: path.span.bytes)
+        driver.tree.active[parent].node.childCount = UInt32(Int32.max) - 1
+        #expect(try driver.create("/a/last")?.error == .ok)
+        #expect(try driver.create("/a/further")?.error == .badArguments)
+    }
+
     @Test("errors are ZooKeeper's, and each takes a zxid")
     func errors() throws {
         let driver = try TreeDriver()

@@ -66,6 +66,9 @@ package struct GatewaySettings: Sendable {
     /// The input that all connections may buffer while a rate limit delays them.
     package var totalBacklogByteCount: Int { min(256 << 20, memoryByteCount / 16) }
 
+    /// The memory for the watches of all connections.
+    var watchByteCountMax: Int { memoryByteCount / 2 }
+
     /// The buffers of all connections may take a quarter of the memory. They always have room for the largest request and reply.
     var memoryLimits: MemoryBudget.Limits {
         if let memoryWaitByteCount {

@@ -1,9 +1,9 @@
 """Servers with little memory, for the tests of the manual's limits."""
 
 import contextlib
-import os
 
 from .server import wait_until
+from .small_memory import with_memory
 from .wire import Closed, Op, Wire, multi_body, multi_create
 
 MIB = 1 << 20
@@ -32,10 +32,8 @@ def capped(server, settings=None, memory=LITTLE, peak=None, wrapper=(), is_writa
     """Starts a server that finds `memory` MiB in /proc/meminfo, and yields a session.
 
     Afterwards the server must serve a new client, and its peak memory must be below `peak` MiB or else `memory`."""
-    (meminfo := server.folder / "meminfo").write_text(f"MemTotal: {memory << 10} kB\n")
-    unshare = ["unshare", "--mount" if os.geteuid() == 0 else "-Urm"]
     server.settings |= settings or {}
-    server.start(wrapper=[*unshare, "sh", "-c", 'mount --bind "$0" /proc/meminfo && exec "$@"', str(meminfo), *wrapper])
+    server.start(wrapper=[*with_memory(server.folder, memory), *wrapper])
     with connect(server) as wire:
         yield wire
 

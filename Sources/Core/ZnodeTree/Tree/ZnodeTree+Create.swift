@@ -44,6 +44,7 @@ extension ZnodeTree {
         if path.isRootPath { throw .refused(.nodeExists) }
         try checkAbsence(of: path.extracting(nameOffset..<path.byteCount), in: parent)
         if active[parent].node.owner.isEphemeral { throw .refused(.noChildrenForEphemerals) }
+        if active[parent].node.childCount >= Int32.max { throw .refused(.badArguments) }
         let change = QuotaUsage(nodeCount: 1, byteCount: Int64(data.byteCount))
         let quotas = try quotas(overNew: path)
         try check(quotas, path, adding: change, context: context, output)

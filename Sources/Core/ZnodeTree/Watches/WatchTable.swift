@@ -28,6 +28,8 @@ package struct WatchTable: Sendable {
 
     /// The total number of watches. A watcher counts once per path and kind.
     package private(set) var count = 0
+    /// The approximate memory of `sets`, without their watchers.
+    private var pathByteCount = 0
     /// The number of recursive watches, including those of closed attachments that are not cleaned up yet.
     private var recursiveCount = 0
     /// Closed attachments that await cleanup, each with the indexes in `sets` of the paths where it may still be
@@ -40,7 +42,11 @@ package struct WatchTable: Sendable {
     private struct WatcherEntry: Sendable {
         var sets = WatchedSets()
         var count = 0
+        var pathByteCount = 0
     }
+
+    /// The approximate memory of a watched path apart from its bytes, and of a watch.
+    private static let overhead = (path: 144, watch: 16)
 
     package init() {}
 
@@ -55,6 +61,19 @@ package struct WatchTable: Sendable {
     /// The number of watches of one attachment.
     package func count(of watcher: AttachmentID) -> Int {
         watchers.value(hash: hash(watcher), matches: { $0 == watcher })?.count ?? 0
+    }
+
+    /// The approximate memory of the table. It includes the paths of closed attachments that are not cleaned up yet.
+    package var byteCount: Int { pathByteCount + count * Self.overhead.watch }
+
+    /// The memory that the watches of one attachment would take if they shared no path.
+    package func byteCount(of watcher: AttachmentID) -> Int {
+        guard let entry = watchers.value(hash: hash(watcher), matches: { $0 == watcher }) else { return 0 }
+        return Self.byteCount(count: entry.count, pathByteCount: entry.pathByteCount)
+    }
+
+    package static func byteCount(count: Int, pathByteCount: Int) -> Int {
+        pathByteCount + count * (overhead.path + overhead.watch)
     }
 
     /// Sets a watch. Does nothing if the watch is already set.
@@ -78,7 +97,7 @@ package struct WatchTable: Sendable {
         guard let set = setIndex(of: path) else { return false }
         var isRemoved = false
         for kind in WatchTable.kinds(of: type) where sets[set].remove(watcher, kind) {
-            forget(watcher, kind)
+            forget(watcher, kind, in: set)
             isRemoved = true
         }
         dropIfEmpty(set)
@@ -178,6 +197,7 @@ package struct WatchTable: Sendable {
 
     private mutating func makeSet(_ path: RawSpan) -> Int {
         let bytes = [UInt8](copying: path)
+        pathByteCount += bytes.count + Self.overhead.path
         let index: Int
         if let free = freeSets.popLast() {
             index = free
@@ -194,6 +214,7 @@ package struct WatchTable: Sendable {
     private mutating func dropIfEmpty(_ set: Int) {
         guard sets[set].isEmpty, !sets[set].path.isEmpty else { return }
         let path = sets[set].path
+        pathByteCount -= path.count + Self.overhead.path
         let hash = unsafe hash64(path.span.bytes)
         paths[Int(hash >> 56)].remove(hash: hash, matches: { $0 == UInt32(set) })
         sets[set] = WatchSet(path: [])
@@ -211,7 +232,7 @@ package struct WatchTable: Sendable {
         let list = present(sets[set][kind])
         fired.add(list)
         sets[set][kind] = []
-        for watcher in list { forget(watcher, kind) }
+        for watcher in list { forget(watcher, kind, in: set) }
     }
 
     private func addRecursive(above path: RawSpan, into fired: inout FiredWatches) {
@@ -236,6 +257,7 @@ package struct WatchTable: Sendable {
         let sets = sets
         func add(to entry: inout WatcherEntry) {
             entry.count += 1
+            entry.pathByteCount += sets[set].path.count
             entry.sets.add(set) { index in WatchKind.allCases.contains { sets[index].contains(watcher, $0) } }
         }
         guard !watchers.update(hash: hash(watcher), matches: { $0 == watcher }, add) else { return }
@@ -244,12 +266,14 @@ package struct WatchTable: Sendable {
         watchers.insert(hash: hash(watcher), key: watcher, value: entry)
     }
 
-    private mutating func forget(_ watcher: AttachmentID, _ kind: WatchKind) {
+    private mutating func forget(_ watcher: AttachmentID, _ kind: WatchKind, in set: Int) {
+        let byteCount = sets[set].path.count
         count -= 1
         if kind == .persistentRecursive { recursiveCount -= 1 }
         var isLast = false
         watchers.update(hash: hash(watcher), matches: { $0 == watcher }) { entry in
             entry.count -= 1
+            entry.pathByteCount -= byteCount
             isLast = entry.count == 0
         }
         if isLast { watchers.remove(hash: hash(watcher), matches: { $0 == watcher }) }

@@ -5,6 +5,7 @@ internal import ZooKeeperWire
 
 /// The watches of one connection, and the requests about them.
 final class ConnectionWatches {
+    private let gateway: WireGateway
     private let engine: ReplicaEngine
     private let herd: HerdPacer
     private let countMax: Int
@@ -14,6 +15,7 @@ final class ConnectionWatches {
     private var progress: (request: UInt64, count: Int)?
 
     init(_ gateway: WireGateway) {
+        self.gateway = gateway
         (engine, herd, countMax) = (gateway.engine, gateway.load.herd, gateway.settings.watchesPerConnectionMax)
     }
 
@@ -31,6 +33,7 @@ final class ConnectionWatches {
             provisional.confirm(path)
         }
         herd.noteWatch()
+        gateway.memory.add(byteCount: WatchTable.byteCount(count: 1, pathByteCount: path.byteCount))
         engine.watches.add(attachment, kind, path: path)
         return .body
     }
@@ -76,6 +79,9 @@ final class ConnectionWatches {
             case .persistentRecursive: (kind, rearming) = (.persistentRecursive, .arm)
             }
             switch rearming {
+            case .arm where path.isEmpty || path.byteCount > Limits.pathByteCountMax:
+                // No event can have such a path.
+                break
             case .arm:
                 if add(path, kind) == .tooManyWatches { return .tooManyWatches }
             case .fire(let type):

@@ -1,4 +1,6 @@
 internal import CoreTypes
+internal import ReplicaEngine
+internal import ZnodeTree
 
 /// Bounds the buffers of all connections together: their input, their unread output, and the replies that they have asked for.
 ///
@@ -110,6 +112,21 @@ extension WireGateway {
                 "the server's memory for client buffers is used up, and this connection holds \(uses[index].byteCount) bytes; "
                     + "read replies and events sooner, or give the server more memory")
         }
+        if engine.watches.byteCount > settings.watchByteCountMax { closeHeaviestWatchers(among: all) }
         load.scheduleStep()
+    }
+
+    /// Watches stay for as long as their connection, so no wait can make room for them.
+    private func closeHeaviestWatchers(among all: [Connection]) {
+        let uses = all.map { (connection: $0, byteCount: engine.watches.byteCount(of: $0.attachment)) }
+        for (connection, byteCount) in uses.sorted(by: { $0.byteCount > $1.byteCount }) where byteCount > 0 {
+            engine.watches.clear(pathCount: .max)
+            guard engine.watches.byteCount > settings.watchByteCountMax else { return }
+            let attachment = connection.attachment
+            connection.cutOff(
+                "the server's memory for watches is used up, and this connection's take \(byteCount) bytes; "
+                    + "set fewer watches, or give the server more memory")
+            engine.watches.removeAll(of: attachment)
+        }
     }
 }
