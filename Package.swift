@@ -70,8 +70,11 @@ let storage: [Target] = [
     .target(
         name: "PosixIO", dependencies: ["CPosix", "CoreTypes", system], path: "Sources/Storage/PosixIO",
         swiftSettings: strict),
+    .systemLibrary(
+        name: "CLZ4", path: "Sources/Storage/CLZ4", providers: [.apt(["liblz4-dev"])]),
+    .target(name: "LZ4", dependencies: ["CLZ4", "PosixIO"], path: "Sources/Storage/LZ4", swiftSettings: strict),
     .target(
-        name: "DurableLog", dependencies: ["PosixIO", "CoreTypes", system],
+        name: "DurableLog", dependencies: ["LZ4", "PosixIO", "CoreTypes", system],
         path: "Sources/Storage/DurableLog", swiftSettings: strict),
     .systemLibrary(
         name: "CLMDB", path: "Sources/Storage/CLMDB", providers: [.apt(["liblmdb-dev"])]),
@@ -79,11 +82,9 @@ let storage: [Target] = [
     .target(
         name: "LMDB", dependencies: ["CLMDB", "CLMDBPages", "CoreTypes", system], path: "Sources/Storage/LMDB",
         swiftSettings: strict),
-    .systemLibrary(
-        name: "CLZ4", path: "Sources/Storage/CLZ4", providers: [.apt(["liblz4-dev"])]),
     .systemLibrary(name: "CZlib", path: "Sources/Storage/CZlib", providers: [.apt(["zlib1g-dev"])]),
     .target(
-        name: "SnapshotFile", dependencies: ["CLZ4", "PosixIO", "CoreTypes", system],
+        name: "SnapshotFile", dependencies: ["LZ4", "PosixIO", "CoreTypes", system],
         path: "Sources/Storage/SnapshotFile", swiftSettings: strict),
     .target(
         name: "ZnodeStore",
@@ -96,7 +97,7 @@ let engine: [Target] = [
         name: "ReplicaDirectory",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "PosixIO", "DurableLog", "ZnodeStore",
-            "SnapshotFile", system, deque,
+            "SnapshotFile", "LZ4", system, deque,
         ],
         path: "Sources/Engine/ReplicaDirectory", swiftSettings: strict),
     .target(
@@ -305,6 +306,7 @@ let verification: [Target] = [
     tests(
         "ZnodeStore", "store-workload", "LMDB", "SnapshotFile", "PosixIO", "ZnodeTree",
         "ZooKeeperWire", "CoreTypes", "ReplicaEngine", "Simulation", system, data: "Golden"),
+    tests("LZ4", "CoreTypes"),
     tests("SnapshotFile", "PosixIO", "CoreTypes", system, data: "Golden"),
     tests(
         "ReplicaDirectory", "Consensus", "CoreTypes", "ZnodeTree", "PosixIO", "DurableLog", "SnapshotFile", system),

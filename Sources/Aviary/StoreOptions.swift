@@ -210,7 +210,7 @@ extension StoreOptions {
             made.recoveryWindowMilliseconds = 0
         } else if archiveDirectory == nil {
             made.segmentCountPerSnapshotMax = 3
-            made.log.keepsSegmentsSmall = true
+            made.log.segmentCountPerDoubling = 16
             made.log.retainedTailByteCount = 0
             if givenSnapshotCount == nil { made.requestedSnapshotCountKept = 3 }
         }

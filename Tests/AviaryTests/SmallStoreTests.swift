@@ -45,14 +45,38 @@ struct SmallStoreTests {
         }
     }
 
-    @Test("the files of a small store stay small without a recovery window", arguments: [false, true])
+    @Test("one value that is set 20,000 times stays restorable in 8 MiB", .timeLimit(.minutes(10)))
+    func packedHistory() async throws {
+        try await withScratchDirectory { directory in
+            let store = try await MetadataStore.open(directory + "/data")
+            var zxids: [Int64] = []
+            for number in 0..<20_000 {
+                try await store.put("/value", "\(number)")
+                if number % 5_000 == 0 { zxids.append(try store.openView().zxid) }
+            }
+            // Snapshots and packing can lag on a loaded machine.
+            _ = try await store.snapshot(to: directory + "/backup")
+            while try names(in: directory + "/data/log").count(where: { $0.hasPrefix("log-") && !$0.contains(".") }) > 4
+            {
+                _ = try await store.status()
+            }
+            try await store.close()
+            #expect(try byteCount(of: directory + "/data") < 8 << 20)
+            for (place, zxid) in zxids.enumerated() {
+                let past = try await StoreHistory(directory + "/data").openView(at: .zxid(zxid))
+                #expect(try await past.get("/value").text == "\(place * 5_000)")
+            }
+        }
+    }
+
+    @Test("the files of a small store stay small, and rebuild its tree", arguments: [false, true])
     func size(hasWindow: Bool) async throws {
         try await withScratchDirectory { directory in
             var options = StoreOptions()
             if !hasWindow { options.recoveryWindowSeconds = 0 }
             try await setOneValue(in: directory, options: options)
             let byteCount = try byteCount(of: directory + "/data")
-            #expect(hasWindow ? byteCount > 16_000_000 : byteCount < 8 << 20, "\(byteCount) bytes")
+            #expect(byteCount < 8 << 20, "\(byteCount) bytes")
             try FileManager.default.removeItem(atPath: directory + "/data/store")
             let rebuilt = try await MetadataStore.open(directory + "/data", options: options)
             #expect(try rebuilt.get("/value").text == "3999")

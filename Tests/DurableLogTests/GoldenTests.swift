@@ -106,6 +106,29 @@ struct GoldenTests {
         #expect([position.chosenThrough, position.highestSlot, position.baseSlot].map(\.rawValue) == [1, 2, 1])
     }
 
+    /// Another version of LZ4 may compress differently, so the chunks are compared after unpacking.
+    @Test("a packed segment keeps its header and its checksums, and the golden one is readable")
+    func packed() throws {
+        let fileSystem = try make()
+        let (source, target) = (SegmentName.log(1).string, LogFixture.directory.appending("copy"))
+        let segment = try LogFiles.read(fileSystem.open(LogFixture.directory.appending(source), []), 1)
+        _ = try PackedCopy(fileSystem: fileSystem, segment: segment.header, source: segment.path, target: target)
+            .make { true }
+        let now = fileSystem.image.bytes(of: target)
+        let path = Self.folder.appending("packed.txt")
+        if getenv("REWRITE") != nil {
+            try RealFileSystem().replaceFile(
+                path, with: [UInt8](text(now + [UInt8](repeating: 0, count: 4_095)).utf8).span.bytes)
+        }
+        let golden = bytes(String(decoding: try RealFileSystem().readFile(path, byteCountMax: 65_536), as: UTF8.self))
+        #expect(
+            golden[..<32] == now[..<32] && golden[36..<40] == now[36..<40],
+            "the format changed: raise its version instead")
+        let file = try fileSystem.open(LogFixture.directory.appending("golden"), [.write, .create])
+        try file.write(golden.span.bytes, at: 0)
+        #expect(try PackedSegment(file).read(byteCountMax: 1 << 20, at: 0) == fileSystem.image.bytes(of: segment.path))
+    }
+
     @Test(
         "golden segments are readable, including those from before headers held the base slot",
         arguments: ["segment.txt", "segment-without-base-slot.txt"])

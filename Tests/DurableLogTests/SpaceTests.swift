@@ -343,7 +343,7 @@ struct SpaceTests {
     func smallSegments(byteCount: Int) throws {
         var fixture = try LogFixture()
         fixture.options.growSegments(to: 8 << 20)
-        fixture.options.keepsSegmentsSmall = true
+        fixture.options.segmentCountPerDoubling = 16
         fixture.options.trimsOnClose = true
         let (log, _) = try fixture.open()
         for slot in 1...600 as ClosedRange<UInt64> {

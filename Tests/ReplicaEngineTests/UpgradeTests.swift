@@ -1,5 +1,6 @@
 import Consensus
 import CoreTypes
+import DurableLog
 import PeerWire
 import PosixIO
 import SystemPackage
@@ -109,6 +110,21 @@ struct UpgradeTests {
         programs.write("freed")
         programs.check(inForce: next)
         #expect(try identity(of: full).contains("commands 7\n"))
+    }
+
+    @Test("history is packed only once no server can return to release 0.6")
+    func packing() throws {
+        let programs = try Programs([next, next, released]) { $0.logByteCountForPeers = 0 }
+        let (cluster, replica) = (programs.cluster, programs.cluster[1])
+        var isPacked: Bool { replica.disk.image.paths.contains { $0.extension == "packed" } }
+        for _ in 0..<30 { programs.write("padded") }
+        replica.engine?.requestSnapshot { _ in }
+        cluster.pass(milliseconds: 1_000)
+        #expect(replica.engine?.log.extent.segments.first?.isHistory == true && !isPacked)
+        try programs.exchange(3, for: next)
+        cluster.wait("a packed segment") { isPacked }
+        try programs.exchange(1, for: next)
+        programs.check(inForce: next)
     }
 
     @Test("a server whose identity file hangs in a sync counts as stalled")

@@ -62,7 +62,7 @@ package struct HistoryCheck {
         }
         if let archive = directory.archive, let name = first?.path.lastComponent?.string,
             let names = try? directory.directory.fileSystem.list(archive),
-            names.contains(where: { $0.hasPrefix("log-") && !$0.contains(".") && $0 < name })
+            names.contains(where: { $0.hasPrefix("log-") && !$0.contains(".") && $0 < name && !name.hasPrefix($0) })
         {
             problems.insert("the segment before \(name) is missing, so the earlier segments cannot be used")
         }

@@ -290,7 +290,7 @@ package final class StoppedDirectory {
 
     /// Throws if a running server has retired this segment, whose file it may have overwritten while it was read.
     func requireRetained(_ segment: StoppedLog.Segment) throws(EngineError) {
-        guard isRunning, (try? directory.fileSystem.exists(segment.path)) == false else { return }
+        guard isRunning, segment.isRetired(in: directory.fileSystem) else { return }
         throw EngineError(
             .directoryInUse, "the server recycled \(segment.path) while it was being read; run the command again")
     }

@@ -9,13 +9,10 @@ extension DurableLog {
     package static func owner(
         fileSystem: any FileSystem, directory: FilePath
     ) throws(LogError) -> LogIdentity? {
-        for name in try LogError.mapping({ () throws(FileError) in try fileSystem.list(directory) }) {
-            guard case .log(let ordinal) = SegmentName(name) else { continue }
-            let path = directory.appending(name)
-            let file = try LogError.mapping { () throws(FileError) in try fileSystem.open(path, []) }
-            return try LogFiles.read(file, ordinal).header.identity
-        }
-        return nil
+        let names = try LogError.mapping { () throws(FileError) in try fileSystem.list(directory) }
+        guard let ordinal = SegmentName.ordinals(in: names).first else { return nil }
+        let file = try LogError.mapping { () throws(FileError) in try SegmentFile(ordinal, in: directory, fileSystem) }
+        return try LogFiles.read(file, ordinal).header.identity
     }
 
     /// Returns the newest membership in the log, reading only as many segments as necessary. Returns nil if the log has
@@ -95,7 +92,7 @@ extension DurableLog {
     /// log without its beginning would look corrupt.
     package static func removeSegments(fileSystem: any FileSystem, directory: FilePath) throws(FileError) {
         for name in try fileSystem.list(directory).reversed() {
-            guard case .log = SegmentName(name) else { continue }
+            guard SegmentName(name)?.segmentOrdinal != nil else { continue }
             try fileSystem.remove(directory.appending(name))
             try fileSystem.syncDirectory(directory)
         }

@@ -13,8 +13,8 @@ extension DurableLog {
             guard let file = (segment.file as? SegmentFile)?.openFile, shared.fileSystem.hasLost(file) else {
                 return false
             }
-            // The preparer renames a segment only after it has left the log.
-            return shared.locked { shared.catalog.live.contains { $0 === segment } }
+            // A segment is renamed only after it has become history.
+            return shared.locked { shared.catalog.needed.contains { $0 === segment } }
         }?.path
     }
 }

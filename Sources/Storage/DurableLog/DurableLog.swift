@@ -28,6 +28,8 @@ package final class DurableLog: @unchecked Sendable {
     private let writerThread: DedicatedThread?
     private let preparerThread: DedicatedThread?
     private let positionThread: DedicatedThread?
+    private let packer: SegmentPacker
+    private let packerThread: DedicatedThread?
     private let archiver: SegmentArchiver?
     private let archiverThread: DedicatedThread?
 
@@ -76,18 +78,21 @@ package final class DurableLog: @unchecked Sendable {
         probe = parts.probe
         startsSmall = parts.shared.options.segmentDoublingCount > 0
         reader = LogReader(parts.shared)
+        packer = SegmentPacker(parts.shared)
         let archiver = parts.shared.options.archive.map { SegmentArchiver(parts.shared, to: $0) }
         self.archiver = archiver
         guard parts.shared.options.runsOwnThreads else {
             writerThread = nil
             preparerThread = nil
             positionThread = nil
+            packerThread = nil
             archiverThread = nil
             return
         }
         writerThread = DedicatedThread(name: "log-writer") { [shared, writer] in writer.run(shared) }
         preparerThread = DedicatedThread(name: "log-preparer") { [preparer] in preparer.run() }
         positionThread = shared.recorder.map { recorder in DedicatedThread(name: "log-position") { recorder.run() } }
+        packerThread = DedicatedThread(name: "log-packer", niceness: 5) { [packer] in packer.run() }
         archiverThread = archiver.map { archiver in
             DedicatedThread(name: "log-archiver", niceness: 5) { archiver.run() }
         }
@@ -325,15 +330,6 @@ package final class DurableLog: @unchecked Sendable {
         archiver?.note(snapshot: snapshot)
     }
 
-    /// Recycles the segments of history that have no slot above `slot`.
-    package func discardHistory(through slot: Slot) {
-        shared.locked { shared.catalog.retire(through: slot) }
-        shared.preparerWake.signal()
-    }
-
-    /// Thread-safe.
-    package var extent: LogExtent { shared.locked { LogExtent(shared) } }
-
     /// - Returns: whether the limits have changed. The caller must then call `retain`.
     package func limit(to budget: LogBudget) -> Bool {
         let abandons = !budget.keepsUnarchived && archiver?.failure != nil
@@ -384,7 +380,7 @@ package final class DurableLog: @unchecked Sendable {
             let catalog = shared.catalog
             return LogStatus(
                 syncMode: shared.syncMode, probe: probe, counters: shared.counters, segmentCount: catalog.live.count,
-                segmentByteCount: catalog.live.reduce(0) { $0 + $1.header.segmentByteCount },
+                segmentByteCount: UInt64(catalog.storedByteCount),
                 preparedCount: catalog.prepared.count, spareCount: catalog.spares.count, promised: shared.promised,
                 chosenThrough: shared.chosenThrough, pendingByteCount: shared.pendingByteCount,
                 syncAgeMilliseconds: syncAgeMilliseconds,
@@ -423,6 +419,8 @@ package final class DurableLog: @unchecked Sendable {
         }
         shared.writerWake.signal()
         shared.preparerWake.signal()
+        shared.packerWake.signal()
+        packerThread?.join()
         writerThread?.join()
         preparerThread?.join()
         if writerThread != nil { finishWriting() }
@@ -474,12 +472,12 @@ package final class DurableLog: @unchecked Sendable {
         return outcome == .wrote
     }
 
-    /// Does one step of background work for a log that runs without its own threads: archives a full segment, or
-    /// prepares an empty segment for future writes.
+    /// Does one step of background work for a log that runs without its own threads: archives a full segment,
+    /// prepares an empty segment for future writes, or packs a segment of history.
     ///
     /// - Returns: whether more work may remain.
     @discardableResult
-    package func stepPreparer() -> Bool { archiver?.step() == true || preparer.step() == .worked }
+    package func stepPreparer() -> Bool { archiver?.step() == true || preparer.step() == .worked || packer.step() }
 
     /// Syncs the durable position, as its thread does.
     package func stepPosition() { shared.recorder?.sync() }

@@ -98,6 +98,8 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
         /// One of the two copies of a segment header. The other copy is intact.
         case oneSegmentHeader
         case segmentHeader
+        /// The header of a packed segment, without which none of it can be read.
+        case packedHeader
         case fileSize
         /// The file is too short, but only space after its last group is missing.
         case unusedSpace
@@ -117,7 +119,9 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     package var wasDurable: Bool
 
     /// Whether a server refuses the log, even if its peers have the records.
-    package var preventsStart: Bool { [.segmentHeader, .fileSize, .unusedSpace, .missingSegment].contains(part) }
+    package var preventsStart: Bool {
+        [.segmentHeader, .packedHeader, .fileSize, .unusedSpace, .missingSegment].contains(part)
+    }
 
     /// Whether the log ends before its durable position.
     package var isMissingEnd: Bool { if case .end = part { true } else { false } }
@@ -133,6 +137,7 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
         switch part {
         case .oneSegmentHeader: "one of two copies of the segment header is corrupt"
         case .segmentHeader: "both copies of the segment header are corrupt"
+        case .packedHeader: "the header of the packed segment is corrupt"
         case .fileSize: "the file size differs from the size in its header"
         case .unusedSpace: "the file was truncated after its last record; aviaryctl repair restores its size"
         case .missingSegment: "the segment is missing"

@@ -42,18 +42,18 @@ extension LogExtent {
         start = catalog.live.first?.highestSlotBefore ?? .none
         segments = catalog.live.indices.dropLast().map { place in
             Segment(
-                lastSlot: catalog.live[place + 1].highestSlotBefore, byteCount: catalog.live[place].byteCount,
+                lastSlot: catalog.live[place + 1].highestSlotBefore, byteCount: catalog.live[place].storedByteCount,
                 isHistory: place < catalog.historyCount)
         }
         var tailByteCount = 0
         tailStart = start
-        for segment in segments.reversed() {
+        for (place, segment) in segments.enumerated().reversed() {
             if tailByteCount >= shared.options.retainedTailByteCount { tailStart = max(tailStart, segment.lastSlot) }
-            tailByteCount += segment.byteCount
+            tailByteCount += catalog.live[place].byteCount
         }
         base = shared.base
         spareByteCount =
-            catalog.retiring.filter(shared.isReusable).reduce(0) { $0 + $1.byteCount }
+            catalog.retiring.filter(shared.isReusable).reduce(0) { $0 + $1.storedByteCount }
             + catalog.spares.reduce(0) { $0 + ($1.byteCount ?? shared.segmentSize.byteCount) }
         let preparedByteCount = catalog.prepared.reduce(0) { $0 + Int($1.header.segmentByteCount) }
         unpreparedByteCount = max(

@@ -37,6 +37,8 @@ package struct LogMap: Sendable {
         package var byteCount: UInt64
         /// Whether both copies of the segment header are intact.
         package var isHeaderIntact: Bool
+        /// The size of the file, if it is packed. All other sizes and positions are those before packing.
+        package var packedByteCount: Int?
     }
 
     /// The segments, in log order.
@@ -50,7 +52,7 @@ package struct LogMap: Sendable {
             segments.append(
                 Segment(
                     path: segment.path, byteCount: segment.header.segmentByteCount,
-                    isHeaderIntact: segment.damagedHeader == nil))
+                    isHeaderIntact: segment.damagedHeader == nil, packedByteCount: segment.packedByteCount))
             let scan = try SegmentScan.of(segment.file, segment.header)
             if let first = scan.groups.first { groups.removeAll { $0.ordinal >= first.header.ordinal } }
             groups += scan.groups.map { Group($0, scan) }

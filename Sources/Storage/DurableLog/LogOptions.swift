@@ -9,8 +9,8 @@ package struct LogOptions: Sendable {
     package var segmentByteCount = fullSegmentByteCount
     /// How many times the size of new segments doubles as the log gets longer.
     package var segmentDoublingCount = 0
-    /// Whether segments grow only for a long log or for large groups, and closing the log prepares small ones again.
-    package var keepsSegmentsSmall = false
+    /// Unless its groups are large, the log must take the space of this many segments before their size doubles.
+    package var segmentCountPerDoubling = 0
     /// How groups are synced. Nil selects the fastest mode that the file system supports.
     package var syncMode: SyncMode?
     package var policy = RecoveryPolicy.alone
@@ -24,7 +24,7 @@ package struct LogOptions: Sendable {
     /// that many segments. A higher limit than `spareCountMax` helps because a snapshot retires many segments at once.
     /// Each segment that is removed must later be recreated, and usually zero-filled, which doubles the bytes written.
     package var spareCountMaxWithRoom = 2
-    /// Whether closing the log removes its obsolete and spare segments.
+    /// Whether closing the log removes its obsolete and spare segments, and prepares segments of the first size.
     package var trimsOnClose = false
     /// The directory to which the log is copied; nil disables archiving. See `LogArchive`.
     package var archive: FilePath?

@@ -47,6 +47,7 @@ package struct LogCounters: Sendable {
     package var writtenByteCount: UInt64 = 0
     package var createdSegmentCount: UInt64 = 0
     package var recycledSegmentCount: UInt64 = 0
+    package var packedSegmentCount: UInt64 = 0
     /// How often the writer had to wait for a segment.
     package var stallCount: UInt64 = 0
     package var syncTime = TimeHistogram()

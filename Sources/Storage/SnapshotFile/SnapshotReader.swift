@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import LZ4
 package import PosixIO
 package import SystemPackage
 

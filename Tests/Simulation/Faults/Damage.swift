@@ -18,7 +18,7 @@ package enum Damage: Hashable, Sendable {
 struct Loss: Hashable {
     var slot: Slot
     var ballot: Ballot
-    /// The segment that holds the corrupt record. The slot no longer counts as lost once this file is deleted.
+    /// The segment that holds the corrupt record. The slot no longer counts as lost once this file and any packed copy are deleted.
     var segment: FilePath
 }
 
@@ -60,6 +60,8 @@ struct LogDamageSite {
 }
 
 extension LogMap {
+    func packedByteCount(of path: FilePath) -> Int? { segments.first { $0.path == path }?.packedByteCount }
+
     /// The slots that this log has lost, because their record is corrupt or because the table that lists the records of
     /// their group is corrupt.
     var losses: [Loss] {

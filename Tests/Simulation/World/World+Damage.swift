@@ -26,7 +26,9 @@ extension World {
             else { return }
             var image = replica.disk.image
             change(&image)
-            guard grant(site.losses, in: site.path, leaving: image, to: replica) else {
+            guard let losses = losses(at: site, map, leaving: image),
+                grant(losses, in: site.path, leaving: image, to: replica)
+            else {
                 counters.damageDenied += 1
                 return
             }
@@ -36,6 +38,20 @@ extension World {
             count(nemesis)
         }
         if generator.oneIn(2) { crashAndRestart(replica) }
+    }
+
+    /// Damage to a packed file destroys whole chunks, so its losses are the groups that can no longer be found. Nil if the
+    /// segment can no longer be identified.
+    private func losses(at site: LogDamageSite, _ before: LogMap, leaving image: DiskImage) -> [Loss]? {
+        guard before.packedByteCount(of: site.path) != nil else { return site.losses }
+        guard let after = map(of: image) else { return nil }
+        let intact = after.groups.filter {
+            $0.path == site.path && $0.isTableIntact && $0.records.allSatisfy(\.isWhole)
+        }
+        return before.groups.filter { group in
+            group.path == site.path && !intact.contains { $0.ordinal == group.ordinal }
+        }
+        .flatMap { LogDamageSite(site.path, $0.bytes, in: before).losses }
     }
 
     func map(of image: DiskImage) -> LogMap? {
@@ -76,9 +92,9 @@ extension World {
     // MARK: Choosing the damage
 
     /// Corrupts one of the two copies of a random segment's header. It picks only segments in which both copies are
-    /// intact, because a segment without a valid header cannot be identified.
+    /// intact, because a segment without a valid header cannot be identified. A packed file has no such pair.
     private func damageSegmentHeader(_ map: LogMap, at replica: SimulatedReplica) {
-        let whole = map.segments.filter(\.isHeaderIntact)
+        let whole = map.segments.filter { $0.isHeaderIntact && $0.packedByteCount == nil }
         guard !whole.isEmpty else { return }
         let segment = whole[generator.index(whole.count)]
         let start = generator.oneIn(2) ? 0 : segment.byteCount - Self.blockByteCount
@@ -93,6 +109,10 @@ extension World {
         guard window > 0 else { return nil }
         let group = map.groups[count - window + generator.index(window)]
         guard !group.isFirst, var bytes = drawBytes(group) else { return nil }
+        if let byteCount = map.packedByteCount(of: group.path) {
+            let start = UInt64(generator.index(byteCount))
+            bytes = start..<(start + 1)
+        }
         if nemesis != .rot {
             let start = bytes.lowerBound / Self.blockByteCount * Self.blockByteCount
             bytes = start..<(start + Self.blockByteCount)
@@ -214,7 +234,9 @@ extension World {
         for loss in losses {
             let isWhole = found.hasRepaired(loss)
             if isWhole { counters.slotsRepaired += 1 }
-            if !isWhole, files.contains(loss.segment) { replica.losses.append(loss) }
+            if !isWhole, files.contains(where: { $0.string.hasPrefix(loss.segment.string) }) {
+                replica.losses.append(loss)
+            }
         }
         if replica.losses.isEmpty { replica.hasCorruptLog = false }
         for loss in losses where !replica.losses.contains(where: { $0.slot == loss.slot }) {

@@ -15,6 +15,8 @@ package enum CommandVersion {
     /// The scheme `auth` stores no SHA-1 digest beside another digest of the same user. Every format that release 0.6
     /// would misread waits for this version.
     package static let singleDigests: UInt16 = 7
+    /// The transaction log may hold packed segments.
+    package static let packedSegments: UInt16 = 7
 
     /// The newest version that this binary executes.
     package static let newest = singleDigests

@@ -1,6 +1,6 @@
 package import CoreTypes
+internal import LZ4
 internal import PosixIO
-internal import SnapshotFile
 internal import Synchronization
 internal import SystemPackage
 package import ZnodeTree

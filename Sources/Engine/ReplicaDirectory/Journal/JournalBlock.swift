@@ -1,5 +1,5 @@
 package import CoreTypes
-internal import SnapshotFile
+internal import LZ4
 
 /// The state after a slot.
 package struct JournalPosition: Equatable, Sendable {

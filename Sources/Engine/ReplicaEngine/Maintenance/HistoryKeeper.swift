@@ -10,6 +10,7 @@ final class HistoryKeeper {
     private let time: DriverClock
     private let diagnostics: Diagnostics
     private let slots: Slots
+    private let cluster: ClusterView
     private let scheduler: MaintenanceScheduler
     private let scrubber: Scrubber
     private let directory: DataDirectory
@@ -41,6 +42,7 @@ final class HistoryKeeper {
         time = state.time
         diagnostics = state.diagnostics
         slots = state.slots
+        cluster = state.cluster
         self.scheduler = scheduler
         self.scrubber = scrubber
         options = state.parts.options
@@ -125,7 +127,7 @@ final class HistoryKeeper {
 
     // MARK: Removal
 
-    /// Removes the history that has left the window or the budget, or whose space is needed.
+    /// Removes the history that has left the window or the budget, or whose space is needed. Has the remaining log packed.
     ///
     /// - Returns: whether history has yielded space.
     func trim(_ shortage: RetentionPolicy.Shortage) -> Bool {
@@ -153,6 +155,8 @@ final class HistoryKeeper {
         let plan = policy.plan(files, newest: newest, now: wallClock(), shortage: unmet)
         let logByteCount = files.log.historyByteCount(through: plan.logStart)
         if logByteCount > 0 { log.discardHistory(through: plan.logStart) }
+        // The identity file has the version that keeps older releases out of the directory.
+        if cluster.identity.commandVersion >= CommandVersion.packedSegments { log.packHistory() }
         journal?.logBegins(at: log.extent.start.next)
         let isRemoving = !plan.obsoleteSnapshots.isEmpty && remove(plan.obsoleteSnapshots)
         let hasYielded =

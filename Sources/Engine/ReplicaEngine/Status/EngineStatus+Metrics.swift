@@ -170,6 +170,7 @@ extension EngineStatus {
             .gauge("log_segments", log.segmentCount, "Transaction log segments on disk."),
             .counter("log_segments_recycled", log.recycledSegmentCount, "Transaction log segments reused."),
             .counter("log_segments_created", log.createdSegmentCount, "Transaction log segments created."),
+            .counter("log_segments_packed", log.packedSegmentCount, "Transaction log segments packed as history."),
             .gauge("log_waiting_bytes", log.pendingByteCount, "Bytes that wait to be written to the transaction log."),
             .gauge(
                 "log_sync_age_ms", log.syncAgeMilliseconds,

@@ -61,11 +61,13 @@ extension AlignedBuffer {
 /// The names of the log's files. Ordinals have 16 hexadecimal digits, so that names sort in order.
 ///
 /// - `log-<ordinal>`: a live or prepared segment. Its headers were durable before it got this name.
+/// - `log-<ordinal>.packed`: a packed segment. It was durable and verified before it got this name.
 /// - `spare-<ordinal>`: a retired segment that waits to be prepared again.
-/// - `spare-<ordinal>.new`: a segment being created.
+/// - `spare-<ordinal>.new`: a segment or a packed copy being created.
 /// - `cut-<ordinal>`: a segment that recovery truncated from the log. It is kept for inspection and never removed.
 enum SegmentName: Equatable {
     case log(UInt64)
+    case packed(UInt64)
     case spare(UInt64)
     case new(UInt64)
     case cut(UInt64)
@@ -73,6 +75,7 @@ enum SegmentName: Equatable {
     var string: String {
         switch self {
         case .log(let ordinal): "log-" + ordinal.digits(16, radix: 16)
+        case .packed(let ordinal): "log-" + ordinal.digits(16, radix: 16) + ".packed"
         case .spare(let ordinal): "spare-" + ordinal.digits(16, radix: 16)
         case .new(let ordinal): "spare-" + ordinal.digits(16, radix: 16) + ".new"
         case .cut(let ordinal): "cut-" + ordinal.digits(16, radix: 16)
@@ -84,14 +87,24 @@ enum SegmentName: Equatable {
         guard let dash = name.firstIndex(of: "-") else { return nil }
         let rest = name[name.index(after: dash)...]
         guard let ordinal = UInt64(rest.prefix(16), radix: 16) else { return nil }
-        let candidates: [SegmentName] = [.log(ordinal), .spare(ordinal), .new(ordinal), .cut(ordinal)]
+        let candidates: [SegmentName] = [
+            .log(ordinal), .packed(ordinal), .spare(ordinal), .new(ordinal), .cut(ordinal),
+        ]
         guard let match = candidates.first(where: { $0.string == name }) else { return nil }
         self = match
     }
 
-    /// The ordinals of the segments among the files of a directory.
+    /// The ordinal of a segment of the log, packed or not; nil for any other file.
+    var segmentOrdinal: UInt64? {
+        switch self {
+        case .log(let ordinal), .packed(let ordinal): ordinal
+        case .spare, .new, .cut: nil
+        }
+    }
+
+    /// The ordinals of the segments among the files of a directory, ascending.
     static func ordinals(in names: [String]) -> [UInt64] {
-        names.compactMap { if case .log(let ordinal) = SegmentName($0) { ordinal } else { nil } }
+        Set(names.compactMap { SegmentName($0)?.segmentOrdinal }).sorted()
     }
 }
 

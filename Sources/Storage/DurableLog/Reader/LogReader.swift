@@ -33,7 +33,7 @@ package final class LogReader {
                 slot: slot, ballot: located.ballot, byteCount: Int(located.byteCount), state: .faulty,
                 isChosen: located.kind == .chosen)
             if located.isDamaged { return entry }
-            if try load(segment, located) {
+            if try unlessRetired(segment, { () throws(LogError) in try load(segment, located) }) == true {
                 let from = Int(located.offset - bufferedOffset)
                 let buffer = self.buffer
                 builder.append(buffer.bytes(from..<(from + Int(located.byteCount))))
@@ -46,7 +46,23 @@ package final class LogReader {
             }
             // The checksum does not match. That is corruption, unless the segment was recycled meanwhile.
             bufferedSegment = nil
-            if shared.locked({ shared.catalog.live.contains { $0 === segment } }) { return entry }
+            if isLive(segment) { return entry }
+        }
+    }
+
+    private func isLive(_ segment: LiveSegment) -> Bool {
+        shared.locked { shared.catalog.live.contains { $0 === segment } }
+    }
+
+    /// Returns nil if a read fails for a segment that has left the log meanwhile, because its file may be gone.
+    private func unlessRetired<Value>(
+        _ segment: LiveSegment, _ read: () throws(LogError) -> Value
+    ) throws(LogError) -> Value? {
+        do throws(LogError) {
+            return try read()
+        } catch {
+            if isLive(segment) { throw error }
+            return nil
         }
     }
 
@@ -100,7 +116,9 @@ package final class LogReader {
                 }
             }
             guard let unknown else { return found }
-            let index = try loadIndex(unknown)
+            guard let index = try unlessRetired(unknown, { () throws(LogError) in try loadIndex(unknown) }) else {
+                continue
+            }
             shared.locked {
                 unknown.lowestSlot = index.lowestSlot
                 unknown.highestSlot = index.highestSlot

@@ -8,10 +8,18 @@ package import SystemPackage
 package final class StoppedLog {
     /// A file of the log.
     package struct Segment: Sendable {
+        var ordinal: UInt64
         package var path: FilePath
         package var byteCount: UInt64
         /// An upper bound on the slots in all earlier segments.
         package var highestSlotBefore: Slot
+
+        /// Whether a running server has retired the segment since the log was read. Packing does not count.
+        package func isRetired(in fileSystem: any FileSystem) -> Bool {
+            [SegmentName.log(ordinal), .packed(ordinal)].allSatisfy {
+                (try? fileSystem.exists(path.removingLastComponent().appending($0.string))) == false
+            }
+        }
     }
 
     /// A proposal as it was written. A later record may supersede it.

@@ -40,6 +40,8 @@ package struct LogAnalysis {
 
 extension StoppedLog.Segment {
     init(_ live: LiveSegment) {
-        self.init(path: live.path, byteCount: live.header.segmentByteCount, highestSlotBefore: live.highestSlotBefore)
+        self.init(
+            ordinal: live.ordinal, path: live.path, byteCount: UInt64(live.storedByteCount),
+            highestSlotBefore: live.highestSlotBefore)
     }
 }

@@ -24,12 +24,13 @@ struct LogFiles {
         var damagedHeader: LogDamage?
         /// Set if the size of the file differs from the size in its header.
         var wrongSize: LogDamage?
+        var packedByteCount: Int?
     }
 
     /// Ascending by ordinal, and without gaps unless the reader salvages.
     private(set) var segments: [Segment] = []
     private(set) var spares: [FilePath] = []
-    /// Files that a preparation left unfinished.
+    /// Files that a preparation or a packing left unfinished.
     private(set) var unfinished: [FilePath] = []
     /// The faults of whole files that were tolerated, in ascending order. A run of missing segments has one entry.
     private(set) var faults: [(ordinal: UInt64, damage: LogDamage)] = []
@@ -60,17 +61,19 @@ struct LogFiles {
             return try fileSystem.list(directory)
         }
         if let archive {
-            for (path, ordinal) in try Self.archived(fileSystem, archive, before: names) {
-                try add(fileSystem, directory, path, ordinal, false, isArchived: true)
+            for ordinal in try Self.archived(fileSystem, archive, before: names) {
+                try add(fileSystem, directory, ordinal, false, archive: archive)
             }
         }
+        for ordinal in SegmentName.ordinals(in: names) { try add(fileSystem, directory, ordinal, isSyncing) }
+        let listed = Set(names)
         for name in names {
             let path = directory.appending(name)
             switch SegmentName(name) {
-            case .log(let ordinal): try add(fileSystem, directory, path, ordinal, isSyncing)
+            case .packed(let ordinal) where listed.contains(SegmentName.log(ordinal).string): unfinished.append(path)
             case .spare: spares.append(path)
             case .new: unfinished.append(path)
-            case .cut, nil: continue
+            case .log, .packed, .cut, nil: continue
             }
         }
     }
@@ -91,22 +94,22 @@ struct LogFiles {
     /// Returns the consecutive archived segments that directly precede the log's first segment, in ascending order.
     private static func archived(
         _ fileSystem: any FileSystem, _ archive: FilePath, before names: [String]
-    ) throws(LogError) -> [(FilePath, ordinal: UInt64)] {
+    ) throws(LogError) -> [UInt64] {
         let kept = SegmentName.ordinals(
             in: try LogError.mapping { () throws(FileError) in try fileSystem.list(archive) })
-        var found: [(FilePath, ordinal: UInt64)] = []
+        var found: [UInt64] = []
         var next = SegmentName.ordinals(in: names).first ?? (kept.last ?? 0) + 1
         for ordinal in kept.reversed() where ordinal < next {
             guard ordinal == next - 1 else { break }
-            found.append((archive.appending(SegmentName.log(ordinal).string), ordinal))
+            found.append(ordinal)
             next = ordinal
         }
         return found.reversed()
     }
 
     private mutating func add(
-        _ fileSystem: any FileSystem, _ directory: FilePath, _ path: FilePath, _ ordinal: UInt64, _ isSyncing: Bool,
-        isArchived: Bool = false
+        _ fileSystem: any FileSystem, _ directory: FilePath, _ ordinal: UInt64, _ isSyncing: Bool,
+        archive: FilePath? = nil
     ) throws(LogError) {
         if let last = segments.last?.header.ordinal, case let next = max(last, faults.last?.ordinal ?? 0) + 1,
             ordinal != next
@@ -115,11 +118,11 @@ struct LogFiles {
             try tolerate(LogDamage(path: missing, offset: 0, part: .missingSegment, wasDurable: false), next)
         }
         let file = try LogError.mapping { () throws(FileError) -> any File in
-            if isSyncing { try fileSystem.open(path, .write).syncAll() }
-            let file = try SegmentFile(path, in: fileSystem)
+            let file = try SegmentFile(ordinal, in: archive ?? directory, fileSystem)
+            if isSyncing { try fileSystem.open(file.path, .write).syncAll() }
             openFiles.append(file)
             if openFiles.count > SegmentFile.openCountMax { openFiles.removeFirst().close() }
-            return isArchived ? try ArchivedSegment(file) : file
+            return archive != nil ? try ArchivedSegment(file) : file
         }
         let segment: Segment
         do throws(LogError) {
@@ -144,12 +147,12 @@ struct LogFiles {
 
     /// Reads both copies of a segment header. One intact copy is enough.
     static func read(_ file: any File, _ ordinal: UInt64) throws(LogError) -> Segment {
+        if let file = file as? SegmentFile, file.isPacked { return try read(packed: file, ordinal) }
         let path = file.path
         let byteCount = try LogError.mapping { () throws(FileError) in try file.byteCount() }
-        let copies = [0, Layout.groupsEnd(segmentByteCount: max(byteCount, UInt64(Layout.blockByteCount)))]
         var found: SegmentHeader?
         var damaged: LogDamage?
-        for offset in copies {
+        for offset in headerOffsets(byteCount) {
             if let header = try header(file, path, ordinal, byteCount, at: offset) {
                 found = found ?? header
             } else {
@@ -168,6 +171,25 @@ struct LogFiles {
             return Segment(header: header, path: path, file: file, wrongSize: damage)
         }
         return Segment(header: header, path: path, file: file, damagedHeader: damaged)
+    }
+
+    /// Reads the second copy only if necessary. Neither can be repaired, and a scan reports the groups of a corrupt chunk.
+    private static func read(packed file: SegmentFile, _ ordinal: UInt64) throws(LogError) -> Segment {
+        let packed = try file.openPacked()
+        let byteCount = packed.byteCount()
+        for offset in headerOffsets(byteCount) {
+            guard let header = try header(packed, file.path, ordinal, byteCount, at: offset),
+                header.segmentByteCount == byteCount
+            else { continue }
+            return Segment(
+                header: header, path: file.path, file: file,
+                packedByteCount: try LogError.mapping(file.packedByteCount))
+        }
+        throw .damaged(LogDamage(path: file.path, offset: 0, part: .segmentHeader, wasDurable: true))
+    }
+
+    private static func headerOffsets(_ byteCount: UInt64) -> [UInt64] {
+        [0, Layout.groupsEnd(segmentByteCount: max(byteCount, UInt64(Layout.blockByteCount)))]
     }
 
     private static func header(

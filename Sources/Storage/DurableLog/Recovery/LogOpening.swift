@@ -86,7 +86,7 @@ struct LogOpening {
             (catalog.live, position.segment) = (recovery.live, nil)
             // The later segments are empty, but may be corrupt too. Prepare them again.
             for name in try fileSystem.list(directory).reversed() {
-                guard case .log(let ordinal) = SegmentName(name), ordinal > last else { continue }
+                guard let ordinal = SegmentName(name)?.segmentOrdinal, ordinal > last else { continue }
                 catalog.spares.append(SpareSegment(path: try rename(directory.appending(name), .spare(ordinal))))
             }
             let shared = LogShared(
@@ -152,6 +152,7 @@ struct LogOpening {
     private func act(
         _ recovery: LogRecovery, _ log: RecoveredLog, _ files: LogFiles, _ random: any RandomNumberGenerator
     ) throws(FileError) -> Parts {
+        for path in files.unfinished { try fileSystem.remove(path) }
         for segment in recovery.cutSegments.reversed() {
             try rename(segment.path, .cut(segment.header.ordinal))
         }
@@ -167,7 +168,6 @@ struct LogOpening {
             catalog.spares.append(SpareSegment(path: try rename(last.path, .spare(last.header.ordinal))))
             catalog.prepared.removeLast()
         }
-        for path in files.unfinished { try fileSystem.remove(path) }
         let probe = options.syncMode == nil ? try SyncModeProbe.run(fileSystem, directory) : []
         let shared = LogShared(
             fileSystem: fileSystem, directory: directory, options: options,

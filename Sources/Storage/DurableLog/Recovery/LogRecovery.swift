@@ -114,6 +114,7 @@ struct LogRecovery {
                     header: segments[place].header, file: segments[place].file,
                     highestSlotBefore: first?.header.highestSlot ?? .none, firstGroup: first?.header.ordinal,
                     index: nil))
+            live[place].packedByteCount = segments[place].packedByteCount
             guard let first, first.header.flags.contains(.first), first.areRecordsIntact else { continue }
             for case .state(let state) in first.stateChanges where place > 0 {
                 live[place - 1].lowestSlot = state.previousLowestSlot
@@ -372,7 +373,8 @@ struct LogRecovery {
             lastHeader = scan.groups.last { $0.header.ordinal < end }?.header ?? lastHeader
             if scan.header.ordinal <= lastTaken { continue }
             // A segment that has lost all its groups is not reused, because the disk might return them later.
-            if scan.groups.isEmpty, scan.header.ordinal > loss?.lastSegment ?? 0 {
+            let isWritable = segments[start + place].packedByteCount == nil
+            if scan.groups.isEmpty, isWritable, scan.header.ordinal > loss?.lastSegment ?? 0 {
                 prepared.append(PreparedSegment(header: scan.header, path: scan.path))
             } else {
                 cutSegments.append(segments[start + place])
@@ -386,5 +388,7 @@ struct LogRecovery {
         }
         live.removeAll { $0.ordinal > lastTaken }
         if isCut { position.segment = nil }
+        // The log ends in a packed segment if the later ones are lost. That file is durable, and must not be written.
+        if live.last?.packedByteCount != nil { (position.segment, lastGroup) = (nil, nil) }
     }
 }

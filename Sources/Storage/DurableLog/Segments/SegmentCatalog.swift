@@ -14,6 +14,12 @@ struct SegmentCatalog {
     var retiring: [LiveSegment] = []
     /// Files that can be prepared again.
     var spares: [SpareSegment] = []
+    /// The segment whose files the packer is changing. The preparer does not retire it meanwhile.
+    var packing: LiveSegment?
+    /// The newest segment that may be packed.
+    private var packableOrdinal: UInt64 = 0
+    /// Segments up to this ordinal have been packed or skipped.
+    var packedOrdinal: UInt64 = 0
 
     /// The ordinal of the prepared segment that the writer took last. It may not be in `live` yet.
     private var takenOrdinal: UInt64 = 0
@@ -54,18 +60,43 @@ struct SegmentCatalog {
         }
     }
 
+    /// Lets the packer work on the present history. Returns whether it has any of it left to examine.
+    mutating func allowPacking() -> Bool {
+        guard historyCount > 0 else { return false }
+        packableOrdinal = live[historyCount - 1].ordinal
+        return packedOrdinal < packableOrdinal
+    }
+
+    /// Returns the oldest segment that is due for packing, and skips the history before it.
+    ///
+    /// A group has less than a block of padding, so a segment can be mostly padding only if its groups average less than two
+    /// blocks. Counting them takes no reads.
+    mutating func nextToPack() -> LiveSegment? {
+        let next = zip(live, live.dropFirst()).first { segment, next in
+            guard segment.ordinal > packedOrdinal, segment.ordinal <= packableOrdinal, segment.packedByteCount == nil,
+                let count = segment.groupCount(before: next)
+            else { return false }
+            return 2 * count * Layout.blockByteCount > segment.byteCount
+        }?.0
+        packedOrdinal = next.map { $0.ordinal - 1 } ?? packableOrdinal
+        return next
+    }
+
+    /// The space that the live segments take.
+    var storedByteCount: Int { live.reduce(0) { $0 + $1.storedByteCount } }
+
     /// Returns the oldest full segment above an ordinal. A segment is full once its successor has a durable first
     /// group.
     func firstFull(after ordinal: UInt64) -> LiveSegment? {
         retiring.first { $0.ordinal > ordinal } ?? live.dropLast().first { $0.ordinal > ordinal }
     }
 
-    /// Whether the log would need many segments of this size, or one would hold too few groups to be worth its preparation.
-    func hasOutgrown(segmentByteCount byteCount: Int) -> Bool {
-        if live.reduce(0, { $0 + $1.byteCount }) >= 16 * byteCount { return true }
-        guard let full = live.dropLast().last, let first = full.firstGroup, let end = live.last?.firstGroup, end > first
-        else { return false }
-        return Int(end - first) * byteCount < 100 * full.byteCount
+    /// Whether the log takes the space of `count` segments of this size, or one would hold too few groups to be worth its
+    /// preparation.
+    func hasOutgrown(segmentByteCount byteCount: Int, count: Int) -> Bool {
+        if storedByteCount >= count * byteCount { return true }
+        guard let full = live.dropLast().last, let groupCount = live.last.flatMap(full.groupCount) else { return false }
+        return groupCount * byteCount < 100 * full.byteCount
     }
 
     /// Drops the indexes and descriptors of segments that a checkpoint covers, because those segments are rarely read.
@@ -103,6 +134,8 @@ final class LiveSegment: @unchecked Sendable {
     var index: SegmentIndex?
     /// The checkpoints that the index outlasts. A peer that is catching up would otherwise cause a scan after each.
     var indexReprieveCount = 0
+    /// The size of the packed file, once that has durably replaced the segment's own.
+    var packedByteCount: Int?
 
     init(header: SegmentHeader, file: any File, highestSlotBefore: Slot, firstGroup: UInt64?, index: SegmentIndex?) {
         self.header = header
@@ -114,7 +147,15 @@ final class LiveSegment: @unchecked Sendable {
 
     var ordinal: UInt64 { header.ordinal }
     var groupsEnd: UInt64 { Layout.groupsEnd(segmentByteCount: header.segmentByteCount) }
+    /// The size before any packing.
     var byteCount: Int { Int(header.segmentByteCount) }
+    var storedByteCount: Int { packedByteCount ?? byteCount }
+
+    /// The number of groups in this full segment; nil if corruption hides it.
+    func groupCount(before next: LiveSegment) -> Int? {
+        guard let first = firstGroup, let end = next.firstGroup, end > first else { return nil }
+        return Int(min(end - first, header.segmentByteCount))
+    }
 
     /// Returns whether the segment may hold a proposal for a slot. There are no false negatives.
     func mayHold(_ slot: Slot) -> Bool {

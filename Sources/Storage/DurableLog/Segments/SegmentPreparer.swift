@@ -8,7 +8,8 @@ internal import SystemPackage
 ///
 /// Each change to a file is durable before the file gets its next name, so a `log-` file is always complete:
 ///
-/// 1. Retire: wait for `SegmentArchiver` if archiving is on, rename `log-n` to `spare-n`, sync the directory.
+/// 1. Retire: wait for `SegmentArchiver` if archiving is on, rename `log-n` to `spare-n`, sync the directory. A packed
+///    segment is removed instead.
 /// 2. Create: create `spare-n.new`, reserve its blocks, and write and sync zeros if `ZeroFillPolicy` asks for them.
 /// 3. Prepare: write both headers with a new random generation, which invalidates any old groups in the file, sync,
 ///    rename to `log-n`, sync the directory.
@@ -66,7 +67,7 @@ final class SegmentPreparer: @unchecked Sendable {
                 shared.writerWake.signal()
                 return .worked
             }
-            if shared.locked({ shared.lacksLongSegment || shared.catalog.prepared.count < Self.preparedCountWanted }) {
+            if shared.locked({ lacksSegment }) {
                 try prepare()
                 return .worked
             }
@@ -80,6 +81,11 @@ final class SegmentPreparer: @unchecked Sendable {
         } catch {
             return note(error)
         }
+    }
+
+    /// Requires the lock.
+    private var lacksSegment: Bool {
+        shared.lacksLongSegment || shared.catalog.prepared.count < Self.preparedCountWanted
     }
 
     /// Runs until the log is closed or has failed.
@@ -101,13 +107,13 @@ final class SegmentPreparer: @unchecked Sendable {
         while let spare = shared.locked({ shared.catalog.spares.popLast()?.path }) {
             try shared.fileSystem.remove(spare)
         }
-        if shared.options.keepsSegmentsSmall, named == nil { try shrinkPrepared() }
+        if named == nil { try shrinkPrepared() }
     }
 
     /// Replaces large prepared segments with small ones. The newest goes first, so that a crash leaves no gap in the ordinals.
     private func shrinkPrepared() throws(FileError) {
         let prepared = shared.locked { shared.catalog.prepared }
-        guard shared.locked({ shared.shortage == nil && shared.budget.allowsLargerSegments }),
+        guard shared.locked({ shared.hasAmpleRoom }),
             prepared.contains(where: { $0.header.segmentByteCount > shared.options.segmentByteCount })
         else { return }
         for segment in prepared.reversed() {
@@ -183,7 +189,9 @@ final class SegmentPreparer: @unchecked Sendable {
     /// A segment that is not yet archived is normally kept. If the disk is full and no spare file is left, it is reused
     /// anyway, so that clients can keep writing. The archive then lacks that segment.
     private func takeForRetirement() -> LiveSegment? {
-        guard let segment = shared.catalog.retiring.first else { return nil }
+        guard let segment = shared.catalog.retiring.first, segment !== shared.catalog.packing else { return nil }
+        // Hundreds of packed segments can retire at once, and none yields a spare. They wait unless their space is needed.
+        if segment.packedByteCount != nil, lacksSegment, shared.hasAmpleRoom, !shared.isClosing { return nil }
         if shared.isReusable(segment) { return segment }
         let isFull = shared.shortage?.isOutOfSpace == true && shared.budget.mayGrow
         guard isFull || shared.abandonsUnarchived, shared.catalog.spares.isEmpty else { return nil }
@@ -192,15 +200,17 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 
     private func retire(_ segment: LiveSegment) throws(FileError) {
-        let spare = shared.directory.appending(SegmentName.spare(segment.ordinal).string)
-        // The file is already renamed if the previous attempt failed to sync the directory.
-        if try shared.fileSystem.exists(segment.path) { try shared.fileSystem.rename(segment.path, to: spare) }
+        func path(_ name: (UInt64) -> SegmentName) -> FilePath {
+            shared.directory.appending(name(segment.ordinal).string)
+        }
+        let (unpacked, packed, spare) = (path(SegmentName.log), path(SegmentName.packed), path(SegmentName.spare))
+        // Both files exist if packing has failed, and neither if the previous attempt failed to sync the directory.
+        if try shared.fileSystem.exists(packed) { try shared.fileSystem.remove(packed) }
+        if try shared.fileSystem.exists(unpacked) { try shared.fileSystem.rename(unpacked, to: spare) }
         try syncDirectory()
         shared.locked {
             shared.catalog.retiring.removeFirst()
-            let isUsable = segment.header.segmentByteCount == UInt64(shared.grownByteCount)
-            shared.catalog.spares.insert(
-                SpareSegment(path: spare, byteCount: segment.byteCount), at: isUsable ? 0 : shared.catalog.spares.count)
+            if segment.packedByteCount == nil { shared.addSpare(spare, of: segment) }
         }
     }
 

@@ -23,6 +23,7 @@ final class LogShared: @unchecked Sendable {
     let writerWake = WakeSignal()
     let preparerWake = WakeSignal()
     let archiverWake = WakeSignal()
+    let packerWake = WakeSignal()
 
     /// All records up to this sequence number are durable. Only the log writer updates it.
     let durableSequence = Atomic<UInt64>(0)
@@ -119,18 +120,20 @@ final class LogShared: @unchecked Sendable {
         leastSegmentByteCount.store(min(options.segmentByteCount(ordinal: activeOrdinal), next), ordering: .relaxed)
     }
 
+    var hasAmpleRoom: Bool { budget.allowsLargerSegments && shortage == nil }
+
     /// Whether time is scarcer than space. Preparing a segment takes several syncs.
-    var isSlowWithRoom: Bool {
-        controller.groupSizeFactor > 4 && budget.allowsLargerSegments && shortage == nil
-    }
+    var isSlowWithRoom: Bool { controller.groupSizeFactor > 4 && hasAmpleRoom }
 
     /// Raises the size of new segments if that is due, and the disk has room.
     func growSegments() {
-        guard budget.allowsLargerSegments, shortage == nil, !isClosing else { return }
+        guard hasAmpleRoom, !isClosing else { return }
         if isSlowWithRoom, pendingByteCount >= grownByteCount / 8 {
             grownByteCount = options.segmentByteCount(ordinal: .max)
         }
-        guard !options.keepsSegmentsSmall || catalog.hasOutgrown(segmentByteCount: grownByteCount) else { return }
+        guard catalog.hasOutgrown(segmentByteCount: grownByteCount, count: options.segmentCountPerDoubling) else {
+            return
+        }
         grownByteCount = max(
             grownByteCount, min(2 * grownByteCount, options.segmentByteCount(ordinal: catalog.nextOrdinal)))
     }
@@ -149,6 +152,13 @@ final class LogShared: @unchecked Sendable {
 
     /// Whether the archive no longer needs a segment. Requires the lock.
     func isReusable(_ segment: LiveSegment) -> Bool { options.archive == nil || segment.ordinal <= archivedOrdinal }
+
+    /// Offers the former file of a segment for reuse. Those of the right size come first. Requires the lock.
+    func addSpare(_ path: FilePath, of segment: LiveSegment) {
+        catalog.spares.insert(
+            SpareSegment(path: path, byteCount: segment.byteCount),
+            at: segment.byteCount == grownByteCount ? 0 : catalog.spares.count)
+    }
 
     private func noteShortage() {
         hasShortage.store(writerShortage != nil || preparerShortage != nil, ordering: .releasing)

@@ -184,7 +184,7 @@ final class LogWriter: @unchecked Sendable {
     /// segments can be removed.
     private func begin(_ segment: PreparedSegment) throws(FileError) {
         file = nil
-        let reading = try SegmentFile(segment.path, in: shared.fileSystem)
+        let reading = try SegmentFile(segment.header.ordinal, in: shared.directory, shared.fileSystem)
         position.segment = segment
         position.offset = Layout.firstGroupOffset
 

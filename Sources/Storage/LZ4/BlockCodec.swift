@@ -3,9 +3,9 @@ internal import PosixIO
 
 /// Wraps LZ4's block functions around a reusable buffer.
 ///
-/// Snapshots use LZ4 blocks instead of the LZ4 frame format for three reasons. Sizes come from the snapshot's own
-/// checksummed headers, before anything is allocated. Every block has a CRC-32C, whereas frames use xxHash-32. Each
-/// block decodes independently. The cost is that the `lz4` tool cannot decompress a snapshot.
+/// Aviary's files use LZ4 blocks instead of the LZ4 frame format for three reasons. Sizes come from the file's own
+/// headers, before anything is allocated. Every block has a CRC-32C, whereas frames use xxHash-32. Each
+/// block decodes independently. The cost is that the `lz4` tool cannot decompress these files.
 package final class BlockCodec {
     private var output = AlignedBuffer(byteCount: AlignedBuffer.alignment)
 
