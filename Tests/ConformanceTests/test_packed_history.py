@@ -45,6 +45,17 @@ def test_the_tools_and_a_rebuild_read_packed_history(history):
         assert wire.get("/value").body[0] == b"value-1099"
 
 
+def test_a_repair_also_moves_the_copy_that_an_interrupted_packing_has_left(history):
+    server, _ = history
+    assert server.stop() == 0
+    first = packed(server)[0]
+    first.with_suffix("").write_bytes(bytes(2 << 20))
+    first.write_bytes(b"corrupt!")
+    aviaryctl("repair", server.data)
+    assert not first.exists()
+    aviaryctl("verify", server.data)
+
+
 @pytest.mark.parametrize("offset", [10, 5_000], ids=["header", "chunk"])
 def test_a_corrupt_packed_segment_costs_only_history(history, offset):
     server, _ = history

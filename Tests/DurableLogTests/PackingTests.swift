@@ -254,6 +254,25 @@ struct PackingTests {
         }
     }
 
+    @Test("a corrupt chunk is archived as zeros, and does not replace an intact archived copy")
+    func archiving() throws {
+        let log = try openWithHistory()
+        let original = disk.image.bytes(of: path(.log(1)))
+        pack(log)
+        let segment = try #require(log.shared.locked { log.shared.catalog.live.first })
+        try disk.createDirectory("/archives")
+        let intact = LogArchive("/archives/intact", segment.header.identity.incarnation, fileSystem: disk)
+        let later = LogArchive("/archives/later", segment.header.identity.incarnation, fileSystem: disk)
+        #expect(try intact.keep(segment, from: nil, to: segment.groupsEnd) { true })
+        let middle = try #require(try PackedChunk(1, of: disk.open(path(.packed(1)), [])))
+        disk.change { $0.damage(path(.packed(1)), at: middle.offset + 10, flipping: 1) }
+        for archive in [intact, later] { #expect(try archive.keep(segment, from: nil, to: segment.groupsEnd) { true }) }
+        var expected = original
+        expected.replaceSubrange(65_536..<131_072, with: repeatElement(0, count: 65_536))
+        #expect(
+            disk.image.bytes(of: intact.path(of: 1)) == original && disk.image.bytes(of: later.path(of: 1)) == expected)
+    }
+
     @Test("a log that has lost the segments after a packed one continues in a new segment")
     mutating func packedEnd() throws {
         let first = try openWithHistory()

@@ -23,6 +23,25 @@ struct WatchTableTests {
         return table.remove(AttachmentID(rawValue: watcher), type, path: bytes.span.bytes)
     }
 
+    @Test("removing a watch of a closed attachment leaves the others counted")
+    func removalAfterClose() {
+        var table = WatchTable()
+        for watcher in [1, 2] as [UInt64] { add(&table, watcher, .child, "/a") }
+        table.removeAll(of: AttachmentID(rawValue: 1))
+        #expect(!remove(&table, 1, .children, "/a"))
+        #expect(fire(&table, .nodeChildrenChanged, "/a") == [2])
+    }
+
+    @Test("the watchers of a path share its memory")
+    func memory() {
+        var table = WatchTable()
+        for watcher in [1, 2] as [UInt64] { add(&table, watcher, .data, "/a") }
+        add(&table, 3, .data, "/b")
+        let byteCounts = table.byteCountsByWatcher()
+        #expect((1...3).map { byteCounts[AttachmentID(rawValue: $0)] } == [89, 89, 162] && table.byteCount == 340)
+        #expect(fire(&table, .nodeDeleted, "/a") == [1, 2] && table.byteCount == 162)
+    }
+
     /// Whether an event at a path triggers a watch on "/a", according to ZooKeeper's rules.
     struct Row: Sendable {
         var kind: WatchKind

@@ -59,7 +59,7 @@ package struct ReplayCheck {
             onStep("reading \(path)")
             return (try StoppedTree(directory, from: path, in: place), "\(path)")
         }
-        let log = try directory.openLog(firstSlotNeeded: Slot(rawValue: 1))
+        let log = try directory.openLog(firstSlotNeeded: Slot(rawValue: 1), segmentCountMax: OwnLog.segmentCountMin)
         guard log.recovered.accepted.first?.slot == Slot(rawValue: 1) else { return (nil, "") }
         let store = try StoppedTree.openStore(in: place.path, isReadOnly: false)
         return (try StoppedTree(directory, store, isScratch: true), "an empty store")

@@ -1,5 +1,6 @@
 package import CoreTypes
 internal import PosixIO
+package import SystemPackage
 
 /// The segments that only point-in-time recovery needs.
 extension DurableLog {
@@ -13,6 +14,12 @@ extension DurableLog {
     /// waited for space or for the archive.
     package func packHistory() {
         if shared.locked({ shared.catalog.allowPacking() }) { shared.packerWake.signal() }
+    }
+
+    /// The names to remove with a file, in that order. A crash can leave a packed copy beside a segment, which would take its place.
+    package static func withPackedCopy(_ path: FilePath) -> [FilePath] {
+        guard case .log(let ordinal) = SegmentName(path.lastComponent?.string ?? "") else { return [path] }
+        return [path.removingLastComponent().appending(SegmentName.packed(ordinal).string), path]
     }
 
     /// Thread-safe.

@@ -42,7 +42,6 @@ package struct WatchTable: Sendable {
     private struct WatcherEntry: Sendable {
         var sets = WatchedSets()
         var count = 0
-        var pathByteCount = 0
     }
 
     /// The approximate memory of a watched path apart from its bytes, and of a watch.
@@ -66,14 +65,20 @@ package struct WatchTable: Sendable {
     /// The approximate memory of the table. It includes the paths of closed attachments that are not cleaned up yet.
     package var byteCount: Int { pathByteCount + count * Self.overhead.watch }
 
-    /// The memory that the watches of one attachment would take if they shared no path.
-    package func byteCount(of watcher: AttachmentID) -> Int {
-        guard let entry = watchers.value(hash: hash(watcher), matches: { $0 == watcher }) else { return 0 }
-        return Self.byteCount(count: entry.count, pathByteCount: entry.pathByteCount)
-    }
+    /// The memory of a watch that shares its path with no other.
+    package static func byteCount(pathByteCount: Int) -> Int { pathByteCount + overhead.path + overhead.watch }
 
-    package static func byteCount(count: Int, pathByteCount: Int) -> Int {
-        pathByteCount + count * (overhead.path + overhead.watch)
+    /// Divides the memory among the attachments. The watchers of a path share its cost.
+    ///
+    /// - Complexity: O(watches).
+    package func byteCountsByWatcher() -> [AttachmentID: Int] {
+        var byteCounts: [AttachmentID: Int] = [:]
+        for index in 0..<sets.count {
+            let watchers = WatchKind.allCases.flatMap { sets[index][$0] }
+            let share = (sets[index].path.count + Self.overhead.path) / max(watchers.count, 1) + Self.overhead.watch
+            for watcher in watchers { byteCounts[watcher, default: 0] += share }
+        }
+        return byteCounts
     }
 
     /// Sets a watch. Does nothing if the watch is already set.
@@ -94,10 +99,11 @@ package struct WatchTable: Sendable {
 
     /// Removes a watcher's watches of the given type on a path. Returns false if there were none.
     package mutating func remove(_ watcher: AttachmentID, _ type: WatcherType, path: RawSpan) -> Bool {
-        guard let set = setIndex(of: path) else { return false }
+        // The watches of a closed attachment no longer count, but may still be listed.
+        guard count(of: watcher) > 0, let set = setIndex(of: path) else { return false }
         var isRemoved = false
         for kind in WatchTable.kinds(of: type) where sets[set].remove(watcher, kind) {
-            forget(watcher, kind, in: set)
+            forget(watcher, kind)
             isRemoved = true
         }
         dropIfEmpty(set)
@@ -232,7 +238,7 @@ package struct WatchTable: Sendable {
         let list = present(sets[set][kind])
         fired.add(list)
         sets[set][kind] = []
-        for watcher in list { forget(watcher, kind, in: set) }
+        for watcher in list { forget(watcher, kind) }
     }
 
     private func addRecursive(above path: RawSpan, into fired: inout FiredWatches) {
@@ -257,7 +263,6 @@ package struct WatchTable: Sendable {
         let sets = sets
         func add(to entry: inout WatcherEntry) {
             entry.count += 1
-            entry.pathByteCount += sets[set].path.count
             entry.sets.add(set) { index in WatchKind.allCases.contains { sets[index].contains(watcher, $0) } }
         }
         guard !watchers.update(hash: hash(watcher), matches: { $0 == watcher }, add) else { return }
@@ -266,14 +271,12 @@ package struct WatchTable: Sendable {
         watchers.insert(hash: hash(watcher), key: watcher, value: entry)
     }
 
-    private mutating func forget(_ watcher: AttachmentID, _ kind: WatchKind, in set: Int) {
-        let byteCount = sets[set].path.count
+    private mutating func forget(_ watcher: AttachmentID, _ kind: WatchKind) {
         count -= 1
         if kind == .persistentRecursive { recursiveCount -= 1 }
         var isLast = false
         watchers.update(hash: hash(watcher), matches: { $0 == watcher }) { entry in
             entry.count -= 1
-            entry.pathByteCount -= byteCount
             isLast = entry.count == 0
         }
         if isLast { watchers.remove(hash: hash(watcher), matches: { $0 == watcher }) }

@@ -109,12 +109,12 @@ struct LogRepair {
     private func planHistory(of log: StoppedLog, _ plan: inout DirectoryRepair.Plan) throws(LogError) {
         // A snapshot of a tree that the peers dispute must not become the base of a rebuild.
         guard !isStoreDamaged, !survey.markers.contains(where: DirectoryMarker.ofStore.contains) else { return }
-        let whole = try DurableLog.inspect(
+        let whole = try LogAudit(
             fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath,
-            dataDirectory: directory.directory.path, policy: .cluster,
-            firstSlotNeeded: .none)
+            dataDirectory: directory.directory.path, policy: .cluster
+        ).recovered
         // In a member's log, a later copy replaces a torn or corrupt record.
-        if !directory.isSoleVoter, !whole.mayMissRecords, whole.accepted.allSatisfy({ $0.state == .whole }) {
+        if !directory.isSoleVoter, !whole.mayMissRecords, whole.accepted.isEmpty {
             return
         }
         let damaged = Set(whole.report.damages.filter { !$0.isRepairableInPlace }.map(\.path))

@@ -28,9 +28,12 @@ struct SlotRepair {
             throw EngineError(
                 .directoryNotUsable, "\(other.directory.path): this is not a replica of the same cluster")
         }
-        let damaged = lostEntries(try directory.openLog(firstSlotNeeded: Slot(rawValue: 1)).recovered)
-        let logs = try SurvivorLogs(others, after: .none)
-        let log = try openForWriting()
+        // This also checks that the log belongs to the directory.
+        let end = try directory.openLog(firstSlotNeeded: Slot(rawValue: .max)).recovered.reachedSlot
+        let damaged = try lostEntries()
+        // The readers index older segments on demand.
+        let logs = try SurvivorLogs(others, after: end)
+        let log = try openForWriting(after: end)
         defer { log.close() }
         var (sources, left): ([String: [Slot]], [Slot]) = ([:], [])
         let proposal = ByteBuilder()
@@ -62,28 +65,28 @@ struct SlotRepair {
     }
 
     /// Returns the slots to repair: corrupt records, and chosen slots that are missing from the log.
-    private func lostEntries(_ log: RecoveredLog) -> [(slot: Slot, ballot: Ballot)] {
-        var (lost, next): ([(slot: Slot, ballot: Ballot)], Slot?) = ([], nil)
-        for entry in log.accepted {
-            var gap = next ?? entry.slot
-            while gap < entry.slot, gap <= log.chosenThrough {
-                lost.append((gap, .none))
-                gap = gap.next
-            }
-            if entry.state != .whole { lost.append((entry.slot, max(entry.ballot, entry.lostBallot))) }
-            next = entry.slot.next
+    private func lostEntries() throws(EngineError) -> [(slot: Slot, ballot: Ballot)] {
+        let place = directory.directory
+        let audit = try EngineError.ofLog { () throws(LogError) in
+            try LogAudit(
+                fileSystem: place.fileSystem, directory: place.logPath, dataDirectory: place.path, policy: .cluster)
         }
-        return lost
+        var lost = audit.recovered.accepted.map { (slot: $0.slot, ballot: max($0.ballot, $0.lostBallot)) }
+        for gap in audit.gaps.ranges {
+            let end = min(gap.upperBound, audit.recovered.chosenThrough.next)
+            lost += stride(from: gap.lowerBound.rawValue, to: end.rawValue, by: 1).map { (Slot(rawValue: $0), .none) }
+        }
+        return lost.sorted { $0.slot < $1.slot }
     }
 
-    private func openForWriting() throws(EngineError) -> DurableLog {
+    private func openForWriting(after slot: Slot) throws(EngineError) -> DurableLog {
         var options = LogOptions()
         (options.policy, options.mayCreate, options.runsOwnThreads) = (.cluster, false, false)
         return try EngineError.ofLog { () throws(LogError) in
             try DurableLog.open(
                 fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath,
                 dataDirectory: directory.directory.path, options: options,
-                firstSlotNeeded: .none, onProgress: {}
+                firstSlotNeeded: slot.next, onProgress: {}
             ).0
         }
     }

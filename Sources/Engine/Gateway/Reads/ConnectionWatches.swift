@@ -33,7 +33,7 @@ final class ConnectionWatches {
             provisional.confirm(path)
         }
         herd.noteWatch()
-        gateway.memory.add(byteCount: WatchTable.byteCount(count: 1, pathByteCount: path.byteCount))
+        gateway.memory.add(byteCount: WatchTable.byteCount(pathByteCount: path.byteCount))
         engine.watches.add(attachment, kind, path: path)
         return .body
     }

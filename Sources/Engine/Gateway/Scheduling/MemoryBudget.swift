@@ -118,13 +118,17 @@ extension WireGateway {
 
     /// Watches stay for as long as their connection, so no wait can make room for them.
     private func closeHeaviestWatchers(among all: [Connection]) {
-        let uses = all.map { (connection: $0, byteCount: engine.watches.byteCount(of: $0.attachment)) }
-        for (connection, byteCount) in uses.sorted(by: { $0.byteCount > $1.byteCount }) where byteCount > 0 {
-            engine.watches.clear(pathCount: .max)
-            guard engine.watches.byteCount > settings.watchByteCountMax else { return }
+        engine.watches.clear(pathCount: .max)
+        var excess = engine.watches.byteCount - settings.watchByteCountMax
+        guard excess > 0 else { return }
+        let byteCounts = engine.watches.byteCountsByWatcher()
+        let uses = all.map { (connection: $0, byteCount: byteCounts[$0.attachment] ?? 0) }
+        for (connection, byteCount) in uses.sorted(by: { $0.byteCount > $1.byteCount })
+        where byteCount > 0 && excess > 0 {
             let attachment = connection.attachment
+            excess -= byteCount
             connection.cutOff(
-                "the server's memory for watches is used up, and this connection's take \(byteCount) bytes; "
+                "the server's memory for watches is used up, and this connection's watches take \(byteCount) bytes; "
                     + "set fewer watches, or give the server more memory")
             engine.watches.removeAll(of: attachment)
         }

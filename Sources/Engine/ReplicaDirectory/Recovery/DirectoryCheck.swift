@@ -155,15 +155,16 @@ package struct DirectoryCheck: Sendable {
 
     private func log() throws(EngineError) -> (Bool, String) {
         do throws(LogError) {
-            let found = try DurableLog.inspect(
+            let found = try LogAudit(
                 fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
-                policy: policy, firstSlotNeeded: .none)
+                policy: policy
+            ).recovered
             let isUndamaged = found.report.damages.isEmpty && found.report.cut?.mayHaveBeenAcknowledged != true
             // In a cluster member's log, a corrupt record is harmless if the log holds an intact later copy of it. A
             // corrupt membership record is harmless too, because startup writes the membership again.
             let lacksNothing =
                 policy == .cluster && !found.mayMissRecords
-                && found.accepted.allSatisfy { $0.state == .whole }
+                && found.accepted.isEmpty
                 && !found.report.damages.contains(where: \.isRepairableInPlace)
             let isWhole = isUndamaged || lacksNothing
             let base = found.base.map { ", starting from the snapshot at slot \($0.slot.rawValue)" } ?? ""

@@ -177,9 +177,9 @@ extension DataDirectory {
         case .removeHistory(let files):
             // Each removal is synced before the next, so that the log never has a gap.
             try EngineError.ofFiles("cannot remove the history") { () throws(FileError) in
-                for file in files where try fileSystem.exists(file.path) {
-                    try fileSystem.remove(file.path)
-                    try fileSystem.syncDirectory(file.path.removingLastComponent())
+                for file in files.map(\.path).flatMap(DurableLog.withPackedCopy) where try fileSystem.exists(file) {
+                    try fileSystem.remove(file)
+                    try fileSystem.syncDirectory(file.removingLastComponent())
                 }
             }
             return
@@ -198,7 +198,7 @@ extension DataDirectory {
                 folder = place.appending("damaged-\(number)")
             }
             try fileSystem.createDirectory(folder)
-            for file in files where try fileSystem.exists(file) {
+            for file in files.flatMap(DurableLog.withPackedCopy) where try fileSystem.exists(file) {
                 try fileSystem.rename(file, to: folder.appending(file.lastComponent?.string ?? "file"))
                 try fileSystem.syncDirectory(folder)
                 try fileSystem.syncDirectory(file.removingLastComponent())

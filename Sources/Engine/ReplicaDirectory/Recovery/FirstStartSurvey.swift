@@ -97,8 +97,7 @@ package struct FirstStartSurveyor {
         if try names(in: directory).isEmpty { return }
         let log: RecoveredLog
         do throws(LogError) {
-            log = try DurableLog.inspect(
-                fileSystem: fileSystem, directory: directory, policy: .alone, firstSlotNeeded: .none)
+            log = try LogAudit(fileSystem: fileSystem, directory: directory, policy: .alone).recovered
         } catch {
             // The directory holds no segments. Other files are irrelevant here.
             if case .missing = error { return }

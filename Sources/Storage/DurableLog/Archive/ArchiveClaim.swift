@@ -82,7 +82,7 @@ struct ArchiveClaim {
 
     private func generation(ofCut ordinal: UInt64) -> Identifier128? {
         let file = try? fileSystem.open(logDirectory.appending(SegmentName.cut(ordinal).string), [])
-        return file.flatMap { try? LogFiles.read($0, ordinal) }?.header.generation
+        return file.flatMap { try? LogFiles.read((try? PackedSegment($0)) ?? $0, ordinal) }?.header.generation
     }
 }
 

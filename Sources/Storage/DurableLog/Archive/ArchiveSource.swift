@@ -15,6 +15,8 @@ struct ArchiveSource {
     /// The end of a segment's area for groups that holds no durable group yet. It is archived as zeros. Nil for a file
     /// that is not a segment.
     var unused: Range<UInt64>?
+    /// A corrupt chunk of a packed segment stays unreadable, and must not stop the archive. It is archived as zeros.
+    var isPacked = false
 
     /// The number of bytes that are copied and synced at a time. Small enough that a WAL sync on the same disk does not
     /// queue behind an archive write for long.
@@ -29,7 +31,7 @@ struct ArchiveSource {
         let buffer = AlignedBuffer(byteCount: Self.pieceByteCount)
         for piece in try pieces(in: range) where !piece.isUnused {
             guard shouldContinue() else { return false }
-            let count = try file.read(0..<piece.count, of: buffer, at: piece.offset)
+            let count = try read(piece.count, at: piece.offset, into: buffer)
             try target.write(buffer.bytes(0..<count), at: piece.offset)
             try target.sync()
         }
@@ -48,7 +50,7 @@ struct ArchiveSource {
         for piece in try pieces() {
             guard shouldContinue() else { return nil }
             own.fillWithZeros(0..<piece.count)
-            if !piece.isUnused { _ = try file.read(0..<piece.count, of: own, at: piece.offset) }
+            if !piece.isUnused { _ = try read(piece.count, at: piece.offset, into: own) }
             guard (try? copy.read(0..<piece.count, of: archived, at: piece.offset)) == piece.count else {
                 return .different
             }
@@ -62,6 +64,14 @@ struct ArchiveSource {
             }
         }
         return relation
+    }
+
+    private func read(_ count: Int, at offset: UInt64, into buffer: AlignedBuffer) throws(FileError) -> Int {
+        guard isPacked else { return try file.read(0..<count, of: buffer, at: offset) }
+        let window = SegmentWindow(file, byteCount: offset + UInt64(count))
+        _ = try window.load(offset, count)
+        buffer.copy(window.bytes(offset, count), at: 0)
+        return count
     }
 
     /// Splits the file so that each piece is either inside or outside `unused`.

@@ -42,7 +42,8 @@ package struct LogArchive: Sendable {
     ) throws -> Bool {
         // The segment may itself have come from an archive, with a marker.
         let source = ArchiveSource(
-            file: try ArchivedSegment(segment.file, usesMarker: false), unused: end..<segment.groupsEnd)
+            file: try ArchivedSegment(segment.file, usesMarker: false), unused: end..<segment.groupsEnd,
+            isPacked: (segment.file as? SegmentFile)?.isPacked == true)
         let target = path(of: segment.ordinal)
         let marker = end < segment.groupsEnd ? end : nil
         func append(to copy: any File, from start: UInt64) throws(FileError) -> Bool {
@@ -181,7 +182,8 @@ package struct LogArchive: Sendable {
     func path(of ordinal: UInt64) -> FilePath { folder.appending(SegmentName.log(ordinal).string) }
 
     func ordinals() throws(LogError) -> [UInt64] {
-        SegmentName.ordinals(in: try LogError.mapping { () throws(FileError) in try fileSystem.list(folder) })
+        let names = try LogError.mapping { () throws(FileError) in try fileSystem.list(folder) }
+        return names.compactMap { if case .log(let ordinal) = SegmentName($0) { ordinal } else { nil } }.sorted()
     }
 
     /// An upper bound on the slots before a segment; nil if its beginning is corrupt.

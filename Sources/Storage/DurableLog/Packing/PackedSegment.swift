@@ -1,6 +1,7 @@
 internal import CoreTypes
 internal import LZ4
 internal import PosixIO
+internal import Synchronization
 internal import SystemPackage
 
 /// Reads a packed file as the segment that it replaces, byte for byte. The article *PackedFormat* has the layout.
@@ -9,6 +10,8 @@ internal import SystemPackage
 final class PackedSegment: ReadOnlyFile {
     private let file: any File
     private let header: PackedHeader
+    /// A start reads it three times in each of thousands of segments.
+    private let firstChunk = Mutex<[UInt8]?>(nil)
 
     init(_ file: any File) throws(LogError) {
         self.file = file
@@ -18,6 +21,8 @@ final class PackedSegment: ReadOnlyFile {
     var path: FilePath { file.path }
 
     func byteCount() -> UInt64 { header.segmentByteCount }
+
+    func storedByteCount() throws(FileError) -> Int { Int(try file.byteCount()) }
 
     func read(into bytes: inout MutableRawSpan, at offset: UInt64) throws(FileError) -> Int {
         guard offset < header.segmentByteCount else { return 0 }
@@ -44,6 +49,7 @@ final class PackedSegment: ReadOnlyFile {
 
     /// Unpacks and verifies a chunk.
     private func load(_ number: Int, into buffer: AlignedBuffer, _ codec: BlockCodec) throws(FileError) {
+        if number == 0, let bytes = firstChunk.withLock({ $0 }) { return unsafe buffer.copy(bytes.span.bytes, at: 0) }
         let range = header.range(ofChunk: number)
         let corruption = FileError(.read, path, offset: UInt64(range.lowerBound), errno: .ioError)
         let entry = try PackedChunk(number, of: file)
@@ -55,5 +61,8 @@ final class PackedSegment: ReadOnlyFile {
             buffer.copy(codec.bytes(range.count), at: 0)
         }
         guard crc32c(buffer.bytes(0..<range.count)) == entry.checksum else { throw corruption }
+        guard number == 0 else { return }
+        let bytes = [UInt8](copying: buffer.bytes(0..<range.count))
+        firstChunk.withLock { $0 = bytes }
     }
 }

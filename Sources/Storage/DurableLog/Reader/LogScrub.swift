@@ -9,6 +9,7 @@ package final class LogScrub {
         package var segmentOrdinal: UInt64
         /// An upper bound on the segment's slots; nil for the active segment.
         package var lastSlot: Slot?
+        /// The bytes that were read from the disk.
         package var byteCount: UInt64
         package var damages: [LogDamage]
     }
@@ -57,7 +58,7 @@ package final class LogScrub {
             finding.damages.append(damage)
         }
         let scan = try SegmentScan.of(segment.file, segment.header)
-        finding.byteCount = scan.scannedByteCount
+        finding.byteCount = shared.locked { segment.packedByteCount }.map(UInt64.init) ?? scan.scannedByteCount
         finding.damages += try damages(in: scan, of: segment, before: end)
     }
 

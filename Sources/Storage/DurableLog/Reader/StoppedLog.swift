@@ -99,26 +99,18 @@ package final class StoppedLog {
         // If an earlier recovery truncated groups at the end of this segment, they are still in the file, and the next
         // segment reuses their numbers. So visit only the groups numbered below the next segment's first group.
         let end = files.dropFirst(segment + 1).lazy.compactMap(\.firstGroup).first ?? endGroup
-        var buffer = AlignedBuffer(byteCount: 1 << 20)
+        let window = SegmentWindow(live.file, byteCount: live.header.segmentByteCount)
         for group in scan.groups where group.header.ordinal < end {
             let count = group.header.byteCount
-            if count > buffer.byteCount { buffer = AlignedBuffer(byteCount: count) }
-            let held = buffer
-            var read = 0
-            do throws(FileError) {
-                read = try live.file.read(0..<count, of: held, at: group.header.offset)
-            } catch {
-                // Treat unreadable records as corrupt.
-                guard error.errno == .ioError else { throw .file(error) }
-            }
+            _ = try LogError.mapping { () throws(FileError) in try window.load(group.header.offset, count) }
             for located in scan.records[group.records] {
-                let from = Int(located.offset - group.header.offset)
-                let isThere = !located.isDamaged && from + Int(located.byteCount) <= read
+                // The file may have changed since the scan.
+                let isThere = crc32c(window.bytes(located.offset, Int(located.byteCount))) == located.checksum
                 let record = WrittenRecord(
                     slot: located.slot, ballot: located.ballot, isChosen: located.kind == .chosen,
                     isDamaged: !isThere, group: group.header.ordinal, groupByteCount: count, path: live.path,
                     offset: located.offset)
-                let bytes = held.bytes(from..<(isThere ? from + Int(located.byteCount) : from))
+                let bytes = window.bytes(located.offset, isThere ? Int(located.byteCount) : 0)
                 guard body(record, bytes) else { return false }
             }
         }

@@ -25,6 +25,12 @@ struct LogFiles {
         /// Set if the size of the file differs from the size in its header.
         var wrongSize: LogDamage?
         var packedByteCount: Int?
+        /// That of a packed segment, which is in the same chunk as the header.
+        fileprivate var packedFirstGroup: ScannedGroup?
+
+        func firstGroup() throws(LogError) -> ScannedGroup? {
+            if packedByteCount != nil { packedFirstGroup } else { try SegmentScan.firstGroup(of: file, header) }
+        }
     }
 
     /// Ascending by ordinal, and without gaps unless the reader salvages.
@@ -87,6 +93,14 @@ struct LogFiles {
                 throw .identityMismatch(path: segment.path, expected: owner, found: found)
             }
             owner = found
+        }
+        return owner
+    }
+
+    /// The identity of a log that must exist.
+    func requiredOwner(in directory: FilePath) throws(LogError) -> LogIdentity {
+        guard let owner = try owner(expected: nil) else {
+            throw faults.first.map { .damaged($0.damage) } ?? .missing(directory: directory)
         }
         return owner
     }
@@ -183,7 +197,8 @@ struct LogFiles {
             else { continue }
             return Segment(
                 header: header, path: file.path, file: file,
-                packedByteCount: try LogError.mapping(file.packedByteCount))
+                packedByteCount: try LogError.mapping(packed.storedByteCount),
+                packedFirstGroup: try SegmentScan.firstGroup(of: packed, header))
         }
         throw .damaged(LogDamage(path: file.path, offset: 0, part: .segmentHeader, wasDurable: true))
     }

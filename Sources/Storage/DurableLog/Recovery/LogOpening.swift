@@ -110,9 +110,7 @@ struct LogOpening {
         let files = try LogFiles(
             fileSystem, directory, dataDirectory: dataDirectory, isSyncing: false, archive: archive,
             tolerance: tolerance)
-        guard let owner = try files.owner(expected: nil) else {
-            throw files.faults.first.map { .damaged($0.damage) } ?? .missing(directory: directory)
-        }
+        let owner = try files.requiredOwner(in: directory)
         var recovery = LogRecovery(
             policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner, segmentCountMax: segmentCountMax)
         try recovery.run(files)

@@ -31,6 +31,9 @@ struct LogRecovery {
     /// The last group that recovery kept.
     private(set) var lastGroup: LastGroup?
 
+    /// For each scanned segment, what recovery had kept before it.
+    private(set) var countsBefore: [UInt64: (groups: Int, records: Int)] = [:]
+
     private var table: AcceptedTable
     /// The number of the next expected group. Nil until a group has been read if the log's oldest segments were
     /// retired, because the first remaining number is then unknown.
@@ -53,10 +56,11 @@ struct LogRecovery {
         table = AcceptedTable(firstSlot: max(firstSlotNeeded, Slot(rawValue: 1)))
     }
 
-    mutating func run(_ files: LogFiles) throws(LogError) {
+    /// - Parameter firstPlace: the index of the first segment that may be scanned.
+    mutating func run(_ files: LogFiles, from firstPlace: Int = 0) throws(LogError) {
         guard let lowest = files.segments.first?.header.ordinal else { return }
         log.report.damages = files.faults.map(\.damage) + files.segments.compactMap(\.damagedHeader)
-        let start = try choose(files.segments)
+        let start = max(try choose(files.segments), firstPlace)
         let count = files.segments.count - start
         hasMore = count > segmentCountMax
         let segments = Array(files.segments.dropLast(max(0, count - segmentCountMax)))
@@ -108,7 +112,7 @@ struct LogRecovery {
     private mutating func choose(_ segments: [LogFiles.Segment]) throws(LogError) -> Int {
         var start = 0
         for place in segments.indices {
-            let first = try SegmentScan.firstGroup(of: segments[place].file, segments[place].header)
+            let first = try segments[place].firstGroup()
             live.append(
                 LiveSegment(
                     header: segments[place].header, file: segments[place].file,
@@ -143,6 +147,7 @@ struct LogRecovery {
     private mutating func walk(_ scans: [SegmentScan]) throws(LogError) {
         let proofs = Proofs(scans, recordedGroup: recordedGroup)
         for place in scans.indices {
+            countsBefore[scans[place].header.ordinal] = (log.report.groupCount, log.report.recordCount)
             let end = proofs.nextOrdinal[place] ?? .max
             for (number, group) in scans[place].groups.enumerated() {
                 if group.header.ordinal >= end { break }

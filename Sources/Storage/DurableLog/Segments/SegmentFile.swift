@@ -52,11 +52,6 @@ final class SegmentFile: ReadOnlyFile {
         return try readablePacked().byteCount()
     }
 
-    /// The size of the packed file; nil if the segment is not packed.
-    func packedByteCount() throws(FileError) -> Int? {
-        isPacked ? Int(try fileSystem.open(packedPath, []).byteCount()) : nil
-    }
-
     func openPacked() throws(LogError) -> PackedSegment {
         try PackedSegment(LogError.mapping { () throws(FileError) in try fileSystem.open(packedPath, []) })
     }
