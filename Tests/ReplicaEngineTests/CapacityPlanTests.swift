@@ -71,6 +71,45 @@ struct CapacityPlanTests {
         #expect(scheduler.deltaRoomByteCount == 146 * mebibyte)
     }
 
+    @Test("the deltas' own space counts as spare, so that they do not shrink their limit by growing")
+    func ownSpace() {
+        var options = EngineOptions()
+        options.memoryByteCount = 64 << 30
+        let space = DiskSpace(
+            freeByteCount: (2_048 + 96) * mebibyte, segmentByteCount: 32 * mebibyte, deltaByteCount: 128 * mebibyte)
+        #expect(CapacityPlan(CapacitySurvey(space: space, pressure: 8), options).deltaByteCountMax == 256 * mebibyte)
+        options.logByteCountPerSnapshot = 1 << 30
+        #expect(CapacityPlan(CapacitySurvey(), options).runByteCountMax == 256 * mebibyte)
+    }
+
+    @Test("the history's budget holds two stores and two snapshots, within a quarter of the volume")
+    func historyBudget() {
+        var options = EngineOptions()
+        options.recoveryWindowByteCountMin = 0
+        func budget(volume: Int?) -> Int {
+            let survey = CapacitySurvey(
+                logVolumeByteCount: volume.map { $0 * mebibyte }, store: StoreShape(used: 1 << 30),
+                largestSnapshotByteCount: 512 * mebibyte)
+            return CapacityPlan(survey, options).historyByteCountMax / mebibyte
+        }
+        #expect([nil, 4_096, 64].map(budget) == [3_072, 1_024, 16])
+        options.keepsStateBeforeDeletions = true
+        #expect(budget(volume: 64) == 64)
+    }
+
+    @Test("a window of at least two segments makes snapshots up to four times as frequent")
+    func windowStep() {
+        #expect(
+            [64, 63].map { plan(pressure: 1, budget: $0 * mebibyte).snapshot.logByteCount / mebibyte } == [32, 256])
+        var options = EngineOptions()
+        options.recoveryWindowByteCount = 1 << 30
+        let sizes = [2_048, 2_052].map { size in
+            let survey = CapacitySurvey(store: StoreShape(used: size * mebibyte), formerStoreByteCount: .max)
+            return CapacityPlan(survey, options).snapshot.logByteCount / mebibyte
+        }
+        #expect(sizes == [512, 2_052])
+    }
+
     @Test("the pressure rises while checkpoints mostly wait for the disk, and ends with the load")
     func pressure() {
         var pressure = DiskPressure(now: Tick(rawValue: 0))
@@ -94,6 +133,9 @@ struct CapacityPlanTests {
         #expect(!scheduler.isCheckpointDue(now: Tick(rawValue: 1)))
         scheduler.adopt(plan(doClientsNeedMemory: true))
         #expect(scheduler.isCheckpointDue(now: Tick(rawValue: 1)) && !scheduler.isOutOfMemory)
+        var throttle = WriteThrottle(deltaByteCountMax: 512)
+        throttle.freeze(byteCount: 150, plannedByteCountMax: 64)
+        #expect(throttle.deltaByteCountMax == 182)
         for frozen in [150, 32] {
             scheduler.apply(delta: frozen * mebibyte)
             scheduler.checkpointBegan(now: Tick(rawValue: 1), isNew: true)

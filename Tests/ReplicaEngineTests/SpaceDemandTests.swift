@@ -30,6 +30,29 @@ struct SpaceDemandTests {
         #expect(idleSeconds == 0 ? byteCount > 4 << 20 : byteCount == 0)
     }
 
+    @Test("a burst counts half after a second")
+    func forgetting() {
+        var demand = SpaceDemand()
+        func note(_ activity: SpaceDemand.Activity, deficit: Int, at time: UInt64) -> Int {
+            demand.note(activity, free: 0, deficit: deficit, history: 1 << 30, now: Tick(rawValue: time))
+        }
+        #expect(note(.init(writtenByteCount: 8 << 20), deficit: 0, at: 0) == 0)
+        #expect(note(.init(), deficit: 100 << 20, at: 1_000) == 0)
+        #expect(note(.init(hasRefused: true, isJobFailing: true), deficit: 100 << 20, at: 1_000) == 16 << 20)
+    }
+
+    @Test("a job that delays no write waits 30 seconds for history, and each payment a second for its effect")
+    func waits() {
+        var demand = SpaceDemand()
+        func note(_ activity: SpaceDemand.Activity, at time: UInt64) -> Int {
+            demand.note(activity, free: 0, deficit: 1 << 20, history: 1 << 30, now: Tick(rawValue: time))
+        }
+        for _ in 0..<2 { #expect(note(.init(writtenByteCount: 1), at: 0) == 0) }
+        #expect([29_999, 30_000].map { note(.init(hasJobFailed: true), at: $0) } == [0, 1])
+        demand.paid(now: Tick(rawValue: 30_000))
+        #expect([30_999, 31_000].map { note(.init(hasJobFailed: true), at: $0) } == [0, 1])
+    }
+
     @Test("later history pays what the earlier history could not, but only for blocked writes")
     func partialPayment() {
         var demand = SpaceDemand()

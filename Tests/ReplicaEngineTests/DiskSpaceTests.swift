@@ -1,0 +1,37 @@
+import Testing
+
+@testable import ReplicaEngine
+
+private let mebibyte = 1 << 20
+
+@Suite("The thresholds of disk space")
+struct DiskSpaceTests {
+    private var space = DiskSpace(
+        freeByteCount: 500 * mebibyte, segmentByteCount: 4 * mebibyte, copyByteCount: 100 * mebibyte,
+        deltaByteCount: 10 * mebibyte, releasableByteCount: 6 * mebibyte, newestSnapshotByteCount: 20 * mebibyte)
+
+    @Test("the reserve holds a copy, twice the deltas, a segment and a merge step")
+    mutating func reserve() {
+        #expect(space.reserveByteCount == 140 * mebibyte)
+        #expect(space.byteCountForSegment(beside: .compaction) == 36 * mebibyte)
+        space.copyByteCount = 16_384 * mebibyte
+        #expect(space.reserveByteCount == 16_440 * mebibyte)
+        space.logFreeByteCount = 3 * mebibyte
+        #expect(space.logDeficit == 5 * mebibyte)
+    }
+
+    @Test("growth ends at the reserve, and other writes at the next snapshot")
+    func room() { #expect(WriteClass.allCases.map { space.room(for: $0) / mebibyte } == [439, 438, 362]) }
+
+    @Test("a disk is filling within a tenth of its size from the reserve, and a log volume within two segments")
+    func filling() {
+        func isFilling(free: Int, logFree: Int) -> Bool {
+            DiskSpace(
+                freeByteCount: free * mebibyte, logFreeByteCount: logFree * mebibyte, volumeByteCount: 1_000 * mebibyte,
+                segmentByteCount: 4 * mebibyte
+            ).isFilling
+        }
+        #expect(!isFilling(free: 112, logFree: 16))
+        #expect(isFilling(free: 111, logFree: 16) && isFilling(free: 112, logFree: 15))
+    }
+}
