@@ -21,7 +21,7 @@ struct DiskSpaceTests {
     }
 
     @Test("growth ends at the reserve, and other writes at the next snapshot")
-    func room() { #expect(WriteClass.allCases.map { space.room(for: $0) / mebibyte } == [439, 438, 362]) }
+    func room() { #expect(WriteClass.allCases.map { space.room(for: $0) } == [439, 438, 362].map { $0 * mebibyte }) }
 
     @Test("a disk is filling within a tenth of its size from the reserve, and a log volume within two segments")
     func filling() {

@@ -37,8 +37,9 @@ struct WatchTableTests {
         var table = WatchTable()
         for watcher in [1, 2] as [UInt64] { add(&table, watcher, .data, "/a") }
         add(&table, 3, .data, "/b")
-        let byteCounts = table.byteCountsByWatcher()
-        #expect((1...3).map { byteCounts[AttachmentID(rawValue: $0)] } == [89, 89, 162] && table.byteCount == 340)
+        var byteCounts: [Int] = []
+        table.forEachShare { byteCounts.append($1) }
+        #expect(byteCounts == [89, 89, 162] && table.byteCount == 340)
         #expect(fire(&table, .nodeDeleted, "/a") == [1, 2] && table.byteCount == 162)
     }
 

@@ -68,17 +68,15 @@ package struct WatchTable: Sendable {
     /// The memory of a watch that shares its path with no other.
     package static func byteCount(pathByteCount: Int) -> Int { pathByteCount + overhead.path + overhead.watch }
 
-    /// Divides the memory among the attachments. The watchers of a path share its cost.
+    /// Calls `body` with the memory of each watch. The watchers of a path share its cost.
     ///
     /// - Complexity: O(watches).
-    package func byteCountsByWatcher() -> [AttachmentID: Int] {
-        var byteCounts: [AttachmentID: Int] = [:]
+    package func forEachShare(_ body: (AttachmentID, _ byteCount: Int) -> Void) {
         for index in 0..<sets.count {
             let watchers = WatchKind.allCases.flatMap { sets[index][$0] }
             let share = (sets[index].path.count + Self.overhead.path) / max(watchers.count, 1) + Self.overhead.watch
-            for watcher in watchers { byteCounts[watcher, default: 0] += share }
+            for watcher in watchers { body(watcher, share) }
         }
-        return byteCounts
     }
 
     /// Sets a watch. Does nothing if the watch is already set.

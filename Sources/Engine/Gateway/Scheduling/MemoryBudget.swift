@@ -121,7 +121,8 @@ extension WireGateway {
         engine.watches.clear(pathCount: .max)
         var excess = engine.watches.byteCount - settings.watchByteCountMax
         guard excess > 0 else { return }
-        let byteCounts = engine.watches.byteCountsByWatcher()
+        var byteCounts: [AttachmentID: Int] = [:]
+        engine.watches.forEachShare { byteCounts[$0, default: 0] += $1 }
         let uses = all.map { (connection: $0, byteCount: byteCounts[$0.attachment] ?? 0) }
         for (connection, byteCount) in uses.sorted(by: { $0.byteCount > $1.byteCount })
         where byteCount > 0 && excess > 0 {
