@@ -41,7 +41,7 @@ struct CapacityPlanTests {
 
     @Test("growth takes neither the reserve, nor the history, nor the window")
     func space() {
-        #expect(mebibytes(plan(free: (2_048 + 96) * mebibyte, history: 1 << 40)) == [256, 512, 1_024])
+        #expect(mebibytes(plan(free: (2_048 + 96) * mebibyte, history: 1 << 40)) == [256, 512, 512])
         #expect(mebibytes(plan(free: 0, history: 1 << 40)) == [64, 256, 256])
         #expect(plan(budget: 2 << 30).snapshot.logByteCount == 1 << 30)
     }
@@ -108,6 +108,38 @@ struct CapacityPlanTests {
             return CapacityPlan(survey, options).snapshot.logByteCount / mebibyte
         }
         #expect(sizes == [512, 2_052])
+    }
+
+    @Test("writers get their capacity evenly while a compaction holds a checkpoint")
+    func compactionPace() {
+        let (scheduler, now) = (MaintenanceScheduler(EngineOptions()), Tick(rawValue: 1))
+        scheduler.began(.compaction, now: now)
+        scheduler.checkpointWritten(StoreWork(byteCount: 96 * mebibyte), slot: .none, deltaByteCount: 0, now: now)
+        scheduler.apply(delta: 24 * mebibyte)
+        scheduler.checkpointBegan(now: now, isNew: true)
+        var rooms = [scheduler.deltaRoomByteCount]
+        while scheduler.isStepOverdue(now: now) {
+            scheduler.stepPrecedesCheckpoint(byteCount: 8 * mebibyte)
+            scheduler.noteCheckpointProgress(fraction: 1)
+            scheduler.stepDone(.compact, StoreWork(byteCount: 8 * mebibyte), now: now)
+            rooms.append(scheduler.deltaRoomByteCount)
+        }
+        let released = zip(rooms.dropFirst(), rooms).map(-)
+        #expect(released.count == 20 && released[19] > released[0] * 3 / 4)
+    }
+
+    @Test("runs that the plan has allowed start no compaction until the pressure ends")
+    func grownRuns() {
+        var options = EngineOptions()
+        options.memoryByteCount = 64 << 30
+        let scheduler = MaintenanceScheduler(options)
+        let store = StoreShape(used: 3 << 30, packed: 1 << 30)
+        scheduler.note(store)
+        for pressure in [8.0, 1] {
+            let space = DiskSpace(freeByteCount: 1_900 * mebibyte, segmentByteCount: 32 * mebibyte)
+            scheduler.adopt(CapacityPlan(CapacitySurvey(space: space, store: store, pressure: pressure), options))
+            #expect(scheduler.isDue(.compaction, now: Tick(rawValue: 1)) == (pressure == 1))
+        }
     }
 
     @Test("the pressure rises while checkpoints mostly wait for the disk, and ends with the load")

@@ -38,7 +38,7 @@ struct CapacityPlan {
             pressure > 1 ? max(usual, Int(min(Double(usual) * pressure, Double(limit)))) : usual
         }
         deltaByteCountMax = grown(options.deltaByteCountMax, within: spareByteCount / 8)
-        runByteCountMax = grown(options.runByteCountMax, within: min(spareByteCount / 2, options.grownByteCountMax))
+        runByteCountMax = grown(options.runByteCountMax, within: min(spareByteCount / 4, options.grownByteCountMax))
         let logRoom =
             measured.logFreeByteCount == nil || !options.reservesDiskSpace
             ? spareByteCount : measured.releasableByteCount - measured.logDeficit

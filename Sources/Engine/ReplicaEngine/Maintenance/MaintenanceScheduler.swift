@@ -167,7 +167,9 @@ final class MaintenanceScheduler {
 
     /// Called when the running checkpoint lets a step of about this size go first.
     func stepPrecedesCheckpoint(byteCount: Int) {
-        throttle.beginStep(byteCount: byteCount, overdueByteCount: shape.backlog.overdueByteCount)
+        // A compaction takes the place of the merges, and is owed two bytes for each one written.
+        let ofCompaction = Int(max(debt(of: .compaction) - 1, 0) * Double(2 * Self.toleratedByteCount))
+        throttle.beginStep(byteCount: byteCount, overdueByteCount: max(shape.backlog.overdueByteCount, ofCompaction))
     }
 
     func checkpointWriteBegan() { throttle.beginCheckpoint() }
@@ -340,7 +342,9 @@ final class MaintenanceScheduler {
         let gain = shape.usedByteCount - shape.packedByteCount
         // While overwrites are refused, no write pays for a merge.
         let divisor = space.refusesOverwrites ? 32 : 8
-        return !isCompact && gain > max(-space.dataDeficit, shape.packedByteCount / divisor, space.segmentByteCount / 4)
+        // The plan withdraws the runs' growth as the disk fills.
+        let affordable = plan.runByteCountMax - options.runByteCountMax - space.dataDeficit
+        return !isCompact && gain > max(affordable, shape.packedByteCount / divisor, space.segmentByteCount / 4)
     }
 
     private func isSnapshotDue(now: Tick, logDivisor: Int) -> Bool {
