@@ -224,7 +224,7 @@ def test_sessions(server, tmp_path):
 
 @tries("Watches per connection", "1,048,576", "The connection is closed")
 def test_watches_per_connection(server):
-    with capped(server) as wire:
+    with capped(server, memory=576) as wire:
         for first in range(0, 1_048_576, 65_536):
             assert wire.set_watches(0, exist=[f"/{number}" for number in range(first, first + 65_536)]).error == 0
         assert server.figure("watch_count") == 1_048_576
@@ -233,20 +233,20 @@ def test_watches_per_connection(server):
         server.wait_for_output("exceeded the limit of 1048576 watches")
 
 
-@tries("The watches of all connections", "Half of the memory", "The connections with the most are closed")
+@tries("The watches of all connections", "A third of the memory", "The connections with the most are closed")
 def test_the_watches_of_all_connections(server):
     def watch(wire, numbers):
         for number in numbers:
             wire.exists(f"/{number:05}" + "n" * 65_000, watch=True)
 
-    with capped(server) as light, connect(server) as heavy:
+    with capped(server, memory=576) as light, connect(server) as heavy:
         watch(heavy, range(2_900))
         assert heavy.ping().error == 0
-        watch(light, range(2_900, 4_000))
-        assert heavy.is_closed() and server.figure("watch_count") == 1_100
+        watch(light, range(2_900, 4_400))
+        assert heavy.is_closed() and server.figure("watch_count") == 1_500
         server.wait_for_output("memory for watches is used up")
         with pytest.raises((Closed, ConnectionError)):
-            watch(light, range(4_000, 8_000))
+            watch(light, range(4_400, 8_000))
 
 
 @pytest.mark.parametrize("word", [b"wchc", b"wchp"])

@@ -45,6 +45,16 @@ def test_the_tools_and_a_rebuild_read_packed_history(history):
         assert wire.get("/value").body[0] == b"value-1099"
 
 
+def test_a_truncated_packed_segment_is_reported_and_leaves_earlier_states_readable(history):
+    server, zxid = history
+    assert server.stop() == 0
+    second = packed(server)[1]
+    second.write_bytes(second.read_bytes()[:3_000])
+    for command in (["grep", "/value"], ["stats"]):
+        assert second.name in aviaryctl("log", *command, server.data, status=DAMAGED)
+    assert "value-100" in aviaryctl("store", "get", server.data, "/value", "--to-zxid", zxid)
+
+
 def test_a_repair_also_moves_the_copy_that_an_interrupted_packing_has_left(history):
     server, _ = history
     assert server.stop() == 0

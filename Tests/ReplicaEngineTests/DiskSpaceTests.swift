@@ -21,7 +21,17 @@ struct DiskSpaceTests {
     }
 
     @Test("growth ends at the reserve, and other writes at the next snapshot")
-    func room() { #expect(WriteClass.allCases.map { space.room(for: $0) } == [439, 438, 362].map { $0 * mebibyte }) }
+    func room() { #expect(WriteClass.allCases.map { space.room(for: $0) } == [436, 435, 362].map { $0 * mebibyte }) }
+
+    @Test("the next snapshot still fits if an admitted write makes the log allocate a segment")
+    mutating func rollover() {
+        (space.newestSnapshotByteCount, space.deltaByteCount) = (nil, 0)
+        for free in 90...110 {
+            space.freeByteCount = free * mebibyte
+            #expect(
+                (space.room(for: .small) >= 0) == (space.freeByteCount - space.segmentByteCount >= space.copyByteCount))
+        }
+    }
 
     @Test("a disk is filling within a tenth of its size from the reserve, and a log volume within two segments")
     func filling() {

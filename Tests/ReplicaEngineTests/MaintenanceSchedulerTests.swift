@@ -304,7 +304,7 @@ struct MaintenanceSchedulerTests {
     @Test("overwrites do not take the space of the segments that the log has postponed")
     func overdueSegments() {
         var space = DiskSpace(
-            freeByteCount: 126 << 20, segmentByteCount: 16 << 20, copyByteCount: 110 << 20,
+            freeByteCount: 132 << 20, segmentByteCount: 16 << 20, copyByteCount: 110 << 20,
             newestSnapshotByteCount: 98 << 20)
         #expect(space.room(for: .overwrite) > 0)
         space.overdueLogByteCount = 32 << 20
@@ -323,7 +323,7 @@ struct MaintenanceSchedulerTests {
     @Test("a small gain starts a compaction once an overwrite is refused, even if a smaller one would fit")
     func refusedOverwrite() {
         let scheduler = MaintenanceScheduler(used: 108 << 20, packed: 100 << 20)
-        var space = DiskSpace(freeByteCount: 120 << 20, segmentByteCount: 16 << 20, copyByteCount: 112 << 20)
+        var space = DiskSpace(freeByteCount: 132 << 20, segmentByteCount: 16 << 20, copyByteCount: 112 << 20)
         scheduler.adopt(space)
         #expect(space.room(for: .overwrite) == 0 && !scheduler.isDue(.compaction, now: tick(9_000)))
         space.hasRefusedOverwrite = true

@@ -89,9 +89,11 @@ struct LogCommand: ParsableCommand {
                     "\(history.unknownResultCount) requests have no result and may have failed: they are not known to be "
                         + "committed, or no snapshot precedes them; --archive may supply one")
             }
-            let lost = history.log.recovered.report.damages.filter { $0.preventsStart && !$0.isRepairableInPlace }
+            let lost =
+                history.log.recovered.report.damages.filter { $0.preventsStart && !$0.isRepairableInPlace }
+                + history.log.skipped.sorted { $0.key < $1.key }.map(\.value)
             for damage in lost { printError("DAMAGED \(damage)") }
-            if !lost.isEmpty { throw ExitCode.damaged }
+            if !lost.isEmpty || history.hasDamagedRecords { throw ExitCode.damaged }
         }
     }
 
@@ -167,7 +169,6 @@ struct LogCommand: ParsableCommand {
     }
 
     private static func dump(_ selection: Selection, _ filter: CommandHistory.Filter, json: Bool) throws {
-        var damagedCount = 0
         try selection.run(filter) { history throws(EngineError) in
             var (lines, progress) = (LineBuffer(), ProgressReporter())
             // Flush even after an error, so that the commands read before it are printed.
@@ -177,13 +178,11 @@ struct LogCommand: ParsableCommand {
                 switch entry {
                 case .command(let command): return lines.add(command.line(json: json, history.serverIDs))
                 case .damaged(let record):
-                    damagedCount += 1
                     printError("DAMAGED slot \(record.slot.rawValue): \(record.path), offset \(record.offset)")
                     return true
                 }
             }
         }
-        if damagedCount > 0 { throw ExitCode.damaged }
     }
 }
 

@@ -56,6 +56,8 @@ package final class CommandHistory {
     package private(set) var period: ClosedRange<WallClockTime>?
     /// The number of matching commands of clients whose results could not be computed.
     package private(set) var unknownResultCount = 0
+    /// Whether a selected record was corrupt.
+    package private(set) var hasDamagedRecords = false
     private let filter: Filter
     private var executes = true
     /// The number of log bytes read so far, out of a total of `byteCount`.
@@ -137,7 +139,10 @@ package final class CommandHistory {
             try log.forEachRecord(in: place) { record, bytes in
                 guard filter.slots.contains(record.slot.rawValue) else { return true }
                 onRecord(record)
-                if record.isDamaged { return body(.damaged(record)) }
+                if record.isDamaged {
+                    hasDamagedRecords = true
+                    return body(.damaged(record))
+                }
                 do throws(EngineError) {
                     return try read(record, bytes, body)
                 } catch {

@@ -67,7 +67,7 @@ package struct GatewaySettings: Sendable {
     package var totalBacklogByteCount: Int { min(256 << 20, memoryByteCount / 16) }
 
     /// The memory for the watches of all connections.
-    var watchByteCountMax: Int { memoryByteCount / 2 }
+    var watchByteCountMax: Int { memoryByteCount / 3 }
 
     /// The buffers of all connections may take a quarter of the memory. They always have room for the largest request and reply.
     var memoryLimits: MemoryBudget.Limits {

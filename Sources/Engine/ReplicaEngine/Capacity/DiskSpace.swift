@@ -74,12 +74,12 @@ struct DiskSpace {
     func room(for writeClass: WriteClass) -> Int {
         let available = freeByteCount + historyByteCount - 2 * deltaByteCount
         let logAvailable = logFreeByteCount.map { $0 + logHistoryByteCount } ?? Self.unlimited
-        // Only a delete may take the room of the snapshot that frees the log.
+        // Only a delete may take the room of the snapshot that frees the log. Any write can make the log take a whole segment.
         let besideSnapshot = min(available - overdueLogByteCount - nextSnapshotByteCount, logAvailable)
         return switch writeClass {
         case .growth: isLow ? -1 : headroom + segmentByteCount / 2
-        case .overwrite: besideSnapshot - segmentByteCount / 2
-        case .small: besideSnapshot - segmentByteCount / 4
+        case .overwrite: besideSnapshot - segmentByteCount - segmentByteCount / 4
+        case .small: besideSnapshot - segmentByteCount
         }
     }
 

@@ -42,6 +42,8 @@ package final class StoppedLog {
     package let segments: [Segment]
     /// Whether more segments follow those that were read.
     package let hasMore: Bool
+    /// The groups that `forEachRecord` could not read, by segment.
+    package private(set) var skipped: [Int: LogDamage] = [:]
     private let shared: LogShared
     private let files: [LiveSegment]
     /// The number of the last group, plus one.
@@ -99,6 +101,7 @@ package final class StoppedLog {
         // If an earlier recovery truncated groups at the end of this segment, they are still in the file, and the next
         // segment reuses their numbers. So visit only the groups numbered below the next segment's first group.
         let end = files.dropFirst(segment + 1).lazy.compactMap(\.firstGroup).first ?? endGroup
+        skipped[segment] = try firstLoss(in: scan, of: segment, before: end)
         let window = SegmentWindow(live.file, byteCount: live.header.segmentByteCount)
         for group in scan.groups where group.header.ordinal < end {
             let count = group.header.byteCount
@@ -115,5 +118,24 @@ package final class StoppedLog {
             }
         }
         return true
+    }
+
+    /// The first group of a segment that is missing, or has lost its record table.
+    private func firstLoss(in scan: SegmentScan, of segment: Int, before end: UInt64) throws(LogError) -> LogDamage? {
+        let groups = scan.groups.prefix { $0.header.ordinal < end }
+        var expected = files[segment].firstGroup ?? (groups.first?.header.ordinal ?? end) - 1
+        var offset = Layout.firstGroupOffset
+        for group in groups {
+            guard group.header.ordinal == expected, group.isTableIntact else { break }
+            (expected, offset) = (expected + 1, group.end)
+        }
+        guard expected < end else { return nil }
+        if expected > groups.last?.header.ordinal ?? 0, segment + 1 < files.count {
+            // The next segment reports its own corrupt start. A chain of 0 follows an end that the peers have replaced.
+            let next = try SegmentScan.firstGroup(of: files[segment + 1].file, files[segment + 1].header)
+            guard let next, next.header.chain != 0 else { return nil }
+        }
+        return LogDamage(
+            path: scan.path, offset: offset, part: .groups(first: expected, last: expected), wasDurable: true)
     }
 }

@@ -32,8 +32,7 @@ package struct LogAudit {
         recovered = RecoveredLog(identity: owner)
         var (place, count) = (0, windowSegmentCount)
         while true {
-            // An unreadable end of a window is not that of the log.
-            let window = if let first = try? recover(place, count) { first } else { try recover(place, 2 * count) }
+            let window = try recover(place, count)
             guard window.hasMore else {
                 add(window, before: nil)
                 break

@@ -170,6 +170,8 @@ struct LogRecovery {
             }
             let isLast = proofs.nextOrdinal[place] == nil
             guard isLast else { continue }
+            // The end of a window is not that of the log.
+            if hasMore { return }
             if let offset = scans[place].unreadableOffset { try decideUnreadableEnd(scans[place], offset) }
             // A further group that did not fit in this segment would be at the start of the next one. If that block is
             // unreadable, it may hide such a group.
