@@ -9,6 +9,7 @@ import socketserver
 
 import pytest
 
+from support.clients import kazoo
 from support.control import aviaryctl, aviaryctl_json, znodes
 from support.disk import SmallDisk
 from support.ensemble import Follower, Move, write_snapshot
@@ -120,9 +121,11 @@ def test_a_copy_that_does_not_fit_leaves_the_space(tmp_path, megabytes):
 
 def test_a_slow_snapshot(tmp_path):
     with Move(tmp_path, 1, settings=BEFORE_3_6) as move, connect(leader := move.start_zookeeper()) as wire:
-        wire.create("/tree")
-        for number in range(120):
-            wire.create(f"/tree/{number}", bytes(100_000))
+        # ZooKeeper has left one of these unanswered for a minute on a connection that sends no pings.
+        with kazoo(leader) as client:
+            client.create("/tree")
+            for number in range(120):
+                client.create(f"/tree/{number}", bytes(100_000))
         with contextlib.closing(SlowLine(leader.peer_port, 100_000)) as line:
             text = ensemble(line.port, client_port=leader.port)
             with outsider(tmp_path / "bounded", text) as follower:

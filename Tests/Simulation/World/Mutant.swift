@@ -272,7 +272,8 @@ package enum Mutant: String, CaseIterable, Sendable {
         case .promiseWithoutEntries: 5_053
         case .readBeforeClock: 5_046
         case .readIndexStale, .readIndexReused: 5_036
-        case .acceptedEarly, .rangesUnchecked: 5_033
+        case .acceptedEarly: 5_033
+        case .rangesUnchecked: 5_048
         case .promiseForgotten: 5_093
         case .votesBeforeReadmission, .readBeforeEvents, .holdIgnored: 5_030
         default: 5_021

@@ -74,12 +74,14 @@ struct DiskSpace {
     func room(for writeClass: WriteClass) -> Int {
         let available = freeByteCount + historyByteCount - 2 * deltaByteCount
         let logAvailable = logFreeByteCount.map { $0 + logHistoryByteCount } ?? Self.unlimited
-        // Only a delete may take the room of the snapshot that frees the log. Any write can make the log take a whole segment.
-        let besideSnapshot = min(available - overdueLogByteCount - nextSnapshotByteCount, logAvailable)
+        // Only a delete may take the room of the snapshot that frees the log. A write can make the log take a whole segment of
+        // the same volume, of which the margins below cover a quarter.
+        let rollover = logFreeByteCount == nil ? segmentByteCount / 4 * 3 : 0
+        let besideSnapshot = min(available - overdueLogByteCount - nextSnapshotByteCount - rollover, logAvailable)
         return switch writeClass {
         case .growth: isLow ? -1 : headroom + segmentByteCount / 2
-        case .overwrite: besideSnapshot - segmentByteCount - segmentByteCount / 4
-        case .small: besideSnapshot - segmentByteCount
+        case .overwrite: besideSnapshot - segmentByteCount / 2
+        case .small: besideSnapshot - segmentByteCount / 4
         }
     }
 
