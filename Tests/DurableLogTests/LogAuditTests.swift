@@ -30,10 +30,10 @@ struct LogAuditTests {
         return fixture
     }
 
-    private func audit(_ fixture: LogFixture, windowSegmentCount: Int = 3) throws(LogError) -> LogAudit {
+    private func audit(_ fixture: LogFixture) throws(LogError) -> LogAudit {
         try LogAudit(
             fileSystem: fixture.fileSystem, directory: LogFixture.directory, policy: fixture.options.policy,
-            windowSegmentCount: windowSegmentCount)
+            windowSegmentCount: 3)
     }
 
     @Test("windows find what one recovery of the whole log finds", arguments: 1...40, [RecoveryPolicy.alone, .cluster])

@@ -112,7 +112,8 @@ struct CapacityPlanTests {
 
     @Test("writers get their capacity evenly while a compaction holds a checkpoint")
     func compactionPace() {
-        let (scheduler, now) = (MaintenanceScheduler(EngineOptions()), Tick(rawValue: 1))
+        let scheduler = MaintenanceScheduler(EngineOptions())
+        let now = Tick(rawValue: 1)
         scheduler.began(.compaction, now: now)
         scheduler.checkpointWritten(StoreWork(byteCount: 96 * mebibyte), slot: .none, deltaByteCount: 0, now: now)
         scheduler.apply(delta: 24 * mebibyte)

@@ -25,7 +25,8 @@ struct DiskSpaceTests {
 
     @Test("the next snapshot still fits if an admitted write makes the log allocate a segment")
     mutating func rollover() {
-        (space.newestSnapshotByteCount, space.deltaByteCount) = (nil, 0)
+        space.newestSnapshotByteCount = nil
+        space.deltaByteCount = 0
         for free in 90...110 {
             space.freeByteCount = free * mebibyte
             #expect(

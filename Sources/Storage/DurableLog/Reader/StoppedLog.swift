@@ -42,7 +42,7 @@ package final class StoppedLog {
     package let segments: [Segment]
     /// Whether more segments follow those that were read.
     package let hasMore: Bool
-    /// The groups that `forEachRecord` could not read, by segment.
+    /// The first group of each segment that `forEachRecord` could not read.
     package private(set) var skipped: [Int: LogDamage] = [:]
     private let shared: LogShared
     private let files: [LiveSegment]
@@ -127,7 +127,8 @@ package final class StoppedLog {
         var offset = Layout.firstGroupOffset
         for group in groups {
             guard group.header.ordinal == expected, group.isTableIntact else { break }
-            (expected, offset) = (expected + 1, group.end)
+            expected += 1
+            offset = group.end
         }
         guard expected < end else { return nil }
         if expected > groups.last?.header.ordinal ?? 0, segment + 1 < files.count {

@@ -30,7 +30,8 @@ package struct LogAudit {
             return recovery
         }
         recovered = RecoveredLog(identity: owner)
-        var (place, count) = (0, windowSegmentCount)
+        var place = 0
+        var count = windowSegmentCount
         while true {
             let window = try recover(place, count)
             guard window.hasMore else {
@@ -39,7 +40,8 @@ package struct LogAudit {
             }
             if let next = window.live.lastIndex(where: { $0.firstGroup != nil }), next > place {
                 add(window, before: next)
-                (place, count) = (next, windowSegmentCount)
+                place = next
+                count = windowSegmentCount
             } else {
                 count *= 2
             }
