@@ -51,7 +51,8 @@ def test_a_truncated_packed_segment_is_reported_and_leaves_earlier_states_readab
     second = packed(server)[1]
     second.write_bytes(second.read_bytes()[:3_000])
     for command in (["grep", "/value"], ["stats"]):
-        assert second.name in aviaryctl("log", *command, server.data, status=DAMAGED)
+        output = aviaryctl("log", *command, server.data, status=DAMAGED)
+        assert second.name in output and "run aviaryctl verify" in output
     assert "value-100" in aviaryctl("store", "get", server.data, "/value", "--to-zxid", zxid)
 
 

@@ -93,7 +93,9 @@ struct LogCommand: ParsableCommand {
                 history.log.recovered.report.damages.filter { $0.preventsStart && !$0.isRepairableInPlace }
                 + history.log.skipped.sorted { $0.key < $1.key }.map(\.value)
             for damage in lost { printError("DAMAGED \(damage)") }
-            if !lost.isEmpty || history.hasDamagedRecords { throw ExitCode.damaged }
+            guard !lost.isEmpty || history.hasDamagedRecords else { return }
+            printError("the result may lack commands, because part of the log is corrupt; run aviaryctl verify")
+            throw ExitCode.damaged
         }
     }
 
