@@ -102,18 +102,34 @@ static size_t extract(uint8_t *copy, const aviary_file *file, const uint8_t *pag
     return end ? (size_t)(end - copy) : 0;
 }
 
+/// Remembers the checksum of an excerpt from a verified copy of its page. Returns false if the page is malformed.
+static bool remember(uint8_t *copy, const aviary_file *file, size_t page, const uint8_t *bytes, size_t index, excerpt *result) {
+    size_t size = extract(copy, file, bytes, index, result);
+    if (size == 0) return false;
+    __atomic_store_n(known_checksum(file, page, index), aviary_crc32c(seed_of(file, page), copy, size), __ATOMIC_RELAXED);
+    return true;
+}
+
+/// Notes a check of a whole leaf, in the place after its excerpts. Returns whether it was checked recently too.
+static bool is_checked_again(const aviary_file *file, size_t page, size_t count) {
+    uint32_t seed = seed_of(file, page);
+    return __atomic_exchange_n(known_checksum(file, page, count), seed, __ATOMIC_RELAXED) == seed;
+}
+
 bool aviary_read_excerpt(const aviary_file *file, size_t page, size_t index, aviary_copies *copies, excerpt *result) {
     const uint8_t *bytes = loaded_page(file, page, 0);
     if (!bytes) return false;
     uint8_t *copy = reserve(&copies->excerpt, excerpt_header_size + 2 * file->page_size);
     size_t size = extract(copy, file, bytes, index, result);
     if (size == 0 || !file->has_checksums) return size > 0;
-    uint32_t seed = file->salt + (uint32_t)page;
-    uint32_t *checksum = known_checksum(file, page, index);
-    if (__atomic_load_n(checksum, __ATOMIC_RELAXED) == aviary_crc32c(seed, copy, size)) return true;
+    uint32_t checksum = __atomic_load_n(known_checksum(file, page, index), __ATOMIC_RELAXED);
+    if (checksum == aviary_crc32c(seed_of(file, page), copy, size)) return true;
     bytes = aviary_copy_page(file, page, &copies->pages);
-    size = bytes ? extract(copy, file, bytes, index, result) : 0;
-    if (size == 0) return false;
-    __atomic_store_n(checksum, aviary_crc32c(seed, copy, size), __ATOMIC_RELAXED);
-    return true;
+    if (!bytes) return false;
+    // A write reads each version of a row only once, so it gains only from the checks for its neighbors.
+    size_t count = entry_count(file, bytes);
+    if (page_flags(file, bytes) == page_leaf && is_checked_again(file, page, count)) {
+        for (size_t other = 0; other < count; other++) remember(copy, file, page, bytes, other, result);
+    }
+    return remember(copy, file, page, bytes, index, result);
 }

@@ -74,9 +74,8 @@ static bool is_readable(const aviary_file *file, size_t offset, size_t size) {
     return next >= offset + size;
 }
 
-/// The salt and the page number reveal a block of another file or position, even if its checksum came with it.
 static uint32_t checksum(const aviary_file *file, size_t page, const uint8_t *bytes) {
-    return aviary_crc32c(file->salt + (uint32_t)page, bytes, file->page_size);
+    return aviary_crc32c(seed_of(file, page), bytes, file->page_size);
 }
 
 static void mark_loaded(const aviary_file *file, size_t page) {

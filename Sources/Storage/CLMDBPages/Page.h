@@ -15,6 +15,9 @@ static inline bool is_loaded(const aviary_file *file, size_t page) {
     return __atomic_load_n(&file->loaded[page / 64], __ATOMIC_RELAXED) >> page % 64 & 1;
 }
 
+/// The salt and the page number reveal a block of another file or position, even if its checksum came with it.
+static inline uint32_t seed_of(const aviary_file *file, size_t page) { return file->salt + (uint32_t)page; }
+
 /// Verifies a page if that needs no disk read.
 aviary_outcome aviary_verify_cached(const aviary_file *file, size_t page);
 

@@ -25,6 +25,13 @@ static bool leads_to(size_t child, size_t page, size_t index, const aviary_searc
            child_of(part.entry) == child && is_floor(search->file, &part, search->key, search->key_size);
 }
 
+/// Overlaps the CPU cache misses that a binary search of a leaf would take one after another.
+static inline void prefetch_entries(const aviary_file *file, const uint8_t *page, size_t count) {
+    for (size_t index = 0, step = 1 + count / 32; index < count; index += step) {
+        __builtin_prefetch(entry_at(file, page, index) + entry_header_size);
+    }
+}
+
 void aviary_find(aviary_search *search, aviary_copies *copies) {
     const aviary_file *file = search->file;
     search->outcome = file ? aviary_outcome_corrupt : aviary_outcome_absent;
@@ -37,6 +44,7 @@ void aviary_find(aviary_search *search, aviary_copies *copies) {
         const uint8_t *page = loaded_page(file, search->page, 0);
         size_t count = page ? entry_count(file, page) : 0;
         if (count == 0) break;
+        if (page_flags(file, page) == page_leaf) prefetch_entries(file, page, count);
         search->index = indexes[depth] = floor_index(file, page, count, search->key, search->key_size);
         if (page_flags(file, page) == page_leaf) {
             aviary_confirm(search, copies);
