@@ -56,6 +56,22 @@ def test_a_truncated_packed_segment_is_reported_and_leaves_earlier_states_readab
     assert "value-100" in aviaryctl("store", "get", server.data, "/value", "--to-zxid", zxid)
 
 
+def test_an_unreadable_first_record_does_not_cost_the_later_log(history):
+    server, zxid = history
+    assert server.stop() == 0
+    first, second = packed(server)
+    intact = first.read_bytes()
+    first.write_bytes(intact[:600] + b"corrupt!" + intact[608:])
+    with Wire(server.start().port, seconds=60) as wire:
+        wire.connect()
+        wire.set("/value", b"later")
+    aviaryctl("snapshot", server.data)
+    assert server.stop() == 0
+    assert packed(server)[:2] == [first, second]
+    first.write_bytes(intact)
+    assert "value-100" in aviaryctl("store", "get", server.data, "/value", "--to-zxid", zxid)
+
+
 def test_a_repair_also_moves_the_copy_that_an_interrupted_packing_has_left(history):
     server, _ = history
     assert server.stop() == 0

@@ -212,6 +212,7 @@ struct PackingTests {
         disk.inject(FaultInjection(.read, errno: .ioError, isPersistent: true, pathPart: ".new", offsets: 40..<41))
         pack(log)
         #expect(packedCount(disk) == 0 && log.failure == nil)
+        #expect(log.takePackingFailure()?.errno == .ioError && log.takePackingFailure() == nil)
         try expectAll(slots, in: log)
     }
 

@@ -1,5 +1,5 @@
 package import CoreTypes
-internal import PosixIO
+package import PosixIO
 package import SystemPackage
 
 /// The segments that only point-in-time recovery needs.
@@ -15,6 +15,9 @@ extension DurableLog {
     package func packHistory() {
         if shared.locked({ shared.catalog.allowPacking() }) { shared.packerWake.signal() }
     }
+
+    /// Returns why a segment could not be packed, once. Such a segment is not tried again.
+    package func takePackingFailure() -> FileError? { shared.locked { shared.packingFailure.take() } }
 
     /// The names to remove with a file, in that order. A crash can leave a packed copy beside a segment, which would take its place.
     package static func withPackedCopy(_ path: FilePath) -> [FilePath] {

@@ -122,6 +122,10 @@ final class HistoryKeeper {
             HistoryGaps(extent.base).continues(after: .none)
         else { return origin }
         origin = HistoryPoint.origin(through: slots.applied) { (try? log.read($0, into: $1))?.state == .whole }
+        // A first record that is unreadable now must not cost the log after it. No later state is older.
+        if origin == nil, let oldest = snapshots.last?.point {
+            origin = HistoryPoint(slot: .none, zxid: Zxid(rawValue: 0), time: oldest.time)
+        }
         return origin
     }
 
@@ -157,6 +161,9 @@ final class HistoryKeeper {
         if logByteCount > 0 { log.discardHistory(through: plan.logStart) }
         // The identity file has the version that keeps older releases out of the directory.
         if cluster.identity.commandVersion >= CommandVersion.packedSegments { log.packHistory() }
+        if let error = log.takePackingFailure() {
+            diagnostics.log("cannot pack a log segment, which keeps its size; run aviaryctl scrub", ["error": error])
+        }
         journal?.logBegins(at: log.extent.start.next)
         let isRemoving = !plan.obsoleteSnapshots.isEmpty && remove(plan.obsoleteSnapshots)
         let hasYielded =

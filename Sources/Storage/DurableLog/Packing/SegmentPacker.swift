@@ -64,6 +64,7 @@ final class SegmentPacker: @unchecked Sendable {
         } catch {
             try? shared.fileSystem.remove(path(.new(segment.ordinal)))
             if error.isTransient { return .shortOfSpace }
+            shared.locked { shared.packingFailure = error }
         }
         shared.locked { shared.catalog.packedOrdinal = segment.ordinal }
         return .worked

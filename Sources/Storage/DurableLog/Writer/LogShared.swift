@@ -78,6 +78,8 @@ final class LogShared: @unchecked Sendable {
     var archivedOrdinal: UInt64 = 0
     /// The transient error that prevents writing the oldest group; nil once it is written.
     var writerShortage: FileError? { didSet { noteShortage() } }
+    /// See `DurableLog.takePackingFailure`.
+    var packingFailure: FileError?
     /// Set when a write to a prepared segment ran out of space. Asks the preparer to free some.
     var lacksRoom = false
     var budget = LogBudget.unlimited
