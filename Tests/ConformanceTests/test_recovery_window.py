@@ -131,6 +131,25 @@ def test_only_writes_take_the_space_of_the_history(server, disk, has_reserve):
     assert "history_shortened" in metric(server.start(), "health_conditions")
 
 
+def test_history_yields_below_the_reserve_before_a_job_lacks_space(server, disk):
+    server.settings["autopurge.snapRetainCount"] = 10
+    with session(server.start()) as wire:
+        for number in range(20):
+            wire.create(f"/{number}", random.Random(number).randbytes(1_000_000))
+        for _ in range(5):
+            write_log(wire, 1)
+            aviaryctl("snapshot", disk.view / "data")
+        before = snapshots(disk)
+
+        def has_yielded():
+            disk.fill(leaving=server.figure("disk_reserve_bytes") - (4 << 20))
+            assert wire.set("/", MEGABYTE).error == 0
+            return before[0] not in snapshots(disk)
+
+        wait_until(has_yielded, 20, "the removal of the oldest snapshot", pause=0.3)
+    assert "failing" not in server.output
+
+
 def test_a_full_log_volume_takes_only_log(server, disk):
     disk.remount("size=48m")
     log = disk.folder / "log"

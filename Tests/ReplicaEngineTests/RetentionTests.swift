@@ -195,7 +195,7 @@ struct RetentionTests {
     func demand() {
         var demand = SpaceDemand()
         func note(_ activity: SpaceDemand.Activity, at seconds: UInt64) -> Int {
-            demand.note(activity, free: 0, deficit: 500 << 20, history: 1 << 30, now: Tick(rawValue: seconds * 1_000))
+            demand.note(activity, free: 0, deficit: 500 << 20, now: Tick(rawValue: seconds * 1_000))
         }
         let failure = SpaceDemand.Activity(hasJobFailed: true, isJobFailing: true)
         #expect(note(.init(writtenByteCount: 9 << 20), at: 0) == 0)

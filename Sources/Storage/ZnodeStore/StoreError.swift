@@ -101,7 +101,10 @@ extension StoreError {
         switch error.kind {
         case .newerVersion(let version): kind = .newerVersion(version)
         case .cancelled: kind = .cancelled
-        case .file: kind = error.isOutOfSpace ? .outOfSpace : .failed
+        case .file(let failure) where failure.isOutOfSpace:
+            self.init(failure)
+            return
+        case .file: kind = .failed
         default: kind = .damagedSnapshot
         }
         let place = error.offset.map { " at offset \($0)" } ?? ""

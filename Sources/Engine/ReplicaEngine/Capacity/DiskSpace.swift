@@ -93,6 +93,15 @@ struct DiskSpace {
             || dataHeadroom < 0 && (newestSnapshotByteCount ?? 0) - copyByteCount >= segmentByteCount
     }
 
+    /// Whether a class of writes has little or no room, and would get it from a snapshot and a compaction. That is rarely so if
+    /// another program has filled the volume.
+    ///
+    /// - Parameter obsoleteByteCount: what a compaction would free.
+    func awaitsJobs(obsoleteByteCount: Int) -> Bool {
+        let gain = max(obsoleteByteCount, 0) + releasableByteCount
+        return [headroom, room(for: .overwrite), room(for: .small)].contains { -gain <= $0 && $0 < gain }
+    }
+
     /// Whether a snapshot that has run out of space is worth an early retry. Other jobs may have held the space only briefly.
     var mayFitSnapshot: Bool {
         historyByteCount > 0 || needsSnapshot || freeByteCount > newestSnapshotByteCount ?? copyByteCount
@@ -101,8 +110,11 @@ struct DiskSpace {
     /// The free space that another segment needs, so that it leaves a running snapshot or compaction its space.
     func byteCountForSegment(beside job: Job?) -> Int {
         guard let job, logFreeByteCount == nil else { return segmentByteCount }
-        return segmentByteCount + (job == .snapshot ? nextSnapshotByteCount : 2 * stepByteCount)
+        return segmentByteCount + byteCount(for: job)
     }
+
+    /// The free space that a snapshot needs, or a compaction for two steps.
+    func byteCount(for job: Job) -> Int { job == .snapshot ? nextSnapshotByteCount : 2 * stepByteCount }
 
     /// - Parameter job: the running snapshot, or else the running compaction.
     func logBudget(beside job: Job?) -> LogBudget {

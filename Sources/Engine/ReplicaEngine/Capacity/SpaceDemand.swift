@@ -12,6 +12,8 @@ struct SpaceDemand {
         var isJobFailing = false
         /// The space for which writes are waiting.
         var awaitedByteCount = 0
+        /// The space that the failing job needs, if it would make room for refused writes; otherwise 0.
+        var reliefByteCount = 0
     }
 
     private var isShort = false
@@ -19,10 +21,8 @@ struct SpaceDemand {
     private var firstWrite: Tick?
     /// The log that was written during the shortage, and has not taken any history yet.
     private var unpaidByteCount = 0
-    /// The log that takes history only once writes are blocked: that of the last seconds before the shortage, whose jobs may not
-    /// have taken their space yet, and that for which there was too little history.
-    private var deferredByteCount = 0
-    private var lastMeasurement = Tick(rawValue: 0)
+    /// Whether a write was refused during the current shortage.
+    private var hasRefused = false
     private var notBefore = Tick(rawValue: 0)
 
     /// A write takes space in the log, a run, a merged table and a snapshot.
@@ -31,8 +31,6 @@ struct SpaceDemand {
     private static let toleratedByteCount = 1_048_576
     /// How long jobs that delay no write wait for the shortage to end.
     private static let patienceMilliseconds: UInt64 = 30_000
-    /// The time constant with which a write before the shortage is forgotten.
-    private static let memoryMilliseconds: UInt64 = 2_000
     /// Removed files take a while to show as free space.
     static let settlingMilliseconds: UInt64 = 1_000
 
@@ -41,36 +39,28 @@ struct SpaceDemand {
 
     /// Takes a measurement, and returns the bytes to free.
     ///
-    /// - Parameters:
-    ///   - deficit: by how much the free space is below the reserve. A quota does not show in it.
-    ///   - history: the space that history can yield now.
-    mutating func note(_ activity: Activity, free: Int, deficit: Int, history: Int, now: Tick) -> Int {
+    /// - Parameter deficit: by how much the free space is below the reserve. A quota does not show in it.
+    mutating func note(_ activity: Activity, free: Int, deficit: Int, now: Tick) -> Int {
         let wasShort = exchange(&isShort, with: deficit > 0 || activity.isJobFailing || activity.awaitedByteCount > 0)
         if wasShort, isShort {
             unpaidByteCount += activity.writtenByteCount
+            if activity.hasRefused { hasRefused = true }
             if activity.writtenByteCount > 0 || activity.hasRefused || activity.awaitedByteCount > 0 {
                 firstWrite = firstWrite ?? now
             }
         } else {
             firstWrite = nil
             unpaidByteCount = 0
-            if wasShort { deferredByteCount = 0 }
-            let age = min(now.rawValue - min(lastMeasurement, now).rawValue, Self.memoryMilliseconds)
-            deferredByteCount -= deferredByteCount * Int(age) / Int(Self.memoryMilliseconds)
-            deferredByteCount += activity.writtenByteCount
+            hasRefused = false
         }
-        lastMeasurement = now
         guard now >= notBefore else { return 0 }
-        var demand = activity.awaitedByteCount > 0 ? max(activity.awaitedByteCount - free, 1) : 0
-        // Refused writes cannot raise their debt any further, and they wait for the job that lacks the space.
-        let isBlocked = activity.isJobFailing && activity.hasRefused
-        if isBlocked { unpaidByteCount += exchange(&deferredByteCount, with: 0) }
-        let creditByteCount = isBlocked ? 0 : min(free, deficit) / Self.amplification
-        if unpaidByteCount >= max(Self.toleratedByteCount, creditByteCount) {
-            let owed = min(Self.amplification * unpaidByteCount, deficit)
+        // Refused writes add no debt, so they would wait for the failing job for ever.
+        let relief = hasRefused && activity.hasJobFailed ? activity.reliefByteCount : 0
+        let awaited = max(activity.awaitedByteCount, relief)
+        var demand = awaited > 0 ? max(awaited - free, 1) : 0
+        if unpaidByteCount >= max(Self.toleratedByteCount, min(free, deficit) / Self.amplification) {
+            demand = max(demand, min(Self.amplification * unpaidByteCount, deficit))
             unpaidByteCount = 0
-            deferredByteCount += max(owed - history, 0) / Self.amplification
-            demand = max(demand, owed)
         }
         if activity.hasJobFailed, let firstWrite, now >= firstWrite.adding(milliseconds: Self.patienceMilliseconds) {
             demand = max(demand, 1)

@@ -81,7 +81,6 @@ final class CapacityKeeper {
         segmentByteCount = log.segmentByteCount
         var space = measure()
         space.hasRefusedOverwrite = exchange(&hasRefusedOverwrite, with: false)
-        let areWritesWaiting = hasRefused
         let isRemoving = history.isRemoving || scheduler[.snapshot].isRunning || isFreeingTables
         let retiredByteCount = scheduler.isStorePinned ? 0 : scheduler.shape.retiredByteCount
         space.add(
@@ -100,7 +99,7 @@ final class CapacityKeeper {
         if history.trim(shortage(space)) {
             dataDemand.paid(now: time.now)
             logDemand.paid(now: time.now)
-            if areWritesWaiting, scheduler[.snapshot].lastFailure?.isOutOfSpace == true {
+            if scheduler[.snapshot].lastFailure?.isOutOfSpace == true {
                 scheduler.retry(.snapshot, by: time.now.adding(milliseconds: SpaceDemand.settlingMilliseconds))
             }
         }
@@ -166,17 +165,19 @@ final class CapacityKeeper {
         ofData.hasJobFailed = exchange(&jobFailureCount, with: failureCount) != failureCount
         ofData.isJobFailing = Job.allCases.contains { scheduler[$0].lastFailure?.isOutOfSpace == true }
         if scheduler.isStuck, ofData.isJobFailing { ofData.awaitedByteCount = space.reserveByteCount }
+        if space.awaitsJobs(obsoleteByteCount: scheduler.shape.usedByteCount - scheduler.shape.packedByteCount) {
+            let isSnapshotFailing = scheduler[.snapshot].lastFailure?.isOutOfSpace == true
+            ofData.reliefByteCount = space.byteCount(for: isSnapshotFailing ? .snapshot : .compaction)
+        }
         if let byteCount = receiver.takeLackingByteCount() { ofData.awaitedByteCount = byteCount }
         if space.logFreeByteCount == nil {
             ofData.awaitedByteCount = max(ofData.awaitedByteCount, ofLog.awaitedByteCount)
         }
         return RetentionPolicy.Shortage(
             dataByteCount: dataDemand.note(
-                ofData, free: space.freeByteCount, deficit: space.dataDeficit, history: space.historyByteCount,
-                now: time.now),
+                ofData, free: space.freeByteCount, deficit: space.dataDeficit, now: time.now),
             logByteCount: space.logFreeByteCount.map {
-                logDemand.note(
-                    ofLog, free: $0, deficit: space.logDeficit, history: space.logHistoryByteCount, now: time.now)
+                logDemand.note(ofLog, free: $0, deficit: space.logDeficit, now: time.now)
             })
     }
 }
