@@ -19,6 +19,7 @@ struct VolumeCommand: ParsableCommand {
                             per second, of which 90 % are gets (the same tree)
               restart       the same after a clean stop
               large-values  128 sets in flight (100000; 4096; 180)
+              large-2048    2,048 sets in flight (the same tree; 180)
               small-values  128 sets in flight (3000000; 100; 180)
               overload      elections and lost sessions of three servers, each with
                             2,048 sets in flight (250000; 1024; 600)

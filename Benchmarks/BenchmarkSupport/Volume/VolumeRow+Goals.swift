@@ -28,7 +28,7 @@ extension VolumeRow {
         case .crash, .restart:
             absolute("first read", .atMost(1), in: seconds)
             absolute(VolumeTrial.warmFigure, .atMost(20), in: seconds)
-        case .largeValues: absolute("rate", .atLeast(5000))
+        case .largeValues, .large2048: absolute("rate", .atLeast(5000))
         // The rate of the single-file store.
         case .smallValues: absolute("rate", .atLeast(43_000))
         case .overload:

@@ -4,6 +4,7 @@ package enum VolumeRow: String, Sendable, CaseIterable {
     case set128 = "set-128"
     case single, paced, crash, restart
     case largeValues = "large-values"
+    case large2048 = "large-2048"
     case smallValues = "small-values"
     case overload
 
@@ -17,7 +18,7 @@ package enum VolumeRow: String, Sendable, CaseIterable {
     var setup: Setup {
         switch self {
         case .set2048, .set128, .single, .paced, .crash, .restart: Setup(znodeCount: 1_000_000)
-        case .largeValues: Setup(znodeCount: 100_000, valueByteCount: 4096)
+        case .largeValues, .large2048: Setup(znodeCount: 100_000, valueByteCount: 4096)
         case .smallValues: Setup(znodeCount: 3_000_000, valueByteCount: 100)
         // Three volumes and three heaps must fit in memory.
         case .overload: Setup(znodeCount: 250_000, replicaCount: 3)
@@ -26,7 +27,7 @@ package enum VolumeRow: String, Sendable, CaseIterable {
 
     var workload: Workload {
         switch self {
-        case .set2048: Workload(.set, 16, 128)
+        case .set2048, .large2048: Workload(.set, 16, 128)
         case .set128, .largeValues, .smallValues: Workload(.set, 16, 8)
         case .single: Workload(.set, 1, 1)
         case .paced: Workload(.set, 16, 128).at(5000)
@@ -39,7 +40,7 @@ package enum VolumeRow: String, Sendable, CaseIterable {
     /// single writer is too slow for either. For `crash` and `restart`, this is a timeout.
     var usualSeconds: Double {
         switch self {
-        case .set2048, .set128, .largeValues, .smallValues: 180
+        case .set2048, .set128, .largeValues, .large2048, .smallValues: 180
         case .single: 20
         case .paced: 420
         case .crash, .restart: 300

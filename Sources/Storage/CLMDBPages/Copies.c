@@ -110,7 +110,7 @@ static bool remember(uint8_t *copy, const aviary_file *file, size_t page, const 
     return true;
 }
 
-/// Notes a check of a whole leaf, in the place after its excerpts. Returns whether it was checked recently too.
+/// Notes a check of a whole leaf, in the slot after its excerpts. Returns whether it was checked recently too.
 static bool is_checked_again(const aviary_file *file, size_t page, size_t count) {
     uint32_t seed = seed_of(file, page);
     return __atomic_exchange_n(known_checksum(file, page, count), seed, __ATOMIC_RELAXED) == seed;
@@ -126,7 +126,7 @@ bool aviary_read_excerpt(const aviary_file *file, size_t page, size_t index, avi
     if (checksum == aviary_crc32c(seed_of(file, page), copy, size)) return true;
     bytes = aviary_copy_page(file, page, &copies->pages);
     if (!bytes) return false;
-    // A write reads each version of a row only once, so it gains only from the checks for its neighbors.
+    // A write reads each version of a row only once, so remember the checksums of the leaf's other rows too.
     size_t count = entry_count(file, bytes);
     if (page_flags(file, bytes) == page_leaf && is_checked_again(file, page, count)) {
         for (size_t other = 0; other < count; other++) remember(copy, file, page, bytes, other, result);

@@ -93,13 +93,16 @@ struct DiskSpace {
             || dataHeadroom < 0 && (newestSnapshotByteCount ?? 0) - copyByteCount >= segmentByteCount
     }
 
-    /// Whether a class of writes has little or no room, and would get it from a snapshot and a compaction. That is rarely so if
-    /// another program has filled the volume.
+    /// The free space for a failing job, if history can supply it and the jobs would give a class of writes the room that it
+    /// lacks. Otherwise 0, because giving up history would not help.
     ///
     /// - Parameter obsoleteByteCount: what a compaction would free.
-    func awaitsJobs(obsoleteByteCount: Int) -> Bool {
-        let gain = max(obsoleteByteCount, 0) + releasableByteCount
-        return [headroom, room(for: .overwrite), room(for: .small)].contains { -gain <= $0 && $0 < gain }
+    func reliefByteCount(for job: Job, obsoleteByteCount: Int) -> Int {
+        let ofSnapshot =
+            (logFreeByteCount == nil ? releasableByteCount : 0) + max((newestSnapshotByteCount ?? 0) - copyByteCount, 0)
+        let gain = max(obsoleteByteCount, 0) + ofSnapshot + deltaByteCount
+        let helps = [headroom, room(for: .overwrite), room(for: .small)].contains { -gain <= $0 && $0 < gain }
+        return helps && freeByteCount + historyByteCount >= byteCount(for: job) ? byteCount(for: job) : 0
     }
 
     /// Whether a snapshot that has run out of space is worth an early retry. Other jobs may have held the space only briefly.
@@ -113,8 +116,10 @@ struct DiskSpace {
         return segmentByteCount + byteCount(for: job)
     }
 
-    /// The free space that a snapshot needs, or a compaction for two steps.
-    func byteCount(for job: Job) -> Int { job == .snapshot ? nextSnapshotByteCount : 2 * stepByteCount }
+    /// The free space that a job needs. A merge or a compaction gets that of two steps.
+    private func byteCount(for job: Job) -> Int {
+        job == .snapshot ? nextSnapshotByteCount : job == .checkpoint ? deltaByteCount : 2 * stepByteCount
+    }
 
     /// - Parameter job: the running snapshot, or else the running compaction.
     func logBudget(beside job: Job?) -> LogBudget {

@@ -21,8 +21,8 @@ struct SpaceDemand {
     private var firstWrite: Tick?
     /// The log that was written during the shortage, and has not taken any history yet.
     private var unpaidByteCount = 0
-    /// Whether a write was refused during the current shortage.
-    private var hasRefused = false
+    /// When the first write of the current shortage was refused.
+    private var firstRefusal: Tick?
     private var notBefore = Tick(rawValue: 0)
 
     /// A write takes space in the log, a run, a merged table and a snapshot.
@@ -31,11 +31,15 @@ struct SpaceDemand {
     private static let toleratedByteCount = 1_048_576
     /// How long jobs that delay no write wait for the shortage to end.
     private static let patienceMilliseconds: UInt64 = 30_000
+    /// How long refused writes wait for it to end.
+    private static let refusalMilliseconds: UInt64 = 3_000
     /// Removed files take a while to show as free space.
     static let settlingMilliseconds: UInt64 = 1_000
 
     /// Whether clients have tried to write during the current shortage.
     var hasWriters: Bool { firstWrite != nil }
+
+    var hasRefused: Bool { firstRefusal != nil }
 
     /// Takes a measurement, and returns the bytes to free.
     ///
@@ -44,20 +48,23 @@ struct SpaceDemand {
         let wasShort = exchange(&isShort, with: deficit > 0 || activity.isJobFailing || activity.awaitedByteCount > 0)
         if wasShort, isShort {
             unpaidByteCount += activity.writtenByteCount
-            if activity.hasRefused { hasRefused = true }
+            if activity.hasRefused { firstRefusal = firstRefusal ?? now }
             if activity.writtenByteCount > 0 || activity.hasRefused || activity.awaitedByteCount > 0 {
                 firstWrite = firstWrite ?? now
             }
         } else {
             firstWrite = nil
             unpaidByteCount = 0
-            hasRefused = false
+            firstRefusal = nil
         }
         guard now >= notBefore else { return 0 }
-        // Refused writes add no debt, so they would wait for the failing job for ever.
-        let relief = hasRefused && activity.hasJobFailed ? activity.reliefByteCount : 0
-        let awaited = max(activity.awaitedByteCount, relief)
-        var demand = awaited > 0 ? max(awaited - free, 1) : 0
+        var demand = activity.awaitedByteCount > 0 ? max(activity.awaitedByteCount - free, 1) : 0
+        // Refused writes add no debt, so the failing job needs its own demand.
+        if activity.reliefByteCount > 0, let firstRefusal,
+            now >= firstRefusal.adding(milliseconds: Self.refusalMilliseconds)
+        {
+            demand = max(demand, activity.reliefByteCount - free, activity.hasJobFailed ? 1 : 0)
+        }
         if unpaidByteCount >= max(Self.toleratedByteCount, min(free, deficit) / Self.amplification) {
             demand = max(demand, min(Self.amplification * unpaidByteCount, deficit))
             unpaidByteCount = 0

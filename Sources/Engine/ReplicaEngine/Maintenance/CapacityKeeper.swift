@@ -30,6 +30,8 @@ final class CapacityKeeper {
     private(set) var appliedByteCount = 0
     private var segmentByteCount = 0
     private var hasReleasedLog = false
+    /// Whether history has yielded space since a snapshot lacked it.
+    private var hasYieldedToSnapshot = false
     /// Whether a write was refused for lack of space since the last measurement.
     private var hasRefused = false
     private var hasRefusedOverwrite = false
@@ -99,9 +101,10 @@ final class CapacityKeeper {
         if history.trim(shortage(space)) {
             dataDemand.paid(now: time.now)
             logDemand.paid(now: time.now)
-            if scheduler[.snapshot].lastFailure?.isOutOfSpace == true {
-                scheduler.retry(.snapshot, by: time.now.adding(milliseconds: SpaceDemand.settlingMilliseconds))
-            }
+            hasYieldedToSnapshot = scheduler[.snapshot].lastFailure?.isOutOfSpace == true
+        }
+        if dataDemand.hasRefused, exchange(&hasYieldedToSnapshot, with: false) {
+            scheduler.retry(.snapshot, by: time.now.adding(milliseconds: SpaceDemand.settlingMilliseconds))
         }
         let isIdleShortage =
             max(space.dataDeficit, space.logDeficit) > 0 && !dataDemand.hasWriters && !logDemand.hasWriters
@@ -163,12 +166,12 @@ final class CapacityKeeper {
         if ofLog.hasRefused { ofLog.awaitedByteCount = max(ofLog.awaitedByteCount, wantedByteCount) }
         let failureCount = scheduler.spaceFailureCount
         ofData.hasJobFailed = exchange(&jobFailureCount, with: failureCount) != failureCount
-        ofData.isJobFailing = Job.allCases.contains { scheduler[$0].lastFailure?.isOutOfSpace == true }
+        let failing = Job.allCases.filter { scheduler[$0].lastFailure?.isOutOfSpace == true }
+        let obsoleteByteCount = scheduler.shape.usedByteCount - scheduler.shape.packedByteCount
+        ofData.isJobFailing = !failing.isEmpty
+        ofData.reliefByteCount =
+            failing.map { space.reliefByteCount(for: $0, obsoleteByteCount: obsoleteByteCount) }.max() ?? 0
         if scheduler.isStuck, ofData.isJobFailing { ofData.awaitedByteCount = space.reserveByteCount }
-        if space.awaitsJobs(obsoleteByteCount: scheduler.shape.usedByteCount - scheduler.shape.packedByteCount) {
-            let isSnapshotFailing = scheduler[.snapshot].lastFailure?.isOutOfSpace == true
-            ofData.reliefByteCount = space.byteCount(for: isSnapshotFailing ? .snapshot : .compaction)
-        }
         if let byteCount = receiver.takeLackingByteCount() { ofData.awaitedByteCount = byteCount }
         if space.logFreeByteCount == nil {
             ofData.awaitedByteCount = max(ofData.awaitedByteCount, ofLog.awaitedByteCount)

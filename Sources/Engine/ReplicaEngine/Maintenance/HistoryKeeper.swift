@@ -122,10 +122,6 @@ final class HistoryKeeper {
             HistoryGaps(extent.base).continues(after: .none)
         else { return origin }
         origin = HistoryPoint.origin(through: slots.applied) { (try? log.read($0, into: $1))?.state == .whole }
-        // A first record that is unreadable now must not cost the log after it. No later state is older.
-        if origin == nil, let oldest = snapshots.last?.point {
-            origin = HistoryPoint(slot: .none, zxid: Zxid(rawValue: 0), time: oldest.time)
-        }
         return origin
     }
 
@@ -150,19 +146,19 @@ final class HistoryKeeper {
         }
         let files = files()
         guard let newest = files.snapshots.first?.slot else { return false }
-        let usual = policy.plan(files, newest: newest, now: wallClock())
+        let usual = self.plan(files, newest: newest)
         if usual.logStart == newest, files.bases.count > 1, resetSlot != newest { noteReset(files, newest: newest) }
         var unmet = shortage
         for snapshot in snapshots where removing?.contains(snapshot.slot) == true {
             unmet.dataByteCount -= snapshot.byteCount
         }
-        let plan = policy.plan(files, newest: newest, now: wallClock(), shortage: unmet)
+        let plan = self.plan(files, newest: newest, shortage: unmet)
         let logByteCount = files.log.historyByteCount(through: plan.logStart)
         if logByteCount > 0 { log.discardHistory(through: plan.logStart) }
         // The identity file has the version that keeps older releases out of the directory.
         if cluster.identity.commandVersion >= CommandVersion.packedSegments { log.packHistory() }
         if let error = log.takePackingFailure() {
-            diagnostics.log("cannot pack a log segment, which keeps its size; run aviaryctl scrub", ["error": error])
+            diagnostics.log("cannot pack a log segment; it stays unpacked; check the disk", ["error": error])
         }
         journal?.logBegins(at: log.extent.start.next)
         let isRemoving = !plan.obsoleteSnapshots.isEmpty && remove(plan.obsoleteSnapshots)
@@ -171,6 +167,18 @@ final class HistoryKeeper {
             || isRemoving && plan.obsoleteSnapshots != usual.obsoleteSnapshots
         if hasYielded { noteLoss() }
         return hasYielded
+    }
+
+    /// Keeps the oldest log even while its first record is unreadable. The oldest snapshot's time is an upper bound for the origin's.
+    private func plan(_ files: HistoryFiles, newest: Slot, shortage: RetentionPolicy.Shortage = .init())
+        -> RetentionPolicy.Plan
+    {
+        var plan = policy.plan(files, newest: newest, now: wallClock(), shortage: shortage)
+        guard origin == nil, files.log.start == .none, let oldest = files.bases.first else { return plan }
+        let assumed = HistoryPoint(slot: .none, zxid: Zxid(rawValue: 0), time: oldest.time)
+        let whole = HistoryFiles(snapshots: files.snapshots, log: files.log, origin: assumed)
+        plan.logStart = min(plan.logStart, policy.plan(whole, newest: newest, now: wallClock(), shortage: shortage).logStart)
+        return plan
     }
 
     /// Reports a budget that cannot hold the log between two snapshots.
