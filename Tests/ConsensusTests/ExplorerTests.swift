@@ -45,6 +45,40 @@ import Testing
         #expect(explorer.secondLeaderCount > 0)
     }
 
+    @Test("learning from shared votes is safe in every interleaving", arguments: [3, 5])
+    func sharedVotes(replicaCount: Int) {
+        let explorer = explore("shared votes of \(replicaCount)") {
+            $0.shareVotes(replicaCount: replicaCount)
+            $0.crashes = replicaCount == 3 ? [2] : []
+        }
+        #expect(explorer.isComplete)
+        #expect(explorer.earlyCount > 0)
+    }
+
+    @Test(
+        "the exploration finds bugs in the shared votes", arguments: [3, 5],
+        [Mutant.voteNotDurable, .readIndexWithoutVote])
+    func findsBugsInVotes(replicaCount: Int, mutant: Mutant) {
+        let explorer = explore("\(mutant) with \(replicaCount)") {
+            $0.shareVotes(replicaCount: replicaCount)
+            $0.mutant = mutant
+        }
+        #expect(explorer.violation != nil)
+    }
+
+    @Test("random walks find a learner that mixes the votes of two ballots")
+    func findsMixedBallots() {
+        var scope = ExplorerScope()
+        scope.shareVotes(replicaCount: 3)
+        scope.hasAcknowledgements = false
+        scope.campaigns = [1]
+        scope.proposals = 1
+        scope.mutant = .votesOfMixedBallots
+        var explorer = Explorer(scope)
+        explorer.walk(seed: 1, walkCount: 3_000, length: 30)
+        #expect(explorer.violation != nil)
+    }
+
     @Test(
         "random walks find seeded bugs",
         arguments: [Mutant.answerBeforePersist, .ownVoteBeforePersist, .forgetPromise, .forgetAccepted])
@@ -59,9 +93,10 @@ import Testing
         #expect(explorer.violation != nil)
     }
 
-    @Test("random walks of a larger scope find no violation")
-    func walksAreSafe() {
+    @Test("random walks of a larger scope find no violation", arguments: [false, true])
+    func walksAreSafe(sharesVotes: Bool) {
         var scope = ExplorerScope()
+        scope.sharesVotes = sharesVotes
         scope.campaigns = [1, 2, 3, 1]
         scope.crashes = [1, 2, 3]
         scope.proposals = 3
@@ -73,7 +108,7 @@ import Testing
     }
 
     @Test(
-        "large scopes are safe in every interleaving", .enabled(if: environment("EXPLORE") != nil), arguments: 0..<4)
+        "large scopes are safe in every interleaving", .enabled(if: environment("EXPLORE") != nil), arguments: 0..<6)
     func large(_ number: Int) {
         let limit = environment("EXPLORE").flatMap { Int($0) } ?? 0
         explore("large scope \(number)") {
@@ -84,11 +119,27 @@ import Testing
             case 2:
                 $0.hasSlowDisk = false
                 $0.crashes = [3]
+            case 4, 5:
+                $0.shareVotes(replicaCount: number == 4 ? 3 : 5)
+                $0.hasSlowDisk = false
+                $0.campaigns = [3]
+                $0.proposals = 2
             default:
                 $0.hasSlowDisk = false
                 $0.campaigns = [1]
                 $0.proposals = 2
             }
         }
+    }
+}
+
+extension ExplorerScope {
+    /// Five replicas with acknowledgements have too many states.
+    fileprivate mutating func shareVotes(replicaCount: Int) {
+        self.replicaCount = replicaCount
+        sharesVotes = true
+        startsWithLeader = true
+        campaigns = []
+        hasAcknowledgements = replicaCount == 3
     }
 }

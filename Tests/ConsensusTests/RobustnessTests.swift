@@ -12,7 +12,7 @@ import Testing
         func slot() -> Slot { Slot(rawValue: number()) }
         func ballot() -> Ballot { .of(number(), UInt8(generator.next() % 5)) }
         let value = ValueDescriptor.number(generator.next() % 3)
-        switch generator.next() % 21 {
+        switch generator.next() % 24 {
         case 0: return .preVote(ballot: ballot(), chosenThrough: slot())
         case 1: return .preVoteReply(ballot: ballot(), isGranted: number() % 2 == 0, promised: ballot())
         case 2: return .prepare(ballot: ballot(), firstSlot: slot())
@@ -39,6 +39,9 @@ import Testing
         case 17: return .readIndex(token: ReadToken(rawValue: number()), ballot: ballot())
         case 18: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case 19: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
+        case 20: return .voted(ballot: ballot(), through: slot())
+        case 21: return .poll(token: ReadToken(rawValue: number()), ballot: ballot())
+        case 22: return .pollReply(token: ReadToken(rawValue: number()), ballot: ballot(), slot: slot())
         default:
             return .readIndexReply(
                 token: ReadToken(rawValue: number()), ballot: ballot(), slot: number() % 2 == 0 ? slot() : nil)

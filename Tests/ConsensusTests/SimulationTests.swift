@@ -44,6 +44,8 @@ import Testing
         (.quorumsApart, 68),
         (.fastClock, 2), (.leaseByLastTick, 9), (.leaseWithoutFloor, 2), (.forgetHolders, 2), (.leaseFromOldTick, 5),
         (.forgetOlderLeases, 73),
+        (.voteNotDurable, 1), (.readIndexWithoutVote, 1), (.roundNotSettled, 1),
+        (.voteDenied, 1), (.pollWithoutQuorum, 288),
     ]
 
     @Test("every seeded bug is caught", arguments: findings.filter { kinds.contains($0.mutant.kind) })

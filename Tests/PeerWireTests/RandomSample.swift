@@ -134,6 +134,9 @@ struct RandomSample {
         case .readIndex: return .readIndex(token: ReadToken(rawValue: number()), ballot: ballot())
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
+        case .voted: return .voted(ballot: ballot(), through: slot())
+        case .poll: return .poll(token: ReadToken(rawValue: number()), ballot: ballot())
+        case .pollReply: return .pollReply(token: ReadToken(rawValue: number()), ballot: ballot(), slot: slot())
         case .readIndexReply, .forward, .clock, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
             .lowSpace, .spaceAllowance, .links, .stopVerdict, .diskState, .profile, .finalize, .rebalance,
             .standing, .synced, .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed,

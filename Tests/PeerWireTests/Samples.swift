@@ -83,6 +83,9 @@ extension Sample {
         ),
         ("accepted", Sample(.consensus(.accepted(ballot: ballot, first: slot(9), last: slot(10))))),
         ("chosen", Sample(.consensus(.chosen(ballot: ballot, through: slot(11))))),
+        ("voted", Sample(.consensus(.voted(ballot: ballot, through: slot(11))))),
+        ("poll", Sample(.consensus(.poll(token: ReadToken(rawValue: 0x44), ballot: ballot)))),
+        ("pollReply", Sample(.consensus(.pollReply(token: ReadToken(rawValue: 0x44), ballot: ballot, slot: slot(11))))),
         (
             "heartbeat",
             Sample(

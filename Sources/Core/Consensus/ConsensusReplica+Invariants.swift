@@ -10,6 +10,7 @@ extension ConsensusReplica {
         if promised > seen { return "the promised ballot is above the highest ballot seen" }
         if appliedThrough > chosenThrough { return "more is applied than is chosen" }
         if recordedChosen > chosenThrough { return "more is recorded as chosen than is chosen" }
+        if vote.through > voteLimit { return "a shared vote exceeds its limit" }
         return brokenWindow() ?? brokenMembership() ?? brokenLeadership() ?? brokenPeers()
     }
 

@@ -127,6 +127,7 @@ extension ConsensusReplica {
         // voter. It would then need a leader to tell it so, but could not help to elect one.
         if !couldVote, mayVote {
             recordChosen(into: &effects)
+            voterToken = issued
             beginVoting(into: &effects)
         } else if !couldVote {
             acknowledgeHeld(after: governed, through: lastGovernedSlot, into: &effects)

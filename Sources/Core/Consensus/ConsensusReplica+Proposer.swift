@@ -68,8 +68,10 @@ extension ConsensusReplica {
         case .leader:
             countOwnVotes()
             advanceChosen(into: &effects)
+            shareVote(into: &effects)
         case .candidate: leadIfPromised(into: &effects)
-        case .follower, .preCandidate: break
+        case .follower: learnFromVotes(into: &effects)
+        case .preCandidate: break
         }
     }
 
@@ -129,7 +131,9 @@ extension ConsensusReplica {
             }
             window.dropFirst()
         }
-        if chosenThrough > before { effects.chosenThrough = chosenThrough }
+        guard chosenThrough > before else { return }
+        effects.chosenThrough = chosenThrough
+        if role == .leader { settleRounds(into: &effects) }
     }
 
     // MARK: Flow control
@@ -162,10 +166,11 @@ extension ConsensusReplica {
         }
     }
 
-    /// Announces the chosen prefix to every peer that has not already received it with an accept.
+    /// Announces the chosen prefix to every peer that has not received it with an accept, and cannot learn it from the votes.
     mutating func announceChosen(into effects: inout Effects) {
         for index in peers.indices where index != ownIndex && peers[index].announcedThrough < chosenThrough {
             peers[index].announcedThrough = chosenThrough
+            if learnsByItself(peers[index]) { continue }
             effects.send.append(
                 Envelope(to: peers[index].replica, .chosen(ballot: leadership.ballot, through: chosenThrough)))
         }

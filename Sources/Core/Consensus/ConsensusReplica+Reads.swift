@@ -8,7 +8,7 @@ struct PendingRead: Hashable, Sendable {
     var requester: ReplicaID
     /// The heartbeat round that a quorum must answer before this request is answered; 0 until such a round starts.
     var round: UInt64
-    /// The end of the chosen prefix when the round started.
+    /// The last slot that a replica could have learned when the round started.
     var slot: Slot
     var deadline: Tick
     /// The requester's identity if it wants a lease; nil if it wants a read index.
@@ -20,17 +20,23 @@ struct ForwardedRead: Hashable, Sendable {
     var token: ReadToken
     var ballot: Ballot
     var deadline: Tick
+    /// The replicas that have answered the poll, and the read index in the leader's response.
+    var respondents: [ReplicaIdentity] = []
+    var slot: Slot?
 }
 
 /// Linearizable reads by read index (Ongaro, §6.4).
 ///
 /// The leader starts a heartbeat round after a request arrives. Once a quorum has answered that round, the read index
-/// is the end of the chosen prefix at the start of the round. One round serves all waiting requests. An index is never
-/// reused for a later request. A change of leader fails the waiting requests.
+/// is the last slot that any replica could have learned at the start of the round. One round serves all waiting requests.
+/// An index is never reused for a later request. A change of leader fails the waiting requests.
 ///
 /// A follower's request shows that the follower had promised no higher ballot when it sent the request. If the follower
 /// and the leader form a quorum, no round is needed: any value chosen under a higher ballot before the request was sent
-/// would have required a promise from one of the two.
+/// would have required a promise from one of the two. Any other replica also polls the voters itself, which is faster
+/// than the leader's round.
+///
+/// In both cases the index may not be chosen yet. The caller must ask again if the leader changes, or no slot is chosen for long.
 extension ConsensusReplica {
     /// Requests the slot that must be applied before a local read is answered. Exactly one `ReadAnswer` follows, within
     /// the read timeout.
@@ -44,6 +50,7 @@ extension ConsensusReplica {
         } else if leader != .none, leader != configuration.identity.replica {
             forwardedReads.append(ForwardedRead(token: token, ballot: promised, deadline: deadline))
             effects.send.append(Envelope(to: leader, .readIndex(token: token, ballot: promised)))
+            if sharesVotes, !isQuorumWithLeader(configuration.identity.replica) { pollVoters(token, into: &effects) }
         } else {
             effects.readAnswers.append(ReadAnswer(token: token, slot: nil))
         }
@@ -63,8 +70,9 @@ extension ConsensusReplica {
             token: token, requester: sender.replica, round: 0, slot: .none,
             deadline: now.adding(milliseconds: configuration.readTimeoutMilliseconds), holder: isForLease ? sender : nil
         )
-        if mayConfirmReads, let asker = peerIndex(of: sender.replica), isQuorumEverywhere({ $0 == asker }) {
-            return answer(read, slot: chosenThrough, into: &effects)
+        if mayConfirmReads, isVoteTimely, let asker = peerIndex(of: sender.replica), isQuorumEverywhere({ $0 == asker })
+        {
+            return answer(read, slot: learnableThrough, into: &effects)
         }
         reads.append(read)
     }
@@ -76,6 +84,55 @@ extension ConsensusReplica {
         forwardedReads.remove(at: index)
         effects.readAnswers.append(ReadAnswer(token: token, slot: slot))
     }
+
+    // MARK: Polls
+
+    func pollVoters(_ token: ReadToken, into effects: inout Effects) {
+        for index in peers.indices where index != ownIndex && isVoterSomewhere(peers[index].replica) {
+            effects.send.append(Envelope(to: peers[index].replica, .poll(token: token, ballot: promised)))
+        }
+    }
+
+    func receivePoll(_ token: ReadToken, ballot: Ballot, from sender: ReplicaIdentity, into effects: inout Effects) {
+        let isOwn = ballot.replica == configuration.identity.replica
+        guard !isFenced, ballot == promised, !isOwn || role == .leader && mayConfirmReads && isVoteTimely else {
+            return
+        }
+        let slot = isOwn ? learnableThrough : max(voteLimit, chosenThrough)
+        effects.send.append(Envelope(to: sender.replica, .pollReply(token: token, ballot: ballot, slot: slot)))
+    }
+
+    mutating func receivePollReply(
+        _ token: ReadToken, ballot: Ballot, slot: Slot, from sender: ReplicaIdentity, index: Int,
+        into effects: inout Effects
+    ) {
+        if role == .leader {
+            let round = token.rawValue
+            guard ballot == leadership.ballot, round <= leadership.round, round > peers[index].voteLimit.round else {
+                return
+            }
+            peers[index].voteLimit = RoundVote(round: round, slot: slot)
+            return confirmRounds(into: &effects)
+        }
+        guard let place = forwardedReads.firstIndex(where: { $0.token == token && $0.ballot == ballot }),
+            !forwardedReads[place].respondents.contains(sender)
+        else { return }
+        forwardedReads[place].respondents.append(sender)
+        if sender.replica == ballot.replica { forwardedReads[place].slot = slot }
+        guard let last = forwardedReads[place].slot,
+            isQuorum(forwardedReads[place].respondents + [configuration.identity], at: last.next)
+        else { return }
+        receiveReadIndexReply(token, ballot: ballot, slot: last, into: &effects)
+    }
+
+    /// False if this replica does not know the voters of the slot.
+    private func isQuorum(_ identities: [ReplicaIdentity], at slot: Slot) -> Bool {
+        guard rules[0].firstSlot <= slot, slot <= lastGovernedSlot else { return false }
+        let membership = memberships[ruleIndex(at: slot)].membership
+        return identities.count { membership.voterIndex(of: $0) != nil } >= membership.quorumCount
+    }
+
+    // MARK: Rounds
 
     /// Whether this leader knows every value that has been chosen under a lower ballot.
     ///
@@ -102,7 +159,7 @@ extension ConsensusReplica {
         leadership.readRoundDeadline = now.adding(milliseconds: configuration.heartbeatMilliseconds)
         for index in reads.indices where reads[index].round == 0 {
             reads[index].round = leadership.round
-            reads[index].slot = chosenThrough
+            reads[index].slot = learnableThrough
         }
         confirmRounds(into: &effects)
     }
@@ -111,12 +168,13 @@ extension ConsensusReplica {
     mutating func answerReads(into effects: inout Effects) {
         while let read = reads.first, read.round > 0, read.round <= leadership.confirmedRound {
             reads.removeFirst()
-            // `read.slot` ended the chosen prefix when the heartbeat round started. If the membership of the slot after
-            // it has been replaced since, the old voters were not counted when the round was confirmed, and they may
+            // No replica had learned a slot after `slot` when the heartbeat round started. If the membership of the next
+            // slot has been replaced since, the old voters were not counted when the round was confirmed, and they may
             // have followed another leader when it started. In that case answer with the current chosen prefix, or fail
             // the read.
-            let isOfSameVoters = rules[0].firstSlot <= read.slot.next
-            answer(read, slot: isOfSameVoters ? read.slot : mayConfirmReads ? chosenThrough : nil, into: &effects)
+            let slot = min(read.slot, chosenThrough)
+            let isOfSameVoters = rules[0].firstSlot <= slot.next
+            answer(read, slot: isOfSameVoters ? slot : mayConfirmReads ? chosenThrough : nil, into: &effects)
         }
     }
 

@@ -54,7 +54,9 @@ extension ConsensusReplica {
         }
         if isCatchUpStalled() { return campaign(into: &effects) }
         if now >= leadership.heartbeatDeadline {
+            let isWaitingForDisks = !leadership.unsettledRounds.isEmpty
             sendHeartbeats(into: &effects)
+            if isWaitingForDisks { pollVoters(ReadToken(rawValue: leadership.round), into: &effects) }
             // The leader counts as having answered its own heartbeat, which may already be a quorum.
             confirmRounds(into: &effects)
         }
@@ -164,6 +166,7 @@ extension ConsensusReplica {
     /// Starts a new round by sending a heartbeat to every peer.
     mutating func sendHeartbeats(into effects: inout Effects) {
         leadership.round += 1
+        noteVoteOfRound()
         leadership.heartbeatDeadline = now.adding(milliseconds: configuration.heartbeatMilliseconds)
         if leadership.echoRound <= leadership.confirmedRound {
             leadership.echoRound = leadership.round
@@ -222,12 +225,14 @@ extension ConsensusReplica {
     /// Finds the highest round that a quorum has answered, and answers the reads that waited for it.
     ///
     /// A replica that answered a round had promised no higher ballot at that time. So when the round began, no quorum
-    /// had promised a higher ballot, and no value had been chosen that this leader does not know.
+    /// had promised a higher ballot. Once the round is settled, no replica had learned a value that this leader does not know.
     mutating func confirmRounds(into effects: inout Effects) {
         let known = peers
         var confirmed = leadership.confirmedRound
-        for round in known.map(\.answeredRound) + [leadership.round] where round > confirmed {
-            if isQuorumEverywhere({ known[$0].answeredRound >= round }) { confirmed = round }
+        var rounds = known.map(\.answeredRound) + [leadership.round]
+        if let first = leadership.unsettledRounds.first { rounds += known.map(\.voteLimit.round) + [first.round - 1] }
+        for round in rounds where round > confirmed {
+            if isQuorumEverywhere({ known[$0].answeredRound >= round }), isSettled(round: round) { confirmed = round }
         }
         guard confirmed > leadership.confirmedRound else { return }
         leadership.confirmedRound = confirmed

@@ -87,7 +87,8 @@ extension Message {
         case .learn(let learn): (learn.slot, learn.value)
         case .held(let slot, _, let value): (slot, value)
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .lead, .accepted, .chosen, .heartbeat,
-            .heartbeatReply, .fetch, .unavailable, .fetchAccepted, .readIndex, .readIndexReply, .askLease, .lease:
+            .heartbeatReply, .fetch, .unavailable, .fetchAccepted, .readIndex, .readIndexReply, .askLease, .lease,
+            .voted, .poll, .pollReply:
             nil
         }
     }

@@ -14,7 +14,8 @@ internal import DequeModule
 /// 3. With a quorum of promises it becomes the leader. In each slot with a reported value it proposes the value of the
 ///    highest ballot, and it fills gaps with no-ops (`+Recovery`, `RecoveryDecision`).
 /// 4. It proposes new values, many slots at a time (`+Proposer`). A slot is chosen when it is durable at a quorum.
-/// 5. Replicas learn which slots are chosen from the leader's next message (`+Learner`), or fetch them (`+CatchUp`).
+/// 5. Replicas learn which slots are chosen from a quorum of votes (`+Votes`) or the leader's next message
+///    (`+Learner`), or fetch them (`+CatchUp`).
 ///
 /// Sources: Lamport, *Paxos Made Simple* (2001); van Renesse and Altinbuken, *Paxos Made Moderately Complex* (2015);
 /// Chandra, Griesemer and Redstone, *Paxos Made Live* (2007); Ongaro, *Consensus: Bridging Theory and Practice* (2014),
@@ -49,6 +50,17 @@ package struct ConsensusReplica: Hashable, Sendable {
     package internal(set) var issued = PersistToken.none
     /// The last record known to be durable. Invariant: at most `issued`.
     package internal(set) var durable = PersistToken.none
+
+    /// The vote that this replica has last shared, or counted itself.
+    var vote = Vote()
+    /// This replica has shared no vote for a later slot, not even before a restart. Invariant: never decreases.
+    var voteLimit = Slot.none
+    /// The record that must be durable before a new voter shares a vote.
+    var voterToken = PersistToken.none
+    /// Whether this replica shares its vote as a leader, and polls the voters for reads. Either value is safe.
+    package var sharesVotes = false
+    /// Whether the engine delays this follower's acknowledgements. Its vote then waits too, or others would be ahead of the leader.
+    package var holdsVotes = false
 
     // MARK: Learner
 
@@ -153,6 +165,7 @@ package struct ConsensusReplica: Hashable, Sendable {
         catchUp.damaged = recovered.damaged
         catchUp.damagedSlots = Deque(recovered.damagedSlots)
         restoreWindow(recovered)
+        voteLimit = window.lastUsed
         membershipsDidChange()
     }
 
@@ -182,6 +195,7 @@ package struct ConsensusReplica: Hashable, Sendable {
         case .message(let message, let sender): receive(message, from: sender, into: &effects)
         case .persisted(let token): persisted(through: token, into: &effects)
         case .propose(let value): return propose(value, into: &effects)
+        case .origin(let replica, let slot): noteOrigin(replica, of: slot)
         case .applied(let slot): applied(through: slot, into: &effects)
         case .membershipChanged(let membership, let slot):
             membershipChanged(membership, chosenIn: slot, into: &effects)
@@ -225,6 +239,7 @@ package struct ConsensusReplica: Hashable, Sendable {
         case .accepted(let ballot, let first, let last):
             receiveAccepted(ballot, first: first, last: last, from: sender, index: index, into: &effects)
         case .chosen(let ballot, let slot): receiveChosen(ballot, through: slot, from: sender, into: &effects)
+        case .voted(let ballot, let slot): receiveVoted(ballot, through: slot, index: index, into: &effects)
         case .heartbeat(let heartbeat): receiveHeartbeat(heartbeat, from: sender, into: &effects)
         case .heartbeatReply(let ballot, let round, let tick):
             receiveHeartbeatReply(ballot, round: round, tick: tick, index: index, into: &effects)
@@ -243,6 +258,9 @@ package struct ConsensusReplica: Hashable, Sendable {
             receiveReadIndex(token, ballot: ballot, from: sender, into: &effects)
         case .readIndexReply(let token, let ballot, let slot):
             receiveReadIndexReply(token, ballot: ballot, slot: slot, into: &effects)
+        case .poll(let token, let ballot): receivePoll(token, ballot: ballot, from: sender, into: &effects)
+        case .pollReply(let token, let ballot, let slot):
+            receivePollReply(token, ballot: ballot, slot: slot, from: sender, index: index, into: &effects)
         case .askLease(let token, let ballot):
             receiveReadIndex(token, ballot: ballot, isForLease: true, from: sender, into: &effects)
         case .lease(let token, let ballot, let floor): receiveLease(token, ballot: ballot, floor: floor)

@@ -13,6 +13,8 @@ package enum Input: Hashable, Sendable {
     /// Every record through this one is durable.
     case persisted(through: PersistToken)
     case propose(ValueDescriptor)
+    /// The clients of this replica wait for this slot.
+    case origin(ReplicaID, of: Slot)
     /// The state machine has every slot through this one.
     case applied(through: Slot)
     /// The value of this slot changed the membership. This input must precede `applied` for that slot.

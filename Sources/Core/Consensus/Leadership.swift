@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import DequeModule
 
 /// The state of a candidate or leader for one ballot. It is meaningless in the other roles.
 struct Leadership: Hashable, Sendable {
@@ -60,8 +61,12 @@ struct Leadership: Hashable, Sendable {
 
     /// The round of the last heartbeat.
     var round: UInt64 = 0
-    /// The highest round that a quorum answered.
+    /// The highest round that a quorum answered, and that is settled (`ConsensusReplica.isSettled`).
     var confirmedRound: UInt64 = 0
+    /// The first round after each extension of the leader's shared vote, until the leader has chosen those slots.
+    var unsettledRounds: Deque<RoundVote> = []
+    /// Since when the leader's shared vote has been ahead of an unchanged chosen prefix.
+    var voteTick = Tick(rawValue: 0)
     /// The last round that was started for reads.
     var readRound: UInt64 = 0
     var readRoundDeadline = Tick(rawValue: 0)

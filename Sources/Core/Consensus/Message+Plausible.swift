@@ -8,7 +8,7 @@ extension Message {
     var isPlausible: Bool {
         switch self {
         case .preVote(let ballot, let slot), .prepare(let ballot, let slot), .chosen(let ballot, let slot),
-            .lease(_, let ballot, let slot):
+            .voted(let ballot, let slot), .pollReply(_, let ballot, let slot), .lease(_, let ballot, let slot):
             Message.isPlausible(ballot) && Message.isPlausible(slot)
         case .preVoteReply(let ballot, _, let promised):
             Message.isPlausible(ballot) && promised.round <= Message.numberMax
@@ -29,7 +29,7 @@ extension Message {
             Message.isPlausible(value.ballot) && value.slot > .none && Message.isPlausible(value.slot)
         case .unavailable(let slot): Message.isPlausible(slot)
         case .held(let slot, let ballot, _): Message.isPlausible(ballot) && slot > .none && Message.isPlausible(slot)
-        case .readIndex(_, let ballot), .askLease(_, let ballot): Message.isPlausible(ballot)
+        case .readIndex(_, let ballot), .poll(_, let ballot), .askLease(_, let ballot): Message.isPlausible(ballot)
         case .readIndexReply(_, let ballot, let slot):
             Message.isPlausible(ballot) && Message.isPlausible(slot ?? .none)
         }
@@ -45,7 +45,7 @@ extension Message {
         case .heartbeat(let heartbeat): heartbeat.ballot
         case .learn(let value): value.ballot
         case .preVote, .promise, .accepted, .heartbeatReply, .fetch, .unavailable, .fetchAccepted, .readIndex,
-            .readIndexReply, .askLease, .lease:
+            .readIndexReply, .askLease, .lease, .voted, .poll, .pollReply:
             .none
         }
     }

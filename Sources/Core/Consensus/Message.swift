@@ -124,6 +124,9 @@ package enum Message: Hashable, Sendable {
     /// The leader of `ballot` knows every slot through `through` to be chosen. A replica that accepted one of those
     /// slots under the same ballot has its chosen value. A value accepted under another ballot may differ.
     case chosen(ballot: Ballot, through: Slot)
+    /// Each slot through `through` is durable at the sender under `ballot`, or known there to be chosen. Unlike `accepted`, it
+    /// goes to replicas that do not lead.
+    case voted(ballot: Ballot, through: Slot)
     case heartbeat(Heartbeat)
     /// `tick` is the sender's clock. The sender has promised no ballot above `ballot`.
     case heartbeatReply(ballot: Ballot, round: UInt64, tick: Tick)
@@ -149,6 +152,10 @@ package enum Message: Hashable, Sendable {
     /// The response to `readIndex`. `slot` is nil if the request failed, for example because the replica that was asked
     /// does not lead `ballot`.
     case readIndexReply(token: ReadToken, ballot: Ballot, slot: Slot?)
+    /// Asks whether the receiver has promised no ballot above `ballot`. The leader's token is its heartbeat round.
+    case poll(token: ReadToken, ballot: Ballot)
+    /// Affirms a `poll`. `slot` is the leader's read index. Any other sender has shared no vote for a later slot.
+    case pollReply(token: ReadToken, ballot: Ballot, slot: Slot)
     /// A follower asks for a lease.
     case askLease(token: ReadToken, ballot: Ballot)
     /// Grants a lease. For its duration, counted from the request, no slot above `floor` is committed unless the

@@ -50,6 +50,15 @@ struct Peer: Hashable, Sendable {
     /// The end of the chosen prefix that was last announced to the peer.
     var announcedThrough = Slot.none
 
+    // MARK: Shared votes
+
+    /// The last vote that the peer has shared with this replica.
+    var vote = Vote()
+    /// The last slot for which the peer's clients are known to wait.
+    var awaitedSlot = Slot.none
+    /// The peer's response to the leader's last poll.
+    var voteLimit = RoundVote()
+
     // MARK: Confirmation
 
     /// The highest heartbeat round that the peer has answered.

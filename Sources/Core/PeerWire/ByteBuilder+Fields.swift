@@ -5,7 +5,8 @@ internal import CoreTypes
 extension ByteBuilder {
     func append(fieldsOf message: Message) {
         switch message {
-        case .preVote(let ballot, let slot), .prepare(let ballot, let slot), .chosen(let ballot, let slot):
+        case .preVote(let ballot, let slot), .prepare(let ballot, let slot), .chosen(let ballot, let slot),
+            .voted(let ballot, let slot):
             append(ballot)
             append(slot)
         case .preVoteReply(let ballot, let isGranted, let promised):
@@ -45,11 +46,11 @@ extension ByteBuilder {
             append(slot)
             append(ballot)
             append(value)
-        case .lease(let token, let ballot, let floor):
+        case .lease(let token, let ballot, let slot), .pollReply(let token, let ballot, let slot):
             append(littleEndian: token.rawValue)
             append(ballot)
-            append(floor)
-        case .readIndex(let token, let ballot), .askLease(let token, let ballot):
+            append(slot)
+        case .readIndex(let token, let ballot), .askLease(let token, let ballot), .poll(let token, let ballot):
             append(littleEndian: token.rawValue)
             append(ballot)
         case .readIndexReply(let token, let ballot, let slot):

@@ -194,6 +194,10 @@ extension PeerFieldReader {
                 token: ReadToken(rawValue: try integer()), ballot: try ballot(), slot: try optionalSlot())
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
+        case .voted: return .voted(ballot: try ballot(), through: try slot())
+        case .poll: return .poll(token: ReadToken(rawValue: try integer()), ballot: try ballot())
+        case .pollReply:
+            return .pollReply(token: ReadToken(rawValue: try integer()), ballot: try ballot(), slot: try slot())
         case .forward, .clock, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .lowSpace, .standing,
             .spaceAllowance, .synced, .links, .stopVerdict, .diskState,
             .history, .activity, .confirmation, .succession, .deadlines, .directory, .removed, .probe, .probeReply,

@@ -15,6 +15,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case chosen = 18
     case heartbeat = 19
     case heartbeatReply = 20
+    case voted = 21
 
     case fetch = 32
     case learn = 33
@@ -26,6 +27,8 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case readIndexReply = 49
     case askLease = 50
     case lease = 51
+    case poll = 52
+    case pollReply = 53
 
     case forward = 64
     case clock = 65
@@ -113,6 +116,9 @@ extension PeerMessageKind {
         case .readIndexReply: self = .readIndexReply
         case .askLease: self = .askLease
         case .lease: self = .lease
+        case .voted: self = .voted
+        case .poll: self = .poll
+        case .pollReply: self = .pollReply
         }
     }
 }

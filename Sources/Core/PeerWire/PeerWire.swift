@@ -64,10 +64,10 @@ package enum PeerWire {
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
             .readIndexReply, .askLease, .lease, .clock, .standing, .lowSpace, .synced, .activity, .confirmation,
-            .succession, .spaceAllowance, .links, .stopVerdict, .diskState,
+            .succession, .spaceAllowance, .links, .stopVerdict, .diskState, .poll, .pollReply,
             .probeReply, .probeRequest, .profile, .finalize, .rebalance:
             return true
-        case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
+        case .lead, .accept, .chosen, .voted, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
             .formation, .fetchSnapshot, .snapshotPiece, .admission, .history, .deadlines, .directory, .removed, .probe:
             return false
         }

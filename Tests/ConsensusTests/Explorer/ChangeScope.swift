@@ -107,6 +107,7 @@ extension ConsensusReplica {
         (leadership.beginning, leadership.learnedTick, leadership.echoTick) = (past, past, past)
         (leadership.stalledSince, leadership.heldSince, leadership.heldDeadline) = (past, past, never)
         (leadership.prepareDeadline, leadership.heartbeatDeadline, leadership.readRoundDeadline) = (past, never, never)
+        leadership.voteTick = past
         (leadership.stalledSlot, leadership.learnedThrough, leadership.hasResent) = (.none, .none, false)
         peers = peers.map { known in
             var peer = Peer(replica: known.replica)

@@ -1,5 +1,6 @@
-import Consensus
 import CoreTypes
+
+@testable import Consensus
 
 /// Bounds of an exhaustive exploration.
 struct ExplorerScope {
@@ -16,6 +17,12 @@ struct ExplorerScope {
     var hasSlowDisk = true
     /// Whether to deliver fetches and their responses, in addition to phase 1, phase 2 and announcements.
     var hasCatchUp = false
+    /// Whether replicas learn from shared votes. Replica 2 is the origin of every value.
+    var sharesVotes = false
+    /// If true, replica 1 leads from the start, and only its rivals campaign.
+    var startsWithLeader = false
+    /// If false, no acknowledgement reaches a leader, so that only shared votes can make a slot known.
+    var hasAcknowledgements = true
     /// The exploration stops after this many states.
     var stateCountMax = 2_000_000
     var mutant: Mutant?
@@ -38,6 +45,8 @@ struct Explorer {
     private(set) var chosenCount = 0
     private(set) var secondLeaderCount = 0
     private(set) var inheritedCount = 0
+    /// The number of states in which a replica had learned a slot before its leader.
+    private(set) var earlyCount = 0
     private(set) var isComplete = false
 
     private struct State {
@@ -143,11 +152,23 @@ struct Explorer {
             campaigns: scope.campaigns, crashes: scope.crashes, proposals: scope.proposals)
         for index in state.nodes.indices {
             state.nodeHashes.append(0)
+            state.nodes[index].sharesVotes = scope.sharesVotes
             state.nodes[index].start(at: Tick(rawValue: 1))
             introduce(index, in: &state)
             settle(index, in: &state)
         }
+        if scope.startsWithLeader { elect(&state) }
         return state
+    }
+
+    private func elect(_ state: inout State) {
+        state.campaigns.insert(1, at: 0)
+        take(.campaign(0), in: &state)
+        take(.persist(0), in: &state)
+        while let flight = state.flights.popLast() {
+            take(.deliver(flight), in: &state)
+            take(.persist(Int(flight.receiver.rawValue) - 1), in: &state)
+        }
     }
 
     private func configuration(_ identity: ReplicaIdentity) -> Configuration {
@@ -225,6 +246,7 @@ struct Explorer {
     /// Ends an event-loop iteration: flushes the node, collects its messages, and clears the fields that are not part
     /// of the state.
     private func settle(_ index: Int, in state: inout State) {
+        if scope.sharesVotes { state.nodes[index].step(.origin(ReplicaID(rawValue: 2), of: 100)) }
         if !scope.hasSlowDisk { state.nodes[index].persist(.max) }
         state.nodes[index].step(.flush)
         if !scope.hasSlowDisk { state.nodes[index].persist(.max) }
@@ -240,10 +262,11 @@ struct Explorer {
 
     private func isExplored(_ message: Message) -> Bool {
         switch message {
-        case .prepare, .promise, .accept, .accepted, .chosen, .held, .fetchAccepted: true
+        case .prepare, .promise, .accept, .voted, .chosen, .held, .fetchAccepted: true
+        case .accepted: scope.hasAcknowledgements
         case .fetch, .learn: scope.hasCatchUp
         case .preVote, .preVoteReply, .reject, .lead, .heartbeat, .heartbeatReply, .unavailable, .readIndex,
-            .readIndexReply, .askLease, .lease:
+            .readIndexReply, .askLease, .lease, .poll, .pollReply:
             false
         }
     }
@@ -271,6 +294,12 @@ struct Explorer {
                     return "replica \(node.replica.rawValue) serves and has not applied slot \(slot.rawValue)"
                 }
             }
+        }
+        let cores = state.nodes.compactMap(\.core)
+        let learned = cores.map(\.chosenThrough).max() ?? .none
+        for leader in cores where leader.isServing && cores.allSatisfy({ $0.promised <= leader.promised }) {
+            if learned > leader.learnableThrough { return "the read index misses slot \(learned.rawValue)" }
+            if learned > leader.chosenThrough { earlyCount += 1 }
         }
         if !decided.isEmpty { chosenCount += 1 }
         if state.nodes.contains(where: { $0.core?.isLeader == true && $0.core?.promised.round ?? 0 > 1 }) {

@@ -1,4 +1,5 @@
 import CoreTypes
+import DequeModule
 
 @testable import Consensus
 
@@ -23,6 +24,23 @@ extension Mutant {
                 core.leadership.leases[index].since = core.now
             }
         case .forgetOlderLeases: core.leadership.promisesTick = Tick(rawValue: 0)
+        case .voteNotDurable where core.role == .follower && core.peers.contains(where: { $0.vote != Vote() }):
+            core.vote = Vote(ballot: core.promised, through: core.window.lastUsed)
+            core.voteLimit = max(core.voteLimit, core.window.lastUsed)
+            var effects = Effects()
+            core.learnFromVotes(into: &effects)
+        case .votesOfMixedBallots:
+            for index in core.peers.indices { core.peers[index].vote.ballot = core.promised }
+        case .readIndexWithoutVote where core.isLeader: core.vote = Vote()
+        case .roundNotSettled: core.leadership.unsettledRounds = []
+        case .voteDenied:
+            core.vote = Vote()
+            core.voteLimit = .none
+        case .pollWithoutQuorum:
+            let members = core.memberships[0].membership.members.map(\.identity)
+            for index in core.forwardedReads.indices {
+                core.forwardedReads[index].respondents = members.filter { $0.replica != core.leader }
+            }
         default: break
         }
     }

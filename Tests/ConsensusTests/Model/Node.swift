@@ -9,6 +9,7 @@ struct Node: Hashable {
     var core: ConsensusReplica?
     let configuration: Configuration
     let mutant: Mutant?
+    var sharesVotes = false
 
     /// The records that are issued but not durable.
     var pending: [PersistRecord] = []
@@ -57,6 +58,7 @@ struct Node: Hashable {
         let recovered = disk.recover(
             windowSlotCount: 4 * configuration.membershipDelaySlotCount, mutant: mutant)
         core = ConsensusReplica(configuration: configuration, recovered: recovered)
+        core?.sharesVotes = sharesVotes
         startCount += 1
         latest = disk.bestRecords(mutant)
         // Consensus itself handles uncertain slots above the chosen prefix.

@@ -134,6 +134,26 @@ enum Mutant: String, CaseIterable {
     case leaseFromOldTick
     /// A new leader does not wait for the leases of earlier leaders.
     case forgetOlderLeases
+    /// A follower counts its own vote before its record is durable.
+    case voteNotDurable
+    /// A shared vote counts for the receiver's ballot, whichever ballot it was cast in.
+    case votesOfMixedBallots
+    /// The read index omits the slots for which the leader has shared its vote.
+    case readIndexWithoutVote
+    /// A heartbeat round is confirmed before the leader has chosen the slots for which it had voted.
+    case roundNotSettled
+    /// A voter that is polled denies the votes that it has shared.
+    case voteDenied
+    /// A poll for a read ends with the leader's response.
+    case pollWithoutQuorum
+
+    var needsSharedVotes: Bool {
+        [
+            .voteNotDurable, .votesOfMixedBallots, .readIndexWithoutVote, .roundNotSettled, .voteDenied,
+            .pollWithoutQuorum,
+        ]
+        .contains(self)
+    }
 
     /// The simplest kind of simulation that can expose this bug.
     var kind: SimulationKind {

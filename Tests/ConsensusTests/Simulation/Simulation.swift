@@ -67,6 +67,8 @@ struct Simulation {
 
     static let delaySlotCount = 8
 
+    private var sharesVotes: Bool { mutant?.needsSharedVotes ?? (seed % 4 != 0) }
+
     private static func configuration(_ identity: ReplicaIdentity, _ seed: UInt64) -> Configuration {
         var configuration = Configuration(identity: identity, seed: seed)
         configuration.membershipDelaySlotCount = delaySlotCount
@@ -162,6 +164,7 @@ struct Simulation {
         if !touched[index] { tick(index) }
         touched[index] = true
         counts.messages += 1
+        if case .accept(let accept) = flight.message { noteOrigin(of: accept.slot, at: index) }
         for input in mutated(flight, at: index) { nodes[index].step(input) }
         collect(index)
     }
@@ -177,6 +180,8 @@ struct Simulation {
             persistDeadlines[index] = now.rawValue + 1 + draw(options.diskMillisecondsMax)
             touched[index] = true
         }
+        let holdsVotes = sharesVotes && (Int(now.rawValue / 100) + index) % 9 == 0
+        nodes[index].core?.holdsVotes = holdsVotes
         yieldIfStuck(index)
         if draw(4) == 0 { propose(index) }
         if draw(40) == 0 { read(index) }
@@ -219,8 +224,15 @@ struct Simulation {
         if options.isChanging, draw(10) == 0 { changeMembers(index) }
         for _ in 0...draw(3) {
             valueNumber += 1
-            nodes[index].step(.propose(.number(valueNumber, byteCount: UInt32(1 + draw(20)))))
+            let slot = nodes[index].step(.propose(.number(valueNumber, byteCount: UInt32(1 + draw(20)))))
+            if let slot { noteOrigin(of: slot, at: index) }
         }
+    }
+
+    /// The replicas take turns as the origin.
+    private mutating func noteOrigin(of slot: Slot, at index: Int) {
+        guard sharesVotes else { return }
+        nodes[index].step(.origin(nodes[Int(slot.rawValue) % nodes.count].replica, of: slot))
     }
 
     // MARK: Reads
@@ -290,6 +302,7 @@ struct Simulation {
 
     mutating func start(_ index: Int) {
         if options.leaseMilliseconds > 0 { nodes[index].states = [] }
+        nodes[index].sharesVotes = sharesVotes
         nodes[index].start(at: clocks[index].tick)
         let damages = nodes[index].disk.records.map(\.damage)
         if damages.contains(.bytes) { counts.faultyStarts += 1 }

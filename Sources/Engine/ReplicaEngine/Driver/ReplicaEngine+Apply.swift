@@ -137,6 +137,8 @@ extension ReplicaEngine {
             throttledByteCount: maintenance.scheduler.isAheadOfCheckpoint
                 ? maintenance.scheduler.load.deltaByteCount : nil,
             isApplying: maintenance.deferred.hasYielded)
+        let wasHolding = exchange(&consensus.state.holdsVotes, with: replication.sender.isHolding)
+        if wasHolding, !replication.sender.isHolding { step { $0.learnFromVotes(into: &$1) } }
     }
 
     /// On the leader, tells the peers which slots are chosen before the leader responds to its own clients, if any peer

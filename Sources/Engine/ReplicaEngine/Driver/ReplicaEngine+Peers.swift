@@ -191,6 +191,7 @@ extension ReplicaEngine {
             commands.records.arrived = (slot, batch)
         }
         switch message {
+        case .accept(let accept): replication.sender.noteOrigin(of: payload, in: accept.slot)
         case .accepted(ballot: _, first: _, let last):
             replication.sender.noteAcknowledgement(of: last, by: peer, in: cluster.newestMembership)
         case .heartbeat(let heartbeat):
@@ -244,7 +245,7 @@ extension ReplicaEngine {
             diagnostics.log("leader changed", ["leader": serverID(of: leader), "slot": slots.chosen.next.rawValue])
         }
         membership.admission.reconsider(now: time.now)
-        sessions.barriers.leaderChanged()
+        sessions.barriers.forgetSlots()
         replication.sender.forgetQuickest()
         replication.intake.dropWaiting()
     }

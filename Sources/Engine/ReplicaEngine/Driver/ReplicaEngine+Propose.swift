@@ -28,6 +28,10 @@ extension ReplicaEngine {
             if !consensus.effects.divergences.isEmpty { noteDivergences() }
             return false
         }
+        if isClustered {
+            let bytes = batch.bytes
+            replication.sender.noteOrigin(of: bytes.bytes, in: slot)
+        }
         batch.seal()
         replication.intake.dequeue(batch)
         slots.pending.hold(

@@ -93,6 +93,7 @@ extension ReplicaEngine {
         cluster.removed.tick(now: time.now, nextSlot: appliedSlot.next, memberships: consensus.state.memberships)
         sessions.handover.tick()
         replication.reports.tick()
+        consensus.state.sharesVotes = replication.reports.allowsSharedVotes
         membership.profiles.tick()
         stops.tick()
         reviewAddresses()
@@ -111,6 +112,7 @@ extension ReplicaEngine {
         replication.forwarder.tick()
         maintenance.receiver.tick()
         maintenance.snapshotSender.tick()
+        sessions.barriers.reviewStall()
         requestReadIndex()
         sessions.barriers.release()
     }

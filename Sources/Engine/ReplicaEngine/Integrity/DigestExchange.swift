@@ -27,6 +27,8 @@ final class DigestExchange {
     private var comparison = DigestComparison()
     private var reportTick = Tick(rawValue: 0)
     private var slotAtLastTick: Slot?
+    /// The timestamp of the applied slot, in seconds.
+    private var appliedSecond: Int64 = 0
     /// Whether the store's directory has the marker `DirectoryMarker.undecided`.
     private var isDisputeRecorded: Bool
 
@@ -63,16 +65,20 @@ final class DigestExchange {
         suspects.reset()
     }
 
-    /// Called after `slot` was applied. Broadcasts this replica's digest if the slot is a multiple of
-    /// `digestPeriodSlotCount`, or if a peer has already sent its digest for that slot.
+    /// Called after `slot` was applied. Broadcasts this replica's digest if the slot is a multiple of `digestPeriodSlotCount`, or
+    /// the first with a timestamp in a new second. All replicas select those slots alike, whichever is ahead. Also answers a peer
+    /// that has already sent its digest for the slot.
     func applied(_ slot: Slot) {
         guard let period = cluster.options?.digestPeriodSlotCount else { return }
-        if slot.rawValue % period == 0 || comparison.lacksOwn(at: slot) { report() }
+        let second = shared.withLock { $0.lastTime.rawValue } / 1_000
+        let beginsSecond =
+            exchange(&appliedSecond, with: second) != second
+            && !consensus.state.isFar(slot, behind: consensus.state.announcedThrough)
+        if slot.rawValue % period == 0 || beginsSecond || comparison.lacksOwn(at: slot) { report() }
     }
 
-    /// Starts a digest comparison once a second, by broadcasting the digest at the applied slot. A peer can answer only
-    /// if it has not passed that slot. So the leader starts comparisons, because no replica is ahead of it. A replica
-    /// that has applied nothing for a second does so too, because there may be no leader.
+    /// Starts a digest comparison once a second, in case the timestamps stand still. A peer can answer only if it has not
+    /// passed the applied slot. So the leader starts them, and so does an idle replica, because there may be no leader.
     func tick() {
         guard time.now >= reportTick else { return }
         reportTick = time.now.adding(milliseconds: Self.periodMilliseconds)

@@ -57,7 +57,7 @@ final class SyncedPositions {
     func note(_ message: PeerMessage, from sender: ReplicaIdentity) {
         var (ballot, slot) = (Ballot.none, Slot.none)
         switch message {
-        case .consensus(.accepted(ballot: _, first: _, let last)): slot = last
+        case .consensus(.accepted(ballot: _, first: _, let last)), .consensus(.voted(ballot: _, let last)): slot = last
         case .standing(let durable, isCurrent: _): slot = durable
         case .consensus(.promise(let promise)): ballot = promise.ballot
         case .consensus(.heartbeat(let heartbeat)): ballot = heartbeat.ballot

@@ -177,7 +177,8 @@ final class HistoryKeeper {
         guard origin == nil, files.log.start == .none, let oldest = files.bases.first else { return plan }
         let assumed = HistoryPoint(slot: .none, zxid: Zxid(rawValue: 0), time: oldest.time)
         let whole = HistoryFiles(snapshots: files.snapshots, log: files.log, origin: assumed)
-        plan.logStart = min(plan.logStart, policy.plan(whole, newest: newest, now: wallClock(), shortage: shortage).logStart)
+        plan.logStart = min(
+            plan.logStart, policy.plan(whole, newest: newest, now: wallClock(), shortage: shortage).logStart)
         return plan
     }
 

@@ -2,6 +2,7 @@ internal import Consensus
 internal import CoreTypes
 internal import DequeModule
 internal import PeerWire
+internal import ZnodeTree
 
 /// Sends the messages of the consensus protocol. It attaches the proposal bytes, holds a message until the log records
 /// that it depends on are durable, and decides which messages may be delayed for batching.
@@ -51,6 +52,9 @@ final class ConsensusSender {
 
     var hasDeferred: Bool { !deferred.isEmpty }
 
+    /// Whether acknowledgements wait for the apply.
+    var isHolding: Bool { holdEnd != nil }
+
     /// Sends or defers the messages of the last consensus input.
     func sendEffects() {
         for envelope in consensus.effects.send { send(envelope) }
@@ -96,6 +100,12 @@ final class ConsensusSender {
         awaited[Int(replica.rawValue)] = max(awaited[Int(replica.rawValue)], slot)
     }
 
+    /// Tells consensus whose clients wait for a slot. Of batches that share a slot, only the first counts.
+    func noteOrigin(of proposal: RawSpan, in slot: Slot) {
+        guard var reader = try? CommandReader(proposal), let header = try? reader.next()?.header else { return }
+        consensus.state.noteOrigin(header.attachment.replica, of: slot)
+    }
+
     /// Called when a peer disconnects or the leader changes.
     func forgetQuickest() { quickest.forget() }
 
@@ -118,6 +128,10 @@ final class ConsensusSender {
         // Do not fetch values while the local disk lags, because they would be dropped on arrival. Consensus repeats
         // the fetch later.
         if case .fetch = message, records.isDiskBehind { return }
+        switch message {
+        case .voted, .poll, .pollReply: if links.commandVersion(of: receiver) < CommandVersion.sharedVotes { return }
+        default: break
+        }
         var bytes = noBytes
         if let (slot, value) = message.carriedValue, value.kind != .noOp {
             if cluster.withholds(slot, from: receiver) { return }
@@ -139,7 +153,7 @@ final class ConsensusSender {
         let receiver = envelope.receiver
         switch envelope.message {
         case .accept: return isSpared(receiver) ? .later : .now
-        case .chosen(ballot: _, let slot):
+        case .chosen(ballot: _, let slot), .voted(ballot: _, let slot):
             let awaitedSlot = awaited[Int(receiver.rawValue)]
             if awaitedSlot <= slot { awaited[Int(receiver.rawValue)] = .none }
             if awaitedSlot != .none { return .now }

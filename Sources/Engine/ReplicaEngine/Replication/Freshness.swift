@@ -2,7 +2,7 @@ internal import CoreTypes
 
 /// Tracks the latest time up to which the applied state contains every acknowledged write.
 ///
-/// When a quorum confirms a leader, that leader has already chosen every write acknowledged before that moment, so the
+/// A leader reports a confirmation only once it has chosen every write acknowledged before that moment, so the
 /// chosen slots that it announces afterwards include them. (A new leader may not yet know all slots that its
 /// predecessor chose. It reports no confirmation until it does.) Once the announced slots are applied, the state is as
 /// fresh as the confirmation.

@@ -122,6 +122,15 @@ final class ProgressReports {
         return health == .current && isStalled ? .behind : health
     }
 
+    /// Whether all peers read shared votes, and all other voters can answer the leader's polls. Without those answers, slow
+    /// disks would make every replica stale (article *Consensus*, Learning from votes).
+    var allowsSharedVotes: Bool {
+        cluster.members.allSatisfy { member in
+            !member.isVoter || member.identity.replica == cluster.own
+                || syncedHealth(of: member.identity.replica) == .current
+        } && links.versions.values.allSatisfy { $0.commands >= CommandVersion.sharedVotes }
+    }
+
     /// Whether a replica's log has stopped syncing. If that stops the quorum, no slot is chosen, so no `Standstill` shows it.
     func isLogStalled(of replica: ReplicaID) -> Bool {
         guard replica == cluster.own else { return others[replica]?.isLogStalled == true }

@@ -41,8 +41,11 @@ final class Barriers {
     private var hasNew = false
     /// A read in this iteration could use a lease.
     private var wantsLease = false
-    /// Some barriers got their slots from a lease of the current leader.
-    private var hasUsedLease = false
+    /// The last chosen slot, and since when a barrier has waited for a later one.
+    private var stall: (slot: Slot, since: Tick)?
+
+    /// After this long without progress, the leader answers with a slot that is chosen.
+    private static let stallMilliseconds: UInt64 = 300
 
     init(state: EngineState, intake: CommandIntake, delivery: Delivery) {
         time = state.time
@@ -127,7 +130,6 @@ final class Barriers {
     /// needs a slot or waits for a later one, so that no read overtakes that `sync`.
     func useLease() {
         guard hasNew, let slot = consensus.state.leasedSlot(at: time.monotonic()) else { return }
-        hasUsedLease = true
         for index in waiting.indices where waiting[index].slot.map({ $0 > slot }) ?? true {
             guard waiting[index].mayUseLease else { break }
             waiting[index].slot = slot
@@ -135,12 +137,19 @@ final class Barriers {
         release()
     }
 
-    /// Clears the slots of all waiting barriers if any came from a lease, so that they are requested from the new
-    /// leader. The previous leader's lease may specify a slot that the new leader never fills, and a barrier would wait
-    /// for it forever.
-    func leaderChanged() {
-        guard hasUsedLease else { return }
-        hasUsedLease = false
+    /// Asks again for slots that wait for slow disks. Called at each tick.
+    func reviewStall() {
+        let chosen = consensus.state.announcedThrough
+        guard waiting.contains(where: { $0.slot ?? .none > chosen }) else { return stall = nil }
+        guard let known = stall, known.slot == chosen else { return stall = (chosen, time.now) }
+        if time.now >= known.since.adding(milliseconds: Self.stallMilliseconds) { forgetSlots() }
+    }
+
+    /// Clears the slots of all waiting barriers, so that they are requested again. That is necessary when the leader changes.
+    /// The previous leader's read index or lease may specify a slot that the new leader never fills.
+    func forgetSlots() {
+        guard isClustered else { return }
+        stall = nil
         for index in waiting.indices { (waiting[index].slot, waiting[index].request) = (nil, nil) }
     }
 
