@@ -21,9 +21,13 @@ extension StoppedTree {
             omissions.add("\(later): the end of the log is corrupt, or was written without syncs")
         }
         guard moment == .end else { return omissions }
-        let remedy = "merge the servers' directories with aviaryctl recover-quorum"
+        let remedy =
+            "use a running server of the cluster, or merge the servers' directories with aviaryctl recover-quorum"
         func undecided(_ count: UInt64) -> String {
-            "up to \(count) slots that this server accepted but does not know to be committed"
+            let slots =
+                count == 1
+                ? "slot \(lastSlot.next.rawValue)" : "slots \(lastSlot.next.rawValue) to \(lastSlot.rawValue + count)"
+            return "the writes in \(slots), which this server accepted but does not know to be committed"
         }
         if isStuck {
             omissions.add("\(later), because slot \(slotToRead.rawValue) is corrupt on this server", remedy: remedy)

@@ -28,6 +28,10 @@ package enum Situation: String, CaseIterable, Sendable {
     case soleVoterTorn
     /// The same for several slots, for which it must wait only once.
     case soleVoterManyTorn
+    /// A follower learns a slot from the votes, and applies it before the leader does.
+    case followerAhead
+    /// The same with five voters, where the follower needs the vote of another one.
+    case followerAheadAmongFive
 
     // MARK: Checkers
 
@@ -51,6 +55,7 @@ package enum Situation: String, CaseIterable, Sendable {
         case .votersStaleAfterLongSlot: 208_973_572
         case .soleVoterTorn: 1_510_000_444
         case .soleVoterManyTorn: 98_002_168
+        case .followerAhead, .followerAheadAmongFive: 1
         case .damageBeforeFailedSync: 55_710_071
         case .expiryBeforeOpening: 17_983_263_885
         case .viewWithinSlot: 226_054_149
@@ -66,7 +71,7 @@ package enum Situation: String, CaseIterable, Sendable {
         var options = WorldOptions(seed: seed)
         options.situation = self
         switch self {
-        case .proposalResentAmongFive, .votersStaleAfterLongSlot, .expiryBeforeOpening:
+        case .proposalResentAmongFive, .votersStaleAfterLongSlot, .expiryBeforeOpening, .followerAheadAmongFive:
             options.voterCount = 5
             options.observerCount = 1
         case .soleVoterTorn, .soleVoterManyTorn: options.isChanging = true
@@ -83,7 +88,7 @@ package enum Situation: String, CaseIterable, Sendable {
         case .forwardResentOnBusyLink, .overtakenForwardResent, .proposalResentOnBusyLink, .proposalResentAmongFive:
             hardship.ailment == .slowLink
         case .saturatedLinkBroken, .slowLeader: hardship.ailment == .slowLink && hardship.isFlooded
-        case .damageBeforeFailedSync, .expiryBeforeOpening: isOrdinary
+        case .damageBeforeFailedSync, .expiryBeforeOpening, .followerAhead, .followerAheadAmongFive: isOrdinary
         case .flappingLeader: world.sessionPlan != .ordinary
         case .votersStaleAfterLongSlot: hardship.strain == .longWork
         case .soleVoterTorn, .soleVoterManyTorn: isOrdinary && world.options.mayHaveSoleVoter

@@ -48,11 +48,21 @@ final class SituationWatch {
     func served(_ session: SessionID) { openings[session] = nil }
 
     func tick(_ engine: ReplicaEngine) {
+        if engine.mode == .leader, isFollowerAhead(of: engine) {
+            note(engine.voters.count > 3 ? .followerAheadAmongFive : .followerAhead)
+        }
         guard world.phase == .safety, engine.mode == .leader, world.hardship.strain == .longWork,
             world.counters.longSteps > 0
         else { return }
         let staleCount = engine.voters.count { engine.health(of: $0) == .behind }
         if staleCount > engine.voters.count / 2 { note(.votersStaleAfterLongSlot) }
+    }
+
+    private func isFollowerAhead(of leader: ReplicaEngine) -> Bool {
+        guard case .leader(let ballot, _) = leader.roleState else { return false }
+        return world.replicas.compactMap(\.engine).contains {
+            $0.roleState == .follower(leader: ballot.replica, ballot: ballot) && $0.appliedSlot > leader.recoveredSlot
+        }
     }
 
     func disconnected(_ replica: SimulatedReplica, from peer: ReplicaID) {
