@@ -8,20 +8,20 @@ private let mebibyte = 1 << 20
 struct DiskSpaceTests {
     private var space = DiskSpace(
         freeByteCount: 500 * mebibyte, segmentByteCount: 4 * mebibyte, copyByteCount: 100 * mebibyte,
-        deltaByteCount: 10 * mebibyte, releasableByteCount: 6 * mebibyte, newestSnapshotByteCount: 20 * mebibyte)
+        deltaByteCount: 8 * mebibyte, releasableByteCount: 6 * mebibyte, newestSnapshotByteCount: 20 * mebibyte)
 
-    @Test("the reserve holds a copy, twice the deltas, a segment and a merge step")
+    @Test("the reserve holds a copy, the deltas and their copy, a segment and a merge step")
     mutating func reserve() {
-        #expect(space.reserveByteCount == 140 * mebibyte)
+        #expect(space.reserveByteCount == 137 * mebibyte)
         #expect(space.byteCountForSegment(beside: .compaction) == 36 * mebibyte)
         space.copyByteCount = 16_384 * mebibyte
-        #expect(space.reserveByteCount == 16_440 * mebibyte)
+        #expect(space.reserveByteCount == 16_437 * mebibyte)
         space.logFreeByteCount = 3 * mebibyte
         #expect(space.logDeficit == 5 * mebibyte)
     }
 
     @Test("growth ends at the reserve, and other writes at the next snapshot")
-    func room() { #expect(WriteClass.allCases.map { space.room(for: $0) } == [436, 435, 362].map { $0 * mebibyte }) }
+    func room() { #expect(WriteClass.allCases.map { space.room(for: $0) } == [440, 439, 364].map { $0 * mebibyte }) }
 
     @Test("the next snapshot still fits if an admitted write makes the log allocate a segment")
     mutating func rollover() {

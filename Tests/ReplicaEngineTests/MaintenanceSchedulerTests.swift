@@ -333,9 +333,14 @@ struct MaintenanceSchedulerTests {
 
     @Test("a full tree leaves room for overwrites, although its next snapshot releases none of the active segment")
     func activeSegment() {
-        var space = DiskSpace(freeByteCount: 200 << 20, segmentByteCount: 16 << 20, copyByteCount: 112 << 20)
-        space.freeByteCount -= space.headroom + space.segmentByteCount / 2
-        space.freeByteCount -= space.segmentByteCount
+        var space = DiskSpace(
+            freeByteCount: 200 << 20, segmentByteCount: 16 << 20, copyByteCount: 84 << 20, deltaByteCount: 24 << 20)
+        space.freeByteCount -= space.headroom
+        // The last creates and the delta reach the store. Those creates and the active segment enlarge the snapshot.
+        let last = space.room(for: .growth) / 3
+        let growth = exchange(&space.deltaByteCount, with: 0) + last
+        space.copyByteCount += growth + growth / 8
+        space.freeByteCount -= growth + last + space.segmentByteCount
         #expect(space.room(for: .overwrite) >= 3 << 20)
     }
 

@@ -40,7 +40,7 @@ struct DiskSpace {
     /// The space that deletes, and the jobs that return their space, may need. The deltas will enlarge both the store and its
     /// copy. The writes in the active segment enlarge the next snapshot, which does not release that segment.
     var reserveByteCount: Int {
-        copyByteCount + 2 * deltaByteCount + unpreparedLogByteCount + segmentByteCount
+        copyByteCount + 2 * deltaByteCount + deltaByteCount / 8 + unpreparedLogByteCount + segmentByteCount
             + max(2 * segmentByteCount, stepByteCount)
     }
 
@@ -79,7 +79,7 @@ struct DiskSpace {
         let rollover = logFreeByteCount == nil ? segmentByteCount / 4 * 3 : 0
         let besideSnapshot = min(available - overdueLogByteCount - nextSnapshotByteCount - rollover, logAvailable)
         return switch writeClass {
-        case .growth: isLow ? -1 : headroom + segmentByteCount / 2
+        case .growth: isLow ? -1 : headroom + segmentByteCount / 4
         case .overwrite: besideSnapshot - segmentByteCount / 2
         case .small: besideSnapshot - segmentByteCount / 4
         }

@@ -30,7 +30,7 @@ final class CapacityKeeper {
     private(set) var appliedByteCount = 0
     private var segmentByteCount = 0
     private var hasReleasedLog = false
-    /// Whether history has yielded space since a snapshot lacked it.
+    /// Whether history has yielded space since the last snapshot began, too late for that one to use it.
     private var hasYieldedToSnapshot = false
     /// Whether a write was refused for lack of space since the last measurement.
     private var hasRefused = false
@@ -101,9 +101,10 @@ final class CapacityKeeper {
         if history.trim(shortage(space)) {
             dataDemand.paid(now: time.now)
             logDemand.paid(now: time.now)
-            hasYieldedToSnapshot = scheduler[.snapshot].lastFailure?.isOutOfSpace == true
+            hasYieldedToSnapshot =
+                scheduler[.snapshot].isRunning || scheduler[.snapshot].lastFailure?.isOutOfSpace == true
         }
-        if dataDemand.hasRefused, exchange(&hasYieldedToSnapshot, with: false) {
+        if dataDemand.hasRefused, !scheduler[.snapshot].isRunning, exchange(&hasYieldedToSnapshot, with: false) {
             scheduler.retry(.snapshot, by: time.now.adding(milliseconds: SpaceDemand.settlingMilliseconds))
         }
         let isIdleShortage =
