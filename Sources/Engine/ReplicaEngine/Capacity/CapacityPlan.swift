@@ -33,7 +33,7 @@ struct CapacityPlan {
         let logByteCount = measured.logFreeByteCount == nil ? measured.releasableByteCount : 0
         let spareByteCount =
             options.reservesDiskSpace
-            ? 2 * measured.deltaByteCount + runByteCount + logByteCount - measured.dataDeficit : 0
+            ? measured.deltaReserveByteCount + runByteCount + logByteCount - measured.dataDeficit : 0
         func grown(_ usual: Int, within limit: Int) -> Int {
             pressure > 1 ? max(usual, Int(min(Double(usual) * pressure, Double(limit)))) : usual
         }

@@ -37,12 +37,15 @@ struct DiskSpace {
         historyByteCount = min(historyByteCount, reclaimable - temporary)
     }
 
-    /// The space that deletes, and the jobs that return their space, may need. The deltas will enlarge both the store and its
-    /// copy. The writes in the active segment enlarge the next snapshot, which does not release that segment.
+    /// The space that deletes, and the jobs that return their space, may need. The writes in the active segment
+    /// enlarge the next snapshot, which does not release that segment.
     var reserveByteCount: Int {
-        copyByteCount + 2 * deltaByteCount + deltaByteCount / 8 + unpreparedLogByteCount + segmentByteCount
+        copyByteCount + deltaReserveByteCount + unpreparedLogByteCount + segmentByteCount
             + max(2 * segmentByteCount, stepByteCount)
     }
+
+    /// What the deltas will add to the store and to its copy.
+    var deltaReserveByteCount: Int { 2 * deltaByteCount + deltaByteCount / 8 }
 
     /// The space for one merge step. A partition has about 8 MiB, or a thousandth of a very large store.
     private var stepByteCount: Int { max(min(copyByteCount, 16 * 1_048_576), copyByteCount / 512) }
