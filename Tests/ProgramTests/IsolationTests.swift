@@ -39,12 +39,15 @@ struct IsolationTests {
         init(_ store: MetadataStore) { self.store = store }
 
         func step() async throws {
+            // Other steps change the count while this one is suspended.
+            var path = ""
             let outcomes = try await store.transaction { transaction in
-                transaction.create("/counter-\(count)")
+                path = "/counter-\(count)"
+                transaction.create(path)
                 count += 1
             }
             guard case .created = outcomes[0] else { return }
-            try await store.set("/counter-\(count - 1)", [UInt8(count)])
+            try await store.set(path, [UInt8(count)])
         }
     }
 
