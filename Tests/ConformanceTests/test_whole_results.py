@@ -48,7 +48,7 @@ def test_a_crashed_member_gives_no_tree_without_its_undecided_slots(tmp_path):
         said = aviaryctl(*words, status=DAMAGED)
         assert "recover-quorum" in said and "--lossy" in said and "/acknowledged" not in said
         assert not target.exists()
-        assert "LOST: up to" in aviaryctl(*words, "--lossy")
+        assert "LOST: the writes in slot" in aviaryctl(*words, "--lossy")
         shutil.rmtree(target, ignore_errors=True)
         target.unlink(missing_ok=True)
 
