@@ -71,6 +71,13 @@ package struct DirectoryRecovery {
         guard let sources = survey.sources, let cause = survey.rebuildCause else {
             invariantBroken("a rebuild was planned without a cause", #fileID, #line)
         }
+        // The new store must not outlast the base record of an interrupted installation.
+        if let log = sources.log.recovered, log.baseSlot > survey.store.checkpoint {
+            let analysis = LogFinding.read(directory, of: surveyor.identity, after: base.slot).analysis
+            try EngineError.ofFiles("cannot sync the transaction log") { () throws(FileError) in
+                try analysis?.makeDurable(directory.fileSystem)
+            }
+        }
         var reader: SnapshotReader?
         if case .snapshot(let path, _) = base {
             reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
