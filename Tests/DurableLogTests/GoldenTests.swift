@@ -89,6 +89,31 @@ struct GoldenTests {
         #expect(String(decoding: golden, as: UTF8.self) == now, "the format changed: raise its version instead")
     }
 
+    @Test("overlapping groups are written byte for byte as they were when their format was fixed, and are readable")
+    func overlapping() throws {
+        let fixture = try LogFixture()
+        let (log, _) = try fixture.open()
+        log.allowOverlap()
+        for slot in 1...3 as ClosedRange<UInt64> {
+            try log.accept(slot, count: 8)
+            log.submit()
+            log.stepIssue()
+        }
+        log.flush()
+        let segment = LogFixture.directory.appending(SegmentName.log(1).string)
+        var image = fixture.fileSystem.image
+        let path = Self.folder.appending("overlapping.txt")
+        let now = text(image.bytes(of: segment))
+        if getenv("REWRITE") != nil { try RealFileSystem().replaceFile(path, with: [UInt8](now.utf8).span.bytes) }
+        let golden = String(decoding: try RealFileSystem().readFile(path, byteCountMax: 65_536), as: UTF8.self)
+        #expect(golden == now, "the format changed: raise its version instead")
+        image.overwrite(segment, at: 0, with: bytes(golden))
+        let file = try MemoryFileSystem(image: image).open(segment, [])
+        let headers = try SegmentScan.of(file, LogFiles.read(file, 1).header).groups.map(\.header)
+        #expect(headers.map(\.isOverlapping) == [false, false, false, true, true])
+        #expect(headers.map(\.durableThrough) == [0, 1, 2, 2, 2])
+    }
+
     @Test("the durable position is written byte for byte as it was when its format was fixed, and is readable")
     func position() throws {
         let fileSystem = try make()

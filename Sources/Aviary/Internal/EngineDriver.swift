@@ -72,11 +72,11 @@ final class EngineDriver: @unchecked Sendable {
     /// other writers from running and adding their writes to its batch.
     private let canWritersDrive: Bool
 
-    /// The maximum sleep of the store's thread, which is also the timer resolution.
+    /// The timer resolution.
     private let tickMilliseconds: UInt64
     private static let tickMillisecondsStandalone: UInt64 = 250
-    /// Shorter in a cluster, so that a replica detects a failed leader promptly.
-    private static let tickMillisecondsInCluster: UInt64 = 10
+    /// How long the store's thread may sleep after the last iteration. An idle replica rests for longer than a tick.
+    private let sleepMilliseconds: Atomic<UInt64>
     /// How long closing waits for results that depend on other replicas.
     private static let drainMilliseconds: UInt64 = 10_000
     /// The store size, and the log written since opening, at which a standalone store shrinks its files when it closes.
@@ -126,7 +126,8 @@ final class EngineDriver: @unchecked Sendable {
         self.gateway = gateway
         self.wake = wake
         self.replica = replica
-        tickMilliseconds = replica == nil ? Self.tickMillisecondsStandalone : Self.tickMillisecondsInCluster
+        tickMilliseconds = replica == nil ? Self.tickMillisecondsStandalone : ReplicaEngine.busyTickMilliseconds
+        sleepMilliseconds = Atomic(tickMilliseconds)
     }
 
     func start() {
@@ -234,7 +235,7 @@ final class EngineDriver: @unchecked Sendable {
                 // unlocks, so this thread can sleep.
                 mailbox.endPolling()
             }
-            _ = wake.wait(nanoseconds: tickMilliseconds * 1_000_000)
+            _ = wake.wait(nanoseconds: sleepMilliseconds.load(ordering: .relaxed) * 1_000_000)
         }
     }
 
@@ -330,6 +331,7 @@ final class EngineDriver: @unchecked Sendable {
     ///   iteration, so that the new writes share one sync.
     private func runIteration(writesLog: Bool, gathers: Bool = false) {
         seenEvents.store(wake.eventCount, ordering: .relaxed)
+        engine.noteInput(at: MonotonicClock.tick)
         replica?.takeMessages()
         (isFirstSlot, openCommandCount) = (true, 0)
         // A job may set a watch.
@@ -350,6 +352,7 @@ final class EngineDriver: @unchecked Sendable {
         let isGathering = replica == nil && isDiskFast && gathering.waits(afterReleasing: resumedCount)
         releasedCount = isGathering ? resumedCount : 0
         passTime()
+        if replica != nil { planSleep() }
         // Further writes fail at once on such a replica, so they need no room.
         let refusesWrites = engine.stopReason != nil || replica != nil && engine.isLeftOut
         mailbox.note(
@@ -424,6 +427,11 @@ final class EngineDriver: @unchecked Sendable {
             isFirstSlot = false
             openCommandCount = 0
         }
+    }
+
+    private func planSleep() {
+        let due = max(engine.planTick(mayRest: gateway.heldByteCount == 0), tick.adding(milliseconds: tickMilliseconds))
+        sleepMilliseconds.store(due.rawValue - min(MonotonicClock.tick, due).rawValue, ordering: .relaxed)
     }
 
     private func passTime() {

@@ -4,7 +4,7 @@ package import CoreTypes
 extension ConsensusReplica {
     /// Advances the clock and runs the timers. Time never goes backwards: an earlier tick counts as the latest one.
     package mutating func tick(_ tick: Tick, into effects: inout Effects) {
-        now = max(now, tick)
+        advanceClock(to: tick)
         switch role {
         case .leader: leaderTick(into: &effects)
         case .candidate: candidateTick(into: &effects)
@@ -18,10 +18,13 @@ extension ConsensusReplica {
         }
     }
 
+    /// Advances the clock without running the timers, for input that arrives before `nextDeadline`.
+    package mutating func advanceClock(to tick: Tick) { now = max(now, tick) }
+
     /// The time by which `tick` must be called, if no other input arrives.
     package var nextDeadline: Tick {
         var deadline = Tick(rawValue: .max)
-        if peers.count > 1 { deadline = recordDeadline }
+        if peers.count > 1, chosenThrough > recordedChosen, !isFenced { deadline = recordDeadline }
         if mayLead, role != .leader {
             deadline = min(deadline, lastContact.adding(milliseconds: electionWaitMilliseconds))
         }

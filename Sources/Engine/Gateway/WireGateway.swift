@@ -57,6 +57,8 @@ package final class WireGateway {
     private let thread = DedicatedThread.current
 
     private static let connectionCheckNanoseconds: Int64 = 100_000_000
+    private var ticker: Ticker?
+
     /// Commands are passed to the transaction log before the end of the turn once they total this many bytes. Writing that
     /// much takes longer than syncing it, so the additional sync costs little. A smaller threshold increases tail latency.
     private static let partByteCount = 96 << 10
@@ -84,7 +86,10 @@ package final class WireGateway {
     var nowTick: Tick { Tick(nanoseconds: now) }
 
     /// Reads the clock for a batch of input or results.
-    package func noteTime() { now = host.nanoseconds }
+    package func noteTime() {
+        now = host.nanoseconds
+        engine.noteInput(at: nowTick)
+    }
 
     // MARK: Turns
 
@@ -153,6 +158,7 @@ package final class WireGateway {
         outputs.isWriteImminent = false
         outputs.write()
         engine.reads.loadPending()
+        if engine.isResting { ticker?.restInterrupted(at: nowTick) }
     }
 
     /// Whether this thread may write and sync the transaction log itself. The disk must be fast, and any active client must
@@ -184,6 +190,7 @@ package final class WireGateway {
         engine.reads.loadPending()
         scheduler.isTurnEndScheduled = wasScheduled
         if !scheduler.due.isEmpty { scheduler.scheduleTurnEnd() }
+        if engine.isResting { ticker?.restInterrupted(at: nowTick) }
     }
 
     /// Called when another thread has completed work for the engine.
@@ -196,7 +203,15 @@ package final class WireGateway {
     /// Answers `GatewayHost.schedulePoll`.
     package func poll() { if engine.stopReason == nil { load.step(self) } else { scheduler.removeAll() } }
 
-    /// Advances the timers. Call it many times a second.
+    /// Runs `body` whenever a tick is due, until `stopTicks`. It must call `tick`.
+    package func startTicks(_ body: @escaping () -> Void) {
+        let isIdle = { [unowned self] in withheld.isEmpty && outstandingCount == 0 && scheduler.isIdle }
+        ticker = Ticker(engine, host, isIdle: isIdle, tick: body)
+    }
+
+    package func stopTicks() { ticker.take()?.stop() }
+
+    /// Advances the timers.
     ///
     /// - Parameter check: the host's own periodic work, which runs ten times a second.
     package func tick(check: () -> Void = {}) {

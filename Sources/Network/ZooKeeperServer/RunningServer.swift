@@ -14,28 +14,22 @@ package final class RunningServer: Sendable {
     private let eventLoop: any EventLoop
     private let listeners: [any Channel]
     let server: NIOLoopBound<ZooKeeperServer>
-    private let ticker: RepeatedTask
     private let opening: NIOLoopBound<ServerOpening>
     /// The control socket for `aviaryctl`; nil if it could not be created.
     private let control: ControlListener?
     /// The admin and metrics ports.
     private let pages: HTTPPorts
 
-    /// The tick interval of the engine and the connections on a standalone server.
-    private static let tickMilliseconds: Int64 = 100
-    /// The tick interval in a cluster. It is shorter, because it bounds how late an election starts.
-    private static let clusterTickMilliseconds: Int64 = 10
     /// How long outstanding requests may take to be answered when the server stops.
     private static let drainSeconds: Int64 = 10
 
     private init(
-        listeners: [any Channel], server: NIOLoopBound<ZooKeeperServer>, ticker: RepeatedTask,
+        listeners: [any Channel], server: NIOLoopBound<ZooKeeperServer>,
         opening: NIOLoopBound<ServerOpening>, control: ControlListener?, pages: HTTPPorts
     ) {
         self.eventLoop = server.eventLoop
         self.listeners = listeners
         self.server = server
-        self.ticker = ticker
         self.opening = opening
         self.control = control
         self.pages = pages
@@ -91,7 +85,7 @@ package final class RunningServer: Sendable {
                 eventLoop.execute { opening.value.peers?.giveUp() }
             }
             return try await serve(
-                server, opening, listeners, pages, configuration, isClustered: cluster != nil, on: eventLoop)
+                server, opening, listeners, pages, configuration, on: eventLoop)
         } catch {
             await pages.stop()
             for listener in listeners { try? await listener.close().get() }
@@ -102,10 +96,9 @@ package final class RunningServer: Sendable {
 
     private static func serve(
         _ server: NIOLoopBound<ZooKeeperServer>, _ opening: NIOLoopBound<ServerOpening>, _ early: [any Channel],
-        _ pages: HTTPPorts, _ configuration: ServerConfiguration, isClustered: Bool, on eventLoop: any EventLoop
+        _ pages: HTTPPorts, _ configuration: ServerConfiguration, on eventLoop: any EventLoop
     ) async throws -> RunningServer {
-        let period = TimeAmount.milliseconds(isClustered ? clusterTickMilliseconds : tickMilliseconds)
-        let ticker = eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in server.value.tick() }
+        eventLoop.execute { server.value.startTicks() }
         do {
             let listeners =
                 early.isEmpty ? try await listen(opening, configuration: configuration, on: eventLoop) : early
@@ -115,12 +108,12 @@ package final class RunningServer: Sendable {
             }.get()
             let control = try await listenForTools(server, on: eventLoop)
             return RunningServer(
-                listeners: listeners, server: server, ticker: ticker, opening: opening,
+                listeners: listeners, server: server, opening: opening,
                 control: control,
                 pages: pages)
         } catch {
-            ticker.cancel()
             try? await eventLoop.submit {
+                server.value.gateway.stopTicks()
                 opening.value.forgetServer()
                 try server.value.close()
             }.get()
@@ -199,8 +192,8 @@ package final class RunningServer: Sendable {
         timeout.cancel()
         try await eventLoop.flatSubmit { [server] in server.value.depart() }.get()
         try? await eventLoop.flatSubmit { [opening] in opening.value.stop() }.get()
-        ticker.cancel()
         try await eventLoop.submit { [server, opening] in
+            server.value.gateway.stopTicks()
             opening.value.forgetServer()
             try server.value.close()
         }.get()
@@ -211,8 +204,8 @@ package final class RunningServer: Sendable {
         for listener in listeners { try? await listener.close().get() }
         await control?.stop()
         await pages.stop()
-        ticker.cancel()
         try await eventLoop.flatSubmit { [server] in
+            server.value.gateway.stopTicks()
             server.value.gateway.cutOffAll("the store is closing")
             return server.value.drain()
         }.get()

@@ -95,8 +95,9 @@ package final class ZooKeeperServer {
         if input == .messages { gateway.peerInputEnded() } else { gateway.noteInput() }
     }
 
-    /// Advances the timers. Called many times a second.
-    func tick() {
+    func startTicks() { gateway.startTicks(tick) }
+
+    private func tick() {
         gateway.tick {
             activity.note(statistics, at: now)
             admissionControl.passTime(self)

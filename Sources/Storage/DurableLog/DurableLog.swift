@@ -6,15 +6,15 @@ package import SystemPackage
 /// The write-ahead log (WAL) of one replica. It makes promises and accepted proposals durable before they are
 /// acknowledged.
 ///
-/// Only the engine's thread appends. The writer thread syncs the appended records in groups: one durable write is in
-/// flight, and records that arrive meanwhile join the next group. Records become durable in append order, and
+/// Only the engine's thread appends. The writer syncs the appended records in groups: records that arrive during a sync
+/// join the next group, which may start before that sync ends (`allowOverlap`). Records are acknowledged in append order, and
 /// `durableSequence` reports the progress.
 ///
 /// - Important: a failed write or sync is permanent; see `failure`. A lack of disk space, file descriptors or memory is
 ///   transient; see `LogRefusal.noSpace`.
 package final class DurableLog: @unchecked Sendable {
-    // `LogShared.lock` guards the mutable state. `LogWriter` and `SegmentPreparer` are each confined to their own
-    // thread. In a log without threads, they are confined to the one thread that calls `stepWriter` and `stepPreparer`.
+    // `LogShared.lock` guards the mutable state. `LogWriter` has a lock of its own. `SegmentPreparer` is confined to its thread,
+    // or to the one that calls `stepPreparer`.
 
     let shared: LogShared
     private let writer: LogWriter
@@ -89,7 +89,8 @@ package final class DurableLog: @unchecked Sendable {
             archiverThread = nil
             return
         }
-        writerThread = DedicatedThread(name: "log-writer") { [shared, writer] in writer.run(shared) }
+        let lanes = WriterThreads(writer: writer, shared: shared)
+        writerThread = DedicatedThread(name: "log-writer") { lanes.run() }
         preparerThread = DedicatedThread(name: "log-preparer") { [preparer] in preparer.run() }
         positionThread = shared.recorder.map { recorder in DedicatedThread(name: "log-position") { recorder.run() } }
         packerThread = DedicatedThread(name: "log-packer", niceness: 5) { [packer] in packer.run() }
@@ -201,13 +202,17 @@ package final class DurableLog: @unchecked Sendable {
         return shared.lastSequence
     }
 
-    /// Releases the appended records to the writer thread, and wakes it if necessary.
+    /// Lets a group be written while earlier ones are in flight, wherever that shortens the wait. Release 0.6 would take a
+    /// crash among such groups for corruption.
+    package func allowOverlap() { shared.locked { shared.allowsOverlap = true } }
+
+    /// Releases the appended records to the writer, and wakes a thread if necessary.
     package func submit() {
-        let isDue = shared.locked {
+        let lane = shared.locked {
             shared.submittedSequence = shared.lastSequence
-            return shared.isWorkDue
+            return shared.isWorkDue ? shared.lanes.laneToWake(overlaps: shared.overlaps) : nil
         }
-        if isDue { shared.writerWake.signal() }
+        if let lane { shared.laneWakes[lane].signal() }
     }
 
     /// Like `submit`, but writes the due group on the caller's thread unless the writer thread is busy. That avoids two
@@ -226,7 +231,7 @@ package final class DurableLog: @unchecked Sendable {
             shared.writerWake.signal()
             return false
         }
-        let outcome = writer.writeGroup()
+        let outcome = writer.inFlightCount == 0 ? writer.writeGroup() : .idle
         let mustWake = outcome != .wrote || !writer.willMark || shared.locked { shared.isWorkDue }
         writer.writeLock.unlock()
         // Wake the writer thread if it has work left: more groups to write, or the mark that must follow the last
@@ -441,20 +446,18 @@ package final class DurableLog: @unchecked Sendable {
 
     /// Writes the remaining groups and the mark of a clean stop, which can need a segment that was not prepared in time.
     private func finishWriting() {
-        writer.writeLock.lock()
-        defer { writer.writeLock.unlock() }
         var outcome = LogWriter.Outcome.wrote
-        while outcome == .wrote { outcome = preparingSegments(for: writer.writeGroup) }
+        while outcome == .wrote { outcome = preparingSegments { writer.writeGroup() } }
         if outcome == .idle { stepMark(isCleanStop: true) }
     }
 
     /// Repeats a stalled write for as long as the preparer makes progress. No preparer thread may be running.
     private func preparingSegments(for write: () -> LogWriter.Outcome) -> LogWriter.Outcome {
-        var outcome = write()
+        var outcome = writer.locked(write)
         while outcome == .stalled {
             let preparation = preparer.step()
             if preparation == .idle { break }
-            outcome = write()
+            outcome = writer.locked(write)
             if preparation == .shortOfSpace { break }
         }
         return outcome
@@ -464,13 +467,18 @@ package final class DurableLog: @unchecked Sendable {
 
     /// Writes one group, as the writer thread would. For a log that runs without its own threads.
     ///
+    /// - Parameter skippedCount: lets the group overtake this many of those that `stepIssue` has put in flight.
     /// - Returns: whether a group was written.
     @discardableResult
-    package func stepWriter() -> Bool {
-        let outcome = preparingSegments(for: writer.writeGroup)
+    package func stepWriter(skipping skippedCount: Int = 0) -> Bool {
+        let outcome = preparingSegments { writer.writeGroup(skipping: skippedCount) }
         if outcome == .wrote { shared.onProgress() }
         return outcome == .wrote
     }
+
+    /// Puts the next group in flight, if the rules for overlapping allow that. `stepWriter` writes it.
+    @discardableResult
+    package func stepIssue() -> Bool { failure == nil && writer.locked(writer.issueGroup) == .wrote }
 
     /// Does one step of background work for a log that runs without its own threads: archives a full segment,
     /// prepares an empty segment for future writes, or packs a segment of history.
@@ -489,6 +497,6 @@ package final class DurableLog: @unchecked Sendable {
     @discardableResult
     package func stepMark(isCleanStop: Bool = false) -> Bool {
         if isCleanStop { return preparingSegments { writer.writeMark(isCleanStop: true) } == .wrote }
-        return writer.needsMark && writer.writeMark(isCleanStop: false) == .wrote
+        return writer.locked { writer.needsMark && writer.writeMark(isCleanStop: false) == .wrote }
     }
 }

@@ -24,7 +24,7 @@ package struct LogStatus: Sendable {
     package var chosenThrough: Slot
     /// The size of the records that are not yet durable.
     package var pendingByteCount: Int
-    /// For how long the running sync has not returned; 0 if there is none.
+    /// For how long the oldest running sync has not returned; 0 if there is none.
     package var syncAgeMilliseconds: UInt64
     /// The transient error that currently keeps the log from preparing or writing a segment: a lack of disk space, file
     /// descriptors or memory. Accepted records are refused once the prepared segments are used up or cannot be written.
@@ -41,6 +41,8 @@ package struct LogStatus: Sendable {
 /// Counters that the log's threads update. Guarded by `LogShared.lock`.
 package struct LogCounters: Sendable {
     package var groupCount: UInt64 = 0
+    /// The groups that were written while an earlier one was in flight.
+    package var overlapCount: UInt64 = 0
     package var markCount: UInt64 = 0
     package var recordCount: UInt64 = 0
     /// Includes headers and padding.

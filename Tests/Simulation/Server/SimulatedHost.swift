@@ -57,6 +57,7 @@ final class SimulatedHost: GatewayHost {
 
     /// Ends the process's reference cycles.
     func abandon() {
+        gateway.stopTicks()
         gateway.stop()
         timers = [:]
         for socket in exchange(&sockets, with: []) { socket.abandon() }

@@ -2,6 +2,7 @@ import Clustering
 import Consensus
 import CoreTypes
 import DurableLog
+import Gateway
 import Logging
 import PosixIO
 import ReplicaEngine
@@ -237,6 +238,7 @@ final class ProcessStart {
         let host = SimulatedHost(replica, engine)
         (replica.host, replica.wakeLine.host) = (host, host)
         host.tick()
+        if world.options.rests { host.gateway.startTicks(host.tick) }
         world.schedule(.tick(replica.place, runCount: replica.runCount), after: world.generator.next() % 20_000)
         world.schedule(.maintenance(replica.place, runCount: replica.runCount), after: world.generator.next() % 60_000)
         world.scheduleLogWrite(replica)

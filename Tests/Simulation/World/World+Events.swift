@@ -186,6 +186,7 @@ extension World {
         noteRole(of: replica)
         for connection in host.gateway.withheld { expiries.noteOutput(for: connection.session) }
         host.scheduleReads()
+        if options.overlapsSyncs, let engine = replica.engine { _ = replica.onOtherThread(engine.stepLogIssue) }
         scheduleLogWrite(replica)
     }
 
@@ -195,7 +196,7 @@ extension World {
         noteTransfers(replica, engine)
         let removed = replica.removals.due(at: replica.face.tick, in: engine)
         heldUpgrade?.tick(replica, engine)
-        replica.host?.tick()
+        if !options.rests { replica.host?.tick() }
         situations.tick(engine)
         for notice in engine.takeNotices() {
             logEvent("\(replica) logs: \(notice)")
@@ -234,7 +235,7 @@ extension World {
         replica.isWriteDue = false
         guard let engine = replica.engine else { return }
         // A slow disk always has a write scheduled, so `maintain` never finds it idle.
-        guard replica.onOtherThread({ engine.stepLogWriter() || options.isSlow && engine.stepLogMark() }) else {
+        guard replica.onOtherThread({ stepLogWriter(of: engine) || options.isSlow && engine.stepLogMark() }) else {
             if replica.isDiskFailing { scheduleCompletions(replica) }
             return
         }
@@ -243,6 +244,11 @@ extension World {
         replica.lastWriteAt = now
         scheduleCompletions(replica)
         scheduleLogWrite(replica)
+    }
+
+    /// Writes any one of the groups in flight.
+    func stepLogWriter(of engine: ReplicaEngine) -> Bool {
+        engine.stepLogWriter(skipping: options.overlapsSyncs ? generator.index(4) : 0)
     }
 
     private func scheduleCompletions(_ replica: SimulatedReplica) {

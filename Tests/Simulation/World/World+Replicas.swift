@@ -95,7 +95,7 @@ extension World {
         guard let engine = replica.engine else { return false }
         let moment = Moment(skipping: generator.oneIn(4) ? 1 : 0)
         replica.disk.observe { _, image in moment.note(image) }
-        let hasWritten = replica.onOtherThread(engine.stepLogWriter)
+        let hasWritten = replica.onOtherThread { stepLogWriter(of: engine) }
         replica.disk.observe(nil)
         guard hasWritten else { return false }
         if moment.image == nil { counters.crashesBehindWrite += 1 } else { counters.crashesInWrite += 1 }
@@ -200,6 +200,7 @@ extension World {
         counters.damagedReads += Int(status.counters.damagedSlots)
         counters.failedInstallations += Int(status.counters.failedInstallations)
         counters.digestsAgreed += Int(status.counters.agreedDigests)
+        counters.overlappingGroups += Int(status.log.overlapCount)
         counters.segmentsCreated += Int(status.log.createdSegmentCount)
         counters.segmentsRecycled += Int(status.log.recycledSegmentCount)
     }

@@ -90,6 +90,7 @@ package struct WorldCounters: Hashable, Sendable {
         package let inheritedSuffixes = "with an inherited suffix"
         package let gapsRefused = "gaps refused"
         package let repeatsSkipped = "repeats skipped"
+        package let overlappingGroups = "overlapping groups"
         package let segmentsCreated = "segments created"
         package let segmentsRecycled = "segments recycled"
         package let checkpoints = "checkpoints"

@@ -152,6 +152,10 @@ package struct WorldOptions: Hashable, Sendable {
     var sharesSlotsEarly: Bool { seed % 7 < 3 && mutant == nil && !isLoaded }
     /// Whether log groups are so small that the writer merges several.
     var mergesGroups: Bool { seed % 11 < 3 && mutant == nil && situation == nil && !isSlow }
+    /// Whether several log groups are in flight, and reach the disk in any order.
+    var overlapsSyncs: Bool { (2...5).contains(seed % 13) && mutant == nil && situation == nil }
+    /// Whether the gateway schedules its own ticks, as in a server, so that idle replicas rest.
+    var rests: Bool { seed % 17 < 5 && mutant == nil && situation == nil && !isChanging }
     var hasSmallWriteBudget: Bool { mutant == nil ? seed % 2 == 0 : mutant == .lostWriteQueueWakeUp }
     var hasSmallMemoryBudget: Bool { mutant == nil ? seed % 4 == 1 : mutant == .lostMemoryWakeUp }
     var hasRateLimits: Bool { seed % 9 == 0 }

@@ -17,6 +17,8 @@ package enum CommandVersion {
     package static let singleDigests: UInt16 = 7
     /// The transaction log may hold packed segments.
     package static let packedSegments: UInt16 = 7
+    /// A crash may leave a torn group of the transaction log before an intact one.
+    package static let overlappingSyncs: UInt16 = 7
     /// A peer that supports this version reads the messages `voted`, `poll` and `pollReply`.
     package static let sharedVotes: UInt16 = 7
 

@@ -84,6 +84,8 @@ package final class Scheduler {
         }
     }
 
+    var isIdle: Bool { waiting.isEmpty && ready.isEmpty }
+
     func hasWaiting(_ wait: Wait) -> Bool { wait == .poll ? !ready.isEmpty : !waiting.isEmpty && waiting[wait] != nil }
 
     /// Removes the oldest connection from the queue of a wait. The caller must wake it.

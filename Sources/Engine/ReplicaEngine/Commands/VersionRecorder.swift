@@ -1,9 +1,11 @@
 internal import CoreTypes
+internal import DurableLog
 internal import Synchronization
+internal import ZnodeTree
 
 /// Records in the directory's identity file which command version is needed to open it.
 ///
-/// Invariant: the file has the version before the log holds any command of that version.
+/// Invariant: the file has the version before the log holds any command or format of that version.
 final class VersionRecorder {
     /// Orders the writes of the driver and of the background thread.
     private final class File: Sendable {
@@ -14,6 +16,7 @@ final class VersionRecorder {
     private let faults: Faults
     private let directory: DataDirectory
     private let cluster: ClusterView
+    private let log: DurableLog
     private let thread: MaintenanceThread
     private let file = File()
 
@@ -28,7 +31,9 @@ final class VersionRecorder {
         faults = state.faults
         directory = state.parts.directory
         cluster = state.cluster
+        log = state.parts.log
         thread = state.parts.threads.files
+        adopt(cluster.identity.commandVersion)
     }
 
     /// Whether the file has the version. If not, it is written, and the caller must ask again. A replica that no other voter
@@ -68,10 +73,15 @@ final class VersionRecorder {
         }
     }
 
+    private func adopt(_ version: UInt16) {
+        cluster.identity.commandVersion = version
+        if version >= CommandVersion.overlappingSyncs { log.allowOverlap() }
+    }
+
     /// Any failure other than a full disk stops the engine.
     private func note(_ version: UInt16, _ error: EngineError?) {
         failure = error
-        guard let error else { return cluster.identity.commandVersion = max(cluster.identity.commandVersion, version) }
+        guard let error else { return adopt(max(cluster.identity.commandVersion, version)) }
         failureTick = time.now
         if error.kind != .diskFull { faults.stop("cannot activate a new command version: \(error)") }
     }

@@ -65,6 +65,7 @@ extension ReplicaEngine {
     package func receive(_ body: RawSpan, from sender: ReplicaIdentity) throws(PeerWireError) {
         let (message, payloadOffset) = try PeerWire.decode(body)
         guard stopReason == nil else { return }
+        noteInput(at: time.read())
         let (payload, peer) = (body.extracting(payloadOffset...), sender.replica)
         membership.admission.noteContact(with: sender)
         cluster.removed.heard(from: sender)
@@ -120,6 +121,7 @@ extension ReplicaEngine {
     ) -> String? {
         guard stopReason == nil else { return nil }
         if let refusal = refusal(of: replica, commandVersion: commandVersion) { return refusal }
+        noteInput(at: time.read())
         let id = serverID ?? ServerID(replica)
         links.peerConnected(
             replica, .init(serverID: id, commands: commandVersion, rank: rank))
@@ -137,6 +139,7 @@ extension ReplicaEngine {
 
     package func peerDisconnected(_ replica: ReplicaID) {
         guard stopReason == nil else { return }
+        noteInput(at: time.read())
         links.peerDisconnected(replica)
         replication.sender.forgetQuickest()
         replication.reports.connectionChanged(replica, now: time.now)
@@ -149,6 +152,7 @@ extension ReplicaEngine {
     /// Part of a large message was sent or received; see `ConsensusReplica.transferProgressed`.
     package func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         guard stopReason == nil else { return }
+        noteInput(at: time.read())
         consensus.state.transferProgressed(direction, with: replica)
         if direction == .incoming {
             maintenance.receiver.dataArrived(from: replica)

@@ -5,8 +5,12 @@ internal import DurableLog
 extension ReplicaEngine {
     /// Writes one group of the log, or the file for which the log waits.
     ///
+    /// - Parameter count: see `DurableLog.stepWriter`.
     /// - Returns: whether a group was written. If so, the caller must call `processCompletions`.
-    package func stepLogWriter() -> Bool { log.stepWriter() || stepFileWriter() }
+    package func stepLogWriter(skipping count: Int = 0) -> Bool { log.stepWriter(skipping: count) || stepFileWriter() }
+
+    /// Puts the next group in flight beside earlier ones, if the log allows that.
+    package func stepLogIssue() -> Bool { log.stepIssue() }
 
     /// Writes the file for which the log waits. With threads, that does not wait for the log's groups.
     package func stepFileWriter() -> Bool { threads.files.step() }

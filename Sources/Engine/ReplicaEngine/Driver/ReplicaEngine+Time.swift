@@ -13,9 +13,9 @@ extension ReplicaEngine {
     /// If two ticks are further apart than this, the excess counts as a pause of this process, and is not counted
     /// towards the election timeout. Only the excess is discounted, so a replica whose ticks are always late still
     /// notices a failed leader.
-    private static let pauseMillisecondsMax: UInt64 = 100
+    private static let pauseMillisecondsMax = idleTickMilliseconds
 
-    /// Advances the time: sessions expire, and checkpoints and snapshots become due. Call it several times a second. The
+    /// Advances the time: sessions expire, and checkpoints and snapshots become due. Call it as `planTick` says. The
     /// commands that it submits are proposed at the next `endOfInput`.
     package func tick(now: Tick) {
         let elapsed = time.advance(to: now)

@@ -79,6 +79,8 @@ final class Barriers {
     /// Whether new barriers should ask the leader for their slots. They wait while an earlier request is in flight.
     var needsReadIndex: Bool { hasNew && request == nil }
 
+    var isEmpty: Bool { waiting.isEmpty }
+
     /// Returns the token of one read-index request for all barriers that have neither a slot nor a request in flight;
     /// nil if there are none. The caller must make the request. One that fails is repeated at the next tick.
     func beginReadIndex() -> ReadToken? {

@@ -166,6 +166,7 @@ extension EngineStatus {
             .flag(
                 "skip_acl_mismatch", acls.isMismatch, "1 if the cluster does not follow this server's skipACL setting."),
             .counter("log_group_count", log.groupCount, "Groups of records written to the transaction log."),
+            .counter("log_overlap_count", log.overlapCount, "Groups written while an earlier one was being synced."),
             .counter("log_written_bytes", log.writtenByteCount, "Bytes written to the transaction log."),
             .gauge("log_segments", log.segmentCount, "Transaction log segments on disk."),
             .counter("log_segments_recycled", log.recycledSegmentCount, "Transaction log segments reused."),

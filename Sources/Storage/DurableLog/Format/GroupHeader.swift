@@ -31,6 +31,8 @@ struct GroupHeader: Equatable, Sendable {
     /// The summary of the group before it.
     var previous: GroupSummary
     var flags: GroupFlags
+    /// Whether the group was issued while the groups after `durableThrough` were in flight. None of those holds state.
+    var isOverlapping = false
 }
 
 extension GroupHeader {
@@ -67,7 +69,7 @@ extension GroupHeader {
         buffer.store(littleEndian: previous.highestSlot.rawValue, at: 128)
         buffer.store(littleEndian: previous.ballot.round, at: 136)
         let state = UInt8(summary.holdsState ? 1 : 0) | UInt8(previous.holdsState ? 2 : 0)
-        buffer.store(littleEndian: state, at: 144)
+        buffer.store(littleEndian: state | (isOverlapping ? 4 : 0), at: 144)
         buffer.store(littleEndian: baseSlot.rawValue, at: 152)
         buffer.store(littleEndian: crc32c(buffer.bytes(8..<Layout.groupHeaderByteCount)), at: 4)
         return Self.chainValue(buffer.bytes(0..<Layout.groupHeaderByteCount))
@@ -102,6 +104,7 @@ extension GroupHeader {
         baseSlot = Slot(rawValue: bytes.integer(at: 152, UInt64.self))
         summary = bytes.summary(at: 96, replica: 54, stateBit: 1)
         previous = bytes.summary(at: 120, replica: 55, stateBit: 2)
+        isOverlapping = bytes.byte(at: 144) & 4 != 0
         // `byteCount` is computed in 64 bits from two untrusted 32-bit counts, so it cannot overflow.
         guard offset <= groupsEnd, UInt64(byteCount) <= groupsEnd - offset, ordinal > 0,
             summary.lowestSlot <= summary.highestSlot, previous.lowestSlot <= previous.highestSlot,

@@ -16,7 +16,7 @@ struct LostEnd {
     init(after log: RecoveredLog, last: GroupHeader, through recorded: DurablePosition) {
         let promised = max(log.promised, recorded.promised)
         let highestSlot = max(log.highestSlot, recorded.highestSlot)
-        // `LogRecovery.loseGroups` explains these bounds.
+        // `GroupHeader.bounds(ofGapFrom:chosenBefore:)` explains these bounds.
         var lost = GroupSummary(holdsState: true)
         if log.chosenThrough < highestSlot {
             lost.add(log.chosenThrough.next, promised)

@@ -73,8 +73,10 @@ package final class LogReader {
         for group in shared.pending.reversed() {
             if let entry = read(slot, in: group, into: builder) { return entry }
         }
-        guard let group = shared.inFlight else { return nil }
-        return read(slot, in: group, into: builder)
+        for group in shared.inFlight.reversed() {
+            if let entry = read(slot, in: group, into: builder) { return entry }
+        }
+        return nil
     }
 
     /// Reads a slot's last record in a group that is not yet durable. That record supersedes all earlier records of the

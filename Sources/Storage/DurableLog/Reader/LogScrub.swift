@@ -77,16 +77,21 @@ package final class LogScrub {
         var damages: [LogDamage] = []
         var expected = segment.firstGroup ?? scan.groups.first?.header.ordinal ?? end
         var offset = Layout.firstGroupOffset
+        var chosenThrough = Slot.none
         func note(_ part: LogDamage.Part, _ offset: UInt64) {
             damages.append(LogDamage(path: segment.path, offset: offset, part: part, wasDurable: true))
         }
         for group in scan.groups where group.header.ordinal < end {
             let ordinal = group.header.ordinal
-            if ordinal > expected { note(.groups(first: expected, last: ordinal - 1), offset) }
+            if ordinal > expected, try !hasReplaced(gapFrom: expected, before: group.header, chosenThrough) {
+                note(.groups(first: expected, last: ordinal - 1), offset)
+            }
             if let part = group.firstDamage {
-                let isReplaced = group.isTableIntact ? try hasCopies(of: group.header.summary) : false
+                let summary = group.header.summary
+                let isReplaced = group.isTableIntact || !summary.holdsState ? try hasCopies(of: summary) : false
                 if !isReplaced { note(part, group.header.offset) }
             }
+            chosenThrough = group.header.chosenThrough
             expected = ordinal + 1
             offset = group.end
         }
@@ -94,6 +99,15 @@ package final class LogScrub {
         if try hasRecovered(endOf: segment) { return damages }
         note(.groups(first: expected, last: end - 1), offset)
         return damages
+    }
+
+    /// Whether a crash may have lost these groups before a later one, and the peers have supplied their slots since.
+    private func hasReplaced(gapFrom first: UInt64, before header: GroupHeader, _ chosenBefore: Slot) throws(LogError)
+        -> Bool
+    {
+        guard header.overlaps(groupsFrom: first), shared.options.policy == .cluster else { return false }
+        let lost = header.bounds(ofGapFrom: first, chosenBefore: chosenBefore)
+        return lost.isEmpty ? true : try hasCopies(of: lost)
     }
 
     /// Whether a start found the segment's end to be lost (`LostEnd`), and the peers have supplied its slots since.

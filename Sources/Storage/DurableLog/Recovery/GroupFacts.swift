@@ -6,6 +6,8 @@ struct GroupFacts: Hashable, Sendable {
         /// The bytes are readable, but are not a valid header of the expected group: for example, the checksum, the
         /// file offset, the segment's generation or the hash of the previous header does not match.
         case bad
+        /// Bad, but a group that was in flight with it has an intact header, which bounds its slots.
+        case overtaken
         /// The disk reports a read error.
         case unreadable
     }
@@ -38,9 +40,9 @@ extension GroupFacts {
     var verdict: GroupVerdict {
         switch (header, wasDurable, policy) {
         case (.whole, _, _) where areRecordsIntact: return .take
-        case (.whole, false, .alone): return .cutPossiblyAcknowledged
-        case (.whole, true, .alone): return .refuse
-        case (.whole, _, .cluster): return .takeAsFaulty
+        case (.whole, false, .alone), (.overtaken, false, .alone): return .cutPossiblyAcknowledged
+        case (.whole, true, .alone), (.overtaken, true, .alone): return .refuse
+        case (.whole, _, .cluster), (.overtaken, _, .cluster): return .takeAsFaulty
         case (.bad, false, _): return .cut
         case (.bad, true, .alone), (.unreadable, _, .alone), (.unreadable, false, .cluster): return .refuse
         case (.bad, true, .cluster), (.unreadable, true, .cluster): return .takeAsFaulty

@@ -36,9 +36,9 @@ package struct LogAnalysis {
 
     /// Makes the records that were read durable. A killed process or a failed sync can have left them only in the kernel's cache.
     package func makeDurable(_ fileSystem: any FileSystem) throws(FileError) {
-        guard let group = recovery.lastGroup else { return }
-        try fileSystem.open(group.path, .write).syncAll()
-        try group.settle(fileSystem)
+        guard let groups = recovery.lastGroups else { return }
+        try fileSystem.open(groups.path, .write).syncAll()
+        try groups.settle(fileSystem)
     }
 
     /// The slots that a standalone log lacks. It has no gaps, so a gap means that data was removed.

@@ -45,7 +45,7 @@ struct LogOpening {
         do throws(FileError) {
             if options.syncMode != .unsafeNoSync {
                 try sync(files, after: log.report)
-                try recovery.lastGroup?.settle(fileSystem)
+                try recovery.lastGroups?.settle(fileSystem)
             }
             // Recovery has found that this position is obsolete, and the log will use its group numbers again.
             if let recorded = files.positions.newest(of: owner), recorded.group >= recovery.position.groupOrdinal {
@@ -192,10 +192,10 @@ struct LogOpening {
         _ writer: LogWriter, _ preparer: SegmentPreparer, _ shared: LogShared, isMarked: Bool
     ) throws(FileError) {
         if isMarked { return }
-        var outcome = writer.writeMark(isCleanStop: false, mayTakeReserve: true)
-        while outcome == .stalled, preparer.step() == .worked {
-            outcome = writer.writeMark(isCleanStop: false, mayTakeReserve: true)
-        }
+        var outcome: LogWriter.Outcome
+        repeat {
+            outcome = writer.locked { writer.writeMark(isCleanStop: false, mayTakeReserve: true) }
+        } while outcome == .stalled && preparer.step() == .worked
         if let failure = shared.locked({ shared.failure }) { throw failure.error }
         // If both the disk and the segment are full, an existing log can still be opened and read, but a new one cannot
         // be created.

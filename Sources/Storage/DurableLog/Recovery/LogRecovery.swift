@@ -28,8 +28,8 @@ struct LogRecovery {
     /// Segments that hold truncated groups. They must be renamed before the first append.
     private(set) var cutSegments: [LogFiles.Segment] = []
     private(set) var position = WriterPosition()
-    /// The last group that recovery kept.
-    private(set) var lastGroup: LastGroup?
+    /// The last group that recovery kept, with those that were in flight beside it.
+    private(set) var lastGroups: LastGroups?
 
     /// For each scanned segment, what recovery had kept before it.
     private(set) var countsBefore: [UInt64: (groups: Int, records: Int)] = [:]
@@ -149,10 +149,14 @@ struct LogRecovery {
         for place in scans.indices {
             countsBefore[scans[place].header.ordinal] = (log.report.groupCount, log.report.recordCount)
             let end = proofs.nextOrdinal[place] ?? .max
-            for (number, group) in scans[place].groups.enumerated() {
+            let scan = scans[place]
+            let next = scans[(place + 1)...].lazy.compactMap(\.groups.first).first?.header
+            for (number, group) in scan.groups.enumerated() {
                 if group.header.ordinal >= end { break }
                 if let last = expected, group.header.ordinal < last { continue }
-                try decideGap(before: group, scans[place], proofs.durable(from: place, number))
+                try decideGap(
+                    before: group, scan, proofs.durable(from: place, number),
+                    later: scan.headers(from: number, before: end, next: next))
                 if isCut { return }
                 if let last = previous, last.header.ordinal + 1 == group.header.ordinal,
                     last.chainValue != group.header.chain
@@ -161,11 +165,10 @@ struct LogRecovery {
                     // match, so it is not from this log. Skip it, so that its number counts as missing.
                     continue
                 }
-                let next = scans[place].groups.dropFirst(number + 1).first { $0.header.ordinal < end }
-                let following = next ?? scans[(place + 1)...].lazy.compactMap(\.groups.first).first
+                if !group.header.isOverlapping { position.firstTornGroup = nil }
                 try decide(
-                    group, scans[place], proofs.durable(from: place, number + 1),
-                    isTorn: group.isTorn(before: following?.header, recordedGroup: recordedGroup))
+                    group, scan, proofs.durable(from: place, number + 1),
+                    later: scan.headers(from: number + 1, before: end, next: next))
                 if isCut { return }
             }
             let isLast = proofs.nextOrdinal[place] == nil
@@ -185,45 +188,48 @@ struct LogRecovery {
     /// Handles any group numbers that are missing before `group`: marks their slots as faulty, truncates the log or
     /// throws, as `GroupFacts.verdict` decides.
     private mutating func decideGap(
-        before group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64
+        before group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64,
+        later: @autoclosure () -> some Sequence<GroupHeader>
     ) throws(LogError) {
-        let ordinal = group.header.ordinal
-        let isFirst = group.header.offset == Layout.firstGroupOffset
-        let first = expected ?? (isFirst ? ordinal : ordinal - 1)
-        guard first < ordinal else { return }
-        let facts = GroupFacts(
-            header: .bad, areRecordsIntact: false, wasDurable: durableThrough >= ordinal - 1, policy: policy)
+        let header = group.header
+        let isFirst = header.offset == Layout.firstGroupOffset
+        let lastBefore = header.isOverlapping ? header.durableThrough : header.ordinal - 1
+        let first = expected ?? (isFirst ? header.ordinal : lastBefore)
+        guard first < header.ordinal else { return }
+        var facts = GroupFacts(
+            header: .bad, areRecordsIntact: false, wasDurable: durableThrough >= first, policy: policy)
+        if header.overlaps(groupsFrom: first) {
+            facts.header = scan.unreadableBlocks.contains(position.offset) ? .unreadable : .overtaken
+        }
         let damage = LogDamage(
             path: position.segment?.path ?? scan.path,
             offset: position.segment == nil ? Layout.firstGroupOffset : position.offset,
-            part: .groups(first: first, last: ordinal - 1), wasDurable: facts.wasDurable)
+            part: .groups(first: first, last: header.ordinal - 1), wasDurable: facts.wasDurable)
         switch facts.verdict {
         case .takeAsFaulty:
             log.report.damages.append(damage)
-            if first < ordinal - 1 { loseGroups(before: group.header) }
-            lose(group.header.previous)
+            let wasTorn = facts.header == .overtaken && noteTear(of: first, before: later())
+            if first < header.ordinal - 1 {
+                lose(header.bounds(ofGapFrom: first, chosenBefore: log.chosenThrough), isTorn: wasTorn)
+            }
+            lose(header.previous, isTorn: wasTorn)
         case .cut:
-            cut(before: first, damage.path, damage.offset, nil)
-        case .take, .cutPossiblyAcknowledged, .refuse:
+            cut(before: first, damage)
+        case .cutPossiblyAcknowledged:
+            cut(before: first, damage, reporting: header.bounds(ofGapFrom: first, chosenBefore: log.highestSlot), scan)
+        case .take, .refuse:
             throw .damaged(damage)
         }
     }
 
-    /// Records the loss of several consecutive groups. `header`, the next intact header, summarizes only the last of
-    /// them, so this method derives conservative bounds for all of them.
-    ///
-    /// The lost records were accepted after the last intact group and before `header`. An acceptor writes no record for
-    /// a slot that it knows to be chosen and holds intact, so no slot up to `chosenThrough` is affected. Nor is any
-    /// slot above `header.highestSlot`. No lost ballot exceeds `header.promised`, because a promise precedes the first
-    /// record under its ballot.
-    private mutating func loseGroups(before header: GroupHeader) {
-        if !table.addLost(log.chosenThrough.next, through: header.highestSlot, header.promised) {
-            log.mayMissRecords = true
-        }
-        log.isMembershipUncertain = true
+    /// Returns whether a corrupt or missing group is torn, and tells the writer if so.
+    private mutating func noteTear(of group: UInt64, before later: some Sequence<GroupHeader>) -> Bool {
+        guard isTorn(group, before: later, recordedGroup: recordedGroup) else { return false }
+        position.firstTornGroup = position.firstTornGroup ?? group
+        return true
     }
 
-    /// Notes the loss of one group's records.
+    /// Notes the loss of the records that a summary bounds.
     private mutating func lose(_ summary: GroupSummary, isTorn: Bool = false) {
         if summary.holdsState { log.isMembershipUncertain = true }
         guard !summary.isEmpty else { return }
@@ -235,20 +241,20 @@ struct LogRecovery {
     /// Handles the next group, whose header is intact: keeps its records, truncates the log or throws, as
     /// `GroupFacts.verdict` decides.
     private mutating func decide(
-        _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64, isTorn: Bool
+        _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64,
+        later: @autoclosure () -> some Sequence<GroupHeader>
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
         let facts = GroupFacts(
             header: .whole, areRecordsIntact: group.areRecordsIntact, wasDurable: wasDurable, policy: policy)
         switch facts.verdict {
         case .take:
-            take(group, scan, isTorn: isTorn)
+            take(group, scan, isTorn: false)
         case .takeAsFaulty:
             log.report.damages.append(damage(of: group, scan, facts))
-            take(group, scan, isTorn: isTorn)
+            take(group, scan, isTorn: noteTear(of: group.header.ordinal, before: later()))
         case .cutPossiblyAcknowledged:
-            log.report.damages.append(damage(of: group, scan, facts))
-            cut(before: group.header.ordinal, scan.path, group.header.offset, group.header)
+            cut(before: group.header.ordinal, damage(of: group, scan, facts), reporting: group.header.summary, scan)
         case .cut, .refuse:
             throw .damaged(damage(of: group, scan, facts))
         }
@@ -267,7 +273,7 @@ struct LogRecovery {
 
     /// Handles a log that ends before its durable position.
     private mutating func decideEnd() throws(LogError) {
-        guard let recorded, let last = previous, let path = lastGroup?.path, !recorded.isReached(by: last) else {
+        guard let recorded, let last = previous, let path = lastGroups?.path, !recorded.isReached(by: last) else {
             return
         }
         let damage = LogDamage(
@@ -313,13 +319,14 @@ struct LogRecovery {
         }
         adopt(header, group.stateChanges)
         previous = group
-        lastGroup = LastGroup(segment: scan.header, path: scan.path, bytes: header.offset..<group.end)
+        let start = header.isOverlapping ? scan.end(ofGroupsThrough: header.durableThrough) : header.offset
+        lastGroups = LastGroups(segment: scan.header, path: scan.path, bytes: start..<group.end)
         expected = header.ordinal + 1
         position = WriterPosition(
             segment: PreparedSegment(header: scan.header, path: scan.path), offset: group.end,
             groupOrdinal: header.ordinal + 1, chain: group.chainValue, previous: header.summary,
-            highestSlot: log.highestSlot, baseSlot: log.baseSlot, isMarked: header.flags.contains(.mark))
-        position.followsTornGroup = isTorn
+            highestSlot: log.highestSlot, baseSlot: log.baseSlot, isMarked: header.flags.contains(.mark),
+            firstTornGroup: position.firstTornGroup)
     }
 
     /// Adopts the acceptor's state after a group.
@@ -352,16 +359,24 @@ struct LogRecovery {
         }
     }
 
-    private mutating func cut(
-        before ordinal: UInt64, _ path: FilePath, _ offset: UInt64, _ header: GroupHeader?
-    ) {
+    /// Truncates the log before a group that was never acknowledged.
+    private mutating func cut(before ordinal: UInt64, _ damage: LogDamage) {
         isCut = true
-        var slots: ClosedRange<UInt64>?
-        if let summary = header?.summary, !summary.isEmpty {
-            slots = summary.lowestSlot.rawValue...summary.highestSlot.rawValue
-        }
         log.report.cut = RecoveryReport.Cut(
-            path: path, offset: offset, group: ordinal, mayHaveBeenAcknowledged: header != nil, slots: slots)
+            path: damage.path, offset: damage.offset, group: ordinal, mayHaveBeenAcknowledged: false)
+    }
+
+    /// Truncates the log before a group with these slots. It may have been acknowledged, and so may the rest of the segment.
+    private mutating func cut(
+        before ordinal: UInt64, _ damage: LogDamage, reporting slots: GroupSummary, _ scan: SegmentScan
+    ) {
+        cut(before: ordinal, damage)
+        log.report.damages.append(damage)
+        log.report.cut?.mayHaveBeenAcknowledged = true
+        let later = scan.groups.filter { $0.header.ordinal > ordinal }.map(\.header.summary)
+        let all = ([slots] + later).filter { !$0.isEmpty }
+        guard let lowest = all.map(\.lowestSlot).min(), let highest = all.map(\.highestSlot).max() else { return }
+        log.report.cut?.slots = lowest.rawValue...highest.rawValue
     }
 
     /// Determines where the log continues, and completes the report.
@@ -370,7 +385,7 @@ struct LogRecovery {
         log.report.segmentCount = segments.count
         log.report.scannedSegmentCount = scans.count
         log.report.scannedByteCount = scans.reduce(0) { $0 + $1.scannedByteCount }
-        let lastTaken = lastGroup?.segment.ordinal ?? 0
+        let lastTaken = lastGroups?.segment.ordinal ?? 0
         var lastHeader: GroupHeader?
         for (place, scan) in scans.enumerated() {
             let next = scans.dropFirst(place + 1).first { !$0.groups.isEmpty }?.groups[0].header ?? loss?.next
@@ -396,6 +411,6 @@ struct LogRecovery {
         live.removeAll { $0.ordinal > lastTaken }
         if isCut { position.segment = nil }
         // The log ends in a packed segment if the later ones are lost. That file is durable, and must not be written.
-        if live.last?.packedByteCount != nil { (position.segment, lastGroup) = (nil, nil) }
+        if live.last?.packedByteCount != nil { (position.segment, lastGroups) = (nil, nil) }
     }
 }

@@ -1,3 +1,5 @@
+internal import CoreTypes
+
 /// Determines which groups are known to have been synced, from the durable position and the headers of later groups. Recovery
 /// needs this to tell corruption of synced data from an unfinished write.
 struct Proofs {
@@ -33,8 +35,38 @@ struct Proofs {
 }
 
 extension GroupHeader {
-    /// The number of the last group that was on disk before this group was written. Only one write is in flight, so
-    /// that is the previous group, unless the log was written without syncs. This holds even if the previous group was
-    /// only partly written before a crash, because recovery synced it before the log continued.
-    fileprivate var provenThrough: UInt64 { flags.contains(.unsafeNoSync) ? durableThrough : ordinal - 1 }
+    /// The number of the last group that was on disk before this group was written. That is the previous group, unless the two
+    /// overlapped or the log was written without syncs. This holds even if the previous group was only partly written before a
+    /// crash, because recovery synced it before the log continued.
+    var provenThrough: UInt64 { isOverlapping || flags.contains(.unsafeNoSync) ? durableThrough : ordinal - 1 }
+
+    /// Whether the groups from `first` to this one were all in flight together.
+    func overlaps(groupsFrom first: UInt64) -> Bool { isOverlapping && durableThrough < first }
+
+    /// Bounds the proposals of the missing groups from `first` to the one before this header.
+    ///
+    /// The header summarizes only the last of them. An acceptor writes no record for a slot that it knows to be chosen and holds
+    /// intact, so the others held no slot up to `chosenBefore`, and none above `highestSlot`. No lost ballot exceeds `promised`,
+    /// because a promise precedes the first record under its ballot.
+    func bounds(ofGapFrom first: UInt64?, chosenBefore: Slot) -> GroupSummary {
+        if first == ordinal - 1 { return previous }
+        var lost = GroupSummary(holdsState: first.map(overlaps(groupsFrom:)) != true)
+        if chosenBefore < highestSlot {
+            lost.add(chosenBefore.next, promised)
+            lost.add(highestSlot, promised)
+        }
+        return lost
+    }
+}
+
+/// Returns whether a corrupt or missing group is torn: it was already so when the log last ended among the groups in flight with it.
+/// The cause is either a crash during the write or later corruption; recovery cannot tell them apart.
+///
+/// - Parameters:
+///   - later: the intact headers after the group. When the log continues after torn groups, the next header's `durableThrough`
+///     excludes them, so that later recoveries still recognize them as torn.
+///   - recordedGroup: the group of the durable position; 0 if there is none.
+func isTorn(_ group: UInt64, before later: some Sequence<GroupHeader>, recordedGroup: UInt64) -> Bool {
+    guard let witness = later.first(where: { !$0.overlaps(groupsFrom: group) }) else { return group > recordedGroup }
+    return witness.ordinal > group && witness.durableThrough < group
 }

@@ -58,10 +58,10 @@ package struct RecoveryReport: Equatable, Sendable {
         package var offset: UInt64
         /// The number of the first truncated group.
         package var group: UInt64
-        /// True if the group's header was intact, so that it may have been acknowledged before it was corrupted. False
-        /// if it was never acknowledged.
+        /// True if the header of the group, or of one that overlapped it, was intact. It may then have been acknowledged
+        /// before it was corrupted. False if it was never acknowledged.
         package var mayHaveBeenAcknowledged: Bool
-        /// The slot range in the group's header.
+        /// The slot range of the truncated groups.
         package var slots: ClosedRange<UInt64>?
     }
 

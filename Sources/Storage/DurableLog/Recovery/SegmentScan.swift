@@ -15,6 +15,7 @@ struct SegmentScan {
     private(set) var records: [LocatedRecord] = []
     /// The first unreadable block after the last group, if a group may have been there; otherwise nil.
     private(set) var unreadableOffset: UInt64?
+    private(set) var unreadableBlocks: [UInt64] = []
     private(set) var scannedByteCount: UInt64 = 0
 
     /// How far to search for group headers in a segment that is probably unused. The distance covers a destroyed
@@ -39,6 +40,17 @@ struct SegmentScan {
         return try LogError.mapping { () throws(FileError) in try scan.scanFirstGroup() }
     }
 
+    /// The offset after the last group with at most this number.
+    func end(ofGroupsThrough ordinal: UInt64) -> UInt64 {
+        groups[..<groups.sortedSuffix { $0.header.ordinal > ordinal }.startIndex].last?.end ?? Layout.firstGroupOffset
+    }
+
+    /// The headers from the group at index `first` on, up to the group number `end`, and then `next`.
+    func headers(from first: Int, before end: UInt64, next: GroupHeader?) -> some Sequence<GroupHeader> {
+        let own = groups[first...].lazy.map(\.header).prefix { $0.ordinal < end }
+        return [AnySequence(own), AnySequence(next.map { [$0] } ?? [])].joined()
+    }
+
     private mutating func scan(mayBeUnused: Bool) throws(FileError) {
         let window = SegmentWindow(file, byteCount: header.segmentByteCount)
         let end = Layout.groupsEnd(segmentByteCount: header.segmentByteCount)
@@ -55,6 +67,7 @@ struct SegmentScan {
                 offset += block
             }
         }
+        unreadableBlocks = Array(window.unreadableBlocks)
         try findUnreadable(behind: groups.last?.end ?? Layout.firstGroupOffset, end, window)
     }
 
@@ -195,19 +208,6 @@ struct ScannedGroup {
     var firstDamage: LogDamage.Part?
 
     var areRecordsIntact: Bool { firstDamage == nil }
-
-    /// Returns whether the group is torn: its records are corrupt, and were already corrupt when it was the last group
-    /// of the log. The cause is either a crash during the write or later corruption; recovery cannot tell them apart.
-    ///
-    /// - Parameters:
-    ///   - next: the next intact header, or nil if there is none. When the log continues after a torn group, the next
-    ///     header's `durableThrough` excludes that group, so that later recoveries still recognize it as torn.
-    ///   - recordedGroup: the group of the durable position; 0 if there is none.
-    func isTorn(before next: GroupHeader?, recordedGroup: UInt64) -> Bool {
-        guard !areRecordsIntact else { return false }
-        guard let next else { return header.ordinal > recordedGroup }
-        return next.ordinal == header.ordinal + 1 && next.durableThrough < header.ordinal
-    }
 
     var end: UInt64 { header.offset + UInt64(header.byteCount) }
 }

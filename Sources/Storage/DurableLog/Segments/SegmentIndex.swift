@@ -29,11 +29,14 @@ struct SegmentIndex: Sendable {
         var last = previous
         for (place, group) in groups.enumerated() {
             let header = group.header
-            let following = place + 1 < groups.count ? groups[place + 1].header : next
-            let isTorn = group.isTorn(before: following, recordedGroup: recordedGroup)
+            let wasTorn =
+                !group.areRecordsIntact
+                && isTorn(
+                    header.ordinal, before: scan.headers(from: place + 1, before: end, next: next),
+                    recordedGroup: recordedGroup)
             for record in scan.records[group.records] {
                 let summary = GroupSummary(lowestSlot: record.slot, highestSlot: record.slot, ballot: record.ballot)
-                if isTorn, record.isDamaged { lose(summary, before: record.offset) } else { append(record) }
+                if wasTorn, record.isDamaged { lose(summary, before: record.offset) } else { append(record) }
             }
             if header.offset > Layout.firstGroupOffset { noteGap(after: last, before: header) }
             if !group.isTableIntact { lose(header.summary, before: header.offset + 1) }
@@ -42,19 +45,12 @@ struct SegmentIndex: Sendable {
         if let next, next.ordinal == end { noteGap(after: last, before: next, offset: .max) }
     }
 
-    /// Records the loss of any groups that are missing between two intact headers. If one group is missing, `header`
-    /// gives its slot range and ballot. If several are missing, they may have held any slot that was not yet known to
-    /// be chosen, under any ballot up to the promise in `header`. `LogRecovery` uses the same bounds.
+    /// Records the loss of any groups that are missing between two intact headers.
     private mutating func noteGap(after last: GroupHeader?, before header: GroupHeader, offset: UInt64? = nil) {
         let expected = last.map { $0.ordinal + 1 }
         if expected == header.ordinal { return }
-        var summary = header.previous
-        if expected.map({ $0 + 1 }) != header.ordinal {
-            summary.lowestSlot = last?.chosenThrough.next ?? Slot(rawValue: 1)
-            summary.highestSlot = header.highestSlot
-            summary.ballot = header.promised
-        }
-        lose(summary, before: offset ?? header.offset)
+        let lost = header.bounds(ofGapFrom: expected, chosenBefore: last?.chosenThrough ?? .none)
+        lose(lost, before: offset ?? header.offset)
     }
 
     private mutating func lose(_ records: GroupSummary, before end: UInt64) {

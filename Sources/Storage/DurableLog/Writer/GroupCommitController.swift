@@ -1,4 +1,4 @@
-/// Decides how long the log writer waits for more records before it writes a group.
+/// Decides when the log writer starts its next group.
 ///
 /// A sync *releases* the clients whose writes it made durable. A client's *turnaround time* runs from its release until
 /// its next write arrives, when the client is *back*.
@@ -12,6 +12,9 @@
 ///    irregular clients only increases tail latency;
 /// 3. never waits if the group is so large that more bytes would make the write slower;
 /// 4. otherwise waits until twice the usual turnaround time or half a sync has passed since the release.
+///
+/// Clients that write independently form no cohort, and each would wait for the rest of the running sync. For them, the next
+/// group starts a quarter of a sync after the previous one, as long as `OverlapGauge` finds that the disk keeps up.
 ///
 /// The controller counts the clients itself, because no other component knows which clients have a response and are
 /// about to send again.
@@ -29,6 +32,11 @@ package struct GroupCommitController: Sendable, Equatable {
     /// Once this many bytes are pending, the writer does not wait for more records, because a larger write would be
     /// slower.
     package static let fullByteCount = 256 * 1024
+    /// The most groups in flight.
+    static let depthMax = 4
+    /// The least time between the starts of overlapping groups. It keeps a fast disk at one group in flight, and the log within
+    /// the 3,000 operations per second of a basic cloud volume.
+    private static let gapNanosecondsMin: UInt64 = 400_000
     private static let smallSize = 128.0 * 1024
 
     /// The moving average of the sync time; 0 before the first sync.
@@ -42,6 +50,10 @@ package struct GroupCommitController: Sendable, Equatable {
     private var deviationNanoseconds: UInt64 = 0
     private var lastSync = Sample(time: 0, size: 0)
     private var releasedAt: UInt64 = 0
+    private var releasedCount = 0
+    /// The moving average of the time between two releases while the disk is busy. Without overlap, that is the sync time.
+    private var intervalNanoseconds: UInt64 = 0
+    private var gauge = OverlapGauge()
     /// How many more clients must send their next write until 90% of those that waited for the last sync have done so.
     private var missingCount = 0
 
@@ -55,9 +67,13 @@ package struct GroupCommitController: Sendable, Equatable {
     /// How many times the usual size a group may have: about what a disk of 64 MB/s writes in the time of a small sync.
     var groupSizeFactor: Int { min(Int(smallSyncNanoseconds / 16_000_000), 16) }
 
+    /// Whether the disk is slow enough for overlapping syncs, and has not been slowed by them lately.
+    var overlaps: Bool { syncNanoseconds > Self.gapNanosecondsMin && gauge.pays && fixedNanoseconds == nil }
+
     /// Records the duration of a sync.
-    package mutating func noteSync(nanoseconds: UInt64) {
+    package mutating func noteSync(nanoseconds: UInt64, isOverlapping: Bool = false) {
         syncNanoseconds = Self.average(syncNanoseconds, nanoseconds)
+        if isOverlapping { gauge.noteOverlapping(nanoseconds) } else { gauge.noteAlone(nanoseconds) }
     }
 
     /// Updates `smallSyncNanoseconds` after the sync of a group.
@@ -76,8 +92,11 @@ package struct GroupCommitController: Sendable, Equatable {
 
     /// Records that a sync has ended, for which `count` clients were waiting. If fewer than 90% of the previous sync's
     /// clients have sent their next write, the time since that sync is recorded as their turnaround time.
-    mutating func released(_ count: Int, at now: UInt64) {
+    mutating func released(_ count: Int, at now: UInt64, isOverlapping: Bool = false) {
         if missingCount > 0 { noteTurnaround(at: now) }
+        let interval = isOverlapping ? min(now - min(now, releasedAt), syncNanoseconds) : syncNanoseconds
+        intervalNanoseconds = Self.average(intervalNanoseconds, interval)
+        releasedCount = count
         (releasedAt, missingCount, fixedEnd) = (now, count - count / 10, nil)
     }
 
@@ -96,10 +115,24 @@ package struct GroupCommitController: Sendable, Equatable {
             return end - min(end, now)
         }
         guard missingCount > 0, pendingByteCount < Self.fullByteCount, syncNanoseconds >= Self.fastSyncNanoseconds,
-            (turnaroundNanoseconds + 2 * deviationNanoseconds) * 10 < syncNanoseconds * 6
+            areClientsPrompt
         else { return 0 }
         let end = releasedAt + min(syncNanoseconds / 2, 2 * turnaroundNanoseconds)
         return end - min(end, now)
+    }
+
+    /// How long to wait before a group starts beside the one that began at `start`; nil if it should wait for that one.
+    /// A cohort waits, because overlapping would keep it split, at the cost of more syncs.
+    func overlapWaitNanoseconds(after start: UInt64, now: UInt64) -> UInt64? {
+        guard overlaps, releasedCount < 2 || !areClientsPrompt else { return nil }
+        let end = start + max(syncNanoseconds / UInt64(Self.depthMax), Self.gapNanosecondsMin)
+        return end - min(end, now)
+    }
+
+    /// Whether released clients reliably return long before the next release. Independent writes take that whole interval to
+    /// reach the same number.
+    private var areClientsPrompt: Bool {
+        (turnaroundNanoseconds + 2 * deviationNanoseconds) * 10 < min(intervalNanoseconds, syncNanoseconds) * 6
     }
 
     /// Records the time since the last sync ended as a sample of how long clients take to send their next write. The
@@ -114,7 +147,7 @@ package struct GroupCommitController: Sendable, Equatable {
     }
 
     /// An exponential moving average that gives the new value a weight of 1/8.
-    private static func average(_ old: UInt64, _ new: UInt64) -> UInt64 {
+    static func average(_ old: UInt64, _ new: UInt64) -> UInt64 {
         old == 0 ? new : old - old / 8 + new / 8
     }
 }

@@ -20,14 +20,16 @@ final class LogShared: @unchecked Sendable {
     let onProgress: @Sendable () -> Void
 
     let lock = Lock()
-    let writerWake = WakeSignal()
+    /// One for each of the `WriterThreads`.
+    let laneWakes = (0..<GroupCommitController.depthMax).map { _ in WakeSignal() }
+    var writerWake: WakeSignal { laneWakes[0] }
     let preparerWake = WakeSignal()
     let archiverWake = WakeSignal()
     let packerWake = WakeSignal()
 
     /// All records up to this sequence number are durable. Only the log writer updates it.
     let durableSequence = Atomic<UInt64>(0)
-    /// When the running sync began, in nanoseconds of the monotonic clock; 0 if there is none.
+    /// When the oldest running sync began, in nanoseconds of the monotonic clock; 0 if there is none.
     let syncStart = Atomic<UInt64>(0)
     /// Whether the log has failed permanently. Set once, after `failure` has been stored.
     let hasFailed = Atomic<Bool>(false)
@@ -37,8 +39,11 @@ final class LogShared: @unchecked Sendable {
 
     /// Groups that wait to be written, oldest first; the last one is still being filled.
     @safe @exclusivity(unchecked) var pending: [GroupBuffer] = []
-    /// The group that is being written.
-    @safe @exclusivity(unchecked) var inFlight: GroupBuffer?
+    /// The groups that the writer has taken and not yet acknowledged, oldest first.
+    @safe @exclusivity(unchecked) var inFlight: [GroupBuffer] = []
+    @safe @exclusivity(unchecked) var lanes = WriterLanes()
+    /// See `DurableLog.allowOverlap`.
+    var allowsOverlap = false
     /// Buffers for reuse.
     @safe @exclusivity(unchecked) private var free: [GroupBuffer] = []
 
@@ -214,7 +219,8 @@ extension LogShared {
     /// Takes the next prepared segment early, if a slow disk's backlog fits only there. Filling the rest of the active segment would
     /// cost another sync. That rest must be small compared with the prepared segment, because it stays unused.
     func takePreparedForBacklog() -> PreparedSegment? {
-        guard isSlowWithRoom, !pending.isEmpty, inFlight?.segmentByteCountMin == 0, longSegmentByteCount == 0 else {
+        guard isSlowWithRoom, !pending.isEmpty, inFlight.last?.segmentByteCountMin == 0, longSegmentByteCount == 0
+        else {
             return nil
         }
         let backlog = min(pendingByteCount, mergedByteCountMax)
@@ -249,29 +255,31 @@ extension LogShared {
         return first.firstSequence <= submittedSequence
     }
 
+    /// Whether a group may be written while another is in flight, as far as the disk is concerned.
+    var overlaps: Bool { allowsOverlap && controller.overlaps }
+
     /// Hands the oldest group to the writer.
     func takeGroup() -> GroupBuffer {
         let group = pending.removeFirst()
-        inFlight = group
+        inFlight.append(group)
         return group
     }
 
-    /// Requeues the in-flight group after it could not be written. Returns false if no group was in flight.
-    func putBackGroup() -> Bool {
-        guard let group = inFlight else { return false }
-        inFlight = nil
-        pending.insert(group, at: 0)
-        return true
-    }
+    /// Requeues the group that was taken last, because no segment has room for it.
+    func putBackGroup() { pending.insert(inFlight.removeLast(), at: 0) }
 
     /// Keeps the memory of a written group, unless it was larger than usual or enough are kept.
     func recycle(_ group: GroupBuffer) {
         group.removeAll()
-        if free.count < 2, group.memory.byteCount <= options.groupByteCountMax { free.append(group) }
+        if free.count <= (overlaps ? GroupCommitController.depthMax : 1),
+            group.memory.byteCount <= options.groupByteCountMax
+        {
+            free.append(group)
+        }
     }
 
     var pendingByteCount: Int {
-        pending.reduce(inFlight?.byteCount ?? 0) { $0 + $1.byteCount }
+        inFlight.reduce(0) { $0 + $1.byteCount } + pending.reduce(0) { $0 + $1.byteCount }
     }
 
     /// The transient error that blocks the writer or the preparer; normally nil.
@@ -361,9 +369,9 @@ struct WriterPosition: Sendable {
     var baseSlot = Slot.none
     /// Whether the previous group is a mark that records every slot known to be chosen.
     var isMarked = false
-    /// Whether recovery found the last group torn: corrupt, and probably never fully written. If so, the next group's
-    /// header must not declare it durable; see `ScannedGroup.isTorn(before:)`.
-    var followsTornGroup = false
+    /// The first of the last groups that recovery found torn: corrupt, and probably never fully written. The next group's
+    /// header must not declare it durable; see `isTorn`.
+    var firstTornGroup: UInt64?
 
     /// Bytes that the segment has left for groups.
     var byteCountLeft: UInt64 {

@@ -3,35 +3,34 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Makes groups durable, one at a time. The caller holds `writeLock`, and is the writer thread, an appending thread in
-/// `submitAndWrite`, or a test that steps the log manually.
+/// Makes groups durable, and acknowledges them in order. The caller holds `writeLock`, and is one of the `WriterThreads`, an
+/// appending thread in `submitAndWrite`, or a test that steps the log manually.
+///
+/// Issuing a group fixes its bytes and its position. A few small groups may be in flight at once, each on its own thread and its
+/// own open file, because Linux reports a writeback error only once per open file. The article *CrashSafety* has the rules.
 ///
 /// **A failed write is permanent, unless its cause is transient**: a lack of space on a copy-on-write file system, of
-/// file descriptors or of memory. In that case the writer reopens the file and rewrites the whole group over the same
-/// blocks. That is safe, unlike a retry after a disk error, for these reasons:
+/// file descriptors or of memory. In that case the writer reopens the file, and repeats the write of every group in flight. That is
+/// safe, unlike a retry after a disk error, for these reasons:
 ///
-/// 1. Only one write is in flight, and the next starts after it has succeeded. Every earlier group is therefore durable
-///    through its own successful write, and the failure affects only blocks without acknowledged data.
+/// 1. Every acknowledged group is durable through its own successful write. The failure and the retry affect only blocks
+///    without acknowledged data.
 /// 2. After a failed sync, the kernel marks pages as clean although they are not on disk. Nothing relies on those
 ///    pages: the retry rewrites every byte of the group, which dirties them again, so the successful sync covers them
 ///    all.
-/// 3. A crash between attempts leaves a mixture of the attempts at this position, just like a torn write. The checksums
-///    detect that, and any intact group holds only submitted records.
-/// 4. Once the writer has tried to write the first group of the next segment, it never writes to the previous segment
-///    again. Even a failed attempt may have reached the disk. Recovery would then ignore every group in the previous
-///    segment whose number is at least that of this first group.
+/// 3. All attempts write the same bytes to the same place, so a crash between them leaves what a torn write leaves.
 final class LogWriter: @unchecked Sendable {
     // Guarded by `writeLock`. `LogShared.lock` guards the shared state, and is acquired second.
 
-    /// Held during writes, and never by a thread that sleeps.
+    /// Never held by a thread that sleeps, or that waits for a group's sync.
     let writeLock = Lock()
-    /// Whether the writer thread is in a timed sleep, after which it writes a mark. If so, another thread that writes a
+    /// Whether the first writer thread is in a timed sleep, after which it writes a mark. If so, another thread that writes a
     /// group need not wake it for the mark.
     var willMark = false
 
     enum Outcome: Equatable {
         case wrote
-        /// There was nothing to write.
+        /// There was nothing to write, or it must wait for the groups in flight.
         case idle
         /// The group does not fit in the segment and no other is prepared, or the write hit a transient shortage.
         case stalled
@@ -40,14 +39,16 @@ final class LogWriter: @unchecked Sendable {
 
     private let shared: LogShared
     private var mode: SyncMode
+    /// The position after the last group that was issued.
     @safe @exclusivity(unchecked) private var position: WriterPosition
-    /// The open file of the active segment; nil before the first write to it, and after a failed write.
-    private var file: (any File)?
+    /// The groups in flight, oldest first. All are in the segment of `position`.
+    @safe @exclusivity(unchecked) private var writes: [GroupWrite] = []
+    /// The open files of that segment that no write is using.
+    @safe @exclusivity(unchecked) private var idleFiles: [any File] = []
+    /// Whether the groups in flight must be written again, one at a time.
+    private var isRetrying = false
     /// The last transient error, also that of a mark.
     private(set) var lastStall: FileError?
-    /// The segment that the writer is switching to. Set from the first attempt to write its first group until that
-    /// group is durable, so that a retry never returns to the previous segment.
-    private var beginning: PreparedSegment?
     /// The buffer for the marks that the writer generates.
     private let own: GroupBuffer
     private var chosenThroughWritten: Slot
@@ -68,123 +69,135 @@ final class LogWriter: @unchecked Sendable {
         shared.activeOrdinal = position.segment?.header.ordinal ?? 0
     }
 
-    /// Whether the last group lacks a mark, or more slots have been chosen since the last write.
+    func locked<Result>(_ body: () -> Result) -> Result {
+        writeLock.lock()
+        defer { writeLock.unlock() }
+        return body()
+    }
+
+    var inFlightCount: Int { writes.count }
+
+    /// Whether nothing is in flight, and the last group lacks a mark or more slots have been chosen since.
     var needsMark: Bool {
-        !position.isMarked || shared.locked { shared.chosenThrough } != chosenThroughWritten
+        writes.isEmpty && (!position.isMarked || shared.locked { shared.chosenThrough } != chosenThroughWritten)
     }
 
     /// Records the position of the last group that recovery has kept and synced, whose records may now be acknowledged. A torn
     /// or truncated end is covered by the next group instead.
     func recordRecoveredPosition() {
-        if !position.followsTornGroup { recordPosition(promised: shared.promised) }
-    }
-
-    private func recordPosition(promised: Ballot) {
-        guard let segment = position.segment?.header.ordinal else { return }
-        hasRecordedPosition = true
-        shared.recorder?.record(
+        guard position.firstTornGroup == nil, let segment = position.segment?.header.ordinal else { return }
+        record(
             DurablePosition(
                 identity: shared.identity, segment: segment, group: position.groupOrdinal - 1, chain: position.chain,
-                promised: promised, chosenThrough: chosenThroughWritten, highestSlot: position.highestSlot,
+                promised: shared.promised, chosenThrough: chosenThroughWritten, highestSlot: position.highestSlot,
                 baseSlot: position.baseSlot))
     }
 
-    /// Writes the oldest group that may be written.
-    func writeGroup() -> Outcome {
+    private func record(_ durable: DurablePosition) {
+        hasRecordedPosition = true
+        shared.recorder?.record(durable)
+    }
+
+    // MARK: Choosing the next write
+
+    /// How long to wait before `writeGroup`; nil if it has nothing to do until a record or a sync arrives. Requires the shared lock.
+    func waitNanoseconds() -> UInt64? {
+        if isRetrying { return writes.contains(where: \.isRunning) ? nil : 0 }
+        guard shared.isWorkDue else { return nil }
+        if let last = writes.last {
+            guard mayOverlap else { return nil }
+            return shared.controller.overlapWaitNanoseconds(after: last.start, now: MonotonicClock.nanoseconds)
+        }
+        // Do not wait if a group is full or the log is closing.
+        guard shared.pending.count == 1, !shared.isClosing else { return 0 }
+        return shared.controller.waitNanoseconds(
+            pendingByteCount: shared.pending[0].byteCount, now: MonotonicClock.nanoseconds)
+    }
+
+    /// Whether the format and the limits let the next pending group join those in flight. Requires the shared lock.
+    private var mayOverlap: Bool {
+        guard shared.allowsOverlap, !isRetrying, shared.isWorkDue, let last = writes.last else { return false }
+        let next = shared.pending[0]
+        return writes.count < GroupCommitController.depthMax && !last.isExclusive && !next.summary.holdsState
+            && shared.pendingByteCount < GroupCommitController.fullByteCount
+            && UInt64(next.byteCount + shared.reservedByteCount) <= position.byteCountLeft
+    }
+
+    /// Writes the oldest group that may be written, or the one `skippedCount` places after it if that is issued.
+    func writeGroup(skipping skippedCount: Int = 0) -> Outcome {
         if shared.hasFailed.load(ordering: .acquiring) { return .failed }
-        guard let group = shared.locked({ shared.isWorkDue ? shared.takeGroup() : nil }) else { return .idle }
-        do throws(FileError) {
-            let isEmpty = group.summary.isEmpty
-            guard try makeRoom(for: group, mayTakeReserve: isEmpty) else {
-                _ = shared.locked { shared.putBackGroup() }
-                return .stalled
+        if isRetrying, writes.contains(where: \.isRunning) { return .idle }
+        if !writes.contains(where: { $0.state == .due }) {
+            let outcome = issueGroup()
+            guard outcome == .wrote else { return outcome }
+        }
+        let due = writes.indices.lazy.filter { self.writes[$0].state == .due }
+        guard let place = due.dropFirst(skippedCount).first ?? due.first else { return .idle }
+        return perform(place)
+    }
+
+    /// Issues the oldest pending group, if it may be written.
+    func issueGroup() -> Outcome {
+        let isAlone = writes.isEmpty
+        let taken = shared.locked { (isAlone ? shared.isWorkDue : mayOverlap) ? shared.takeGroup() : nil }
+        guard let group = taken else { return .idle }
+        if isAlone {
+            let outcome = makeRoom(for: group, mayTakeReserve: group.summary.isEmpty)
+            guard outcome == .wrote else {
+                shared.locked { shared.putBackGroup() }
+                return outcome
             }
             shared.locked { if !shared.pending.isEmpty { shared.extend(group) } }
-            try write(group, [])
-        } catch {
-            return note(error)
         }
-        complete(group)
+        issue(group, [])
         return .wrote
     }
 
     /// Writes a mark after the last group, if it fits. Only with `mayTakeReserve` may it use the space that is reserved
-    /// for promises on a full disk.
+    /// for promises on a full disk. No write may be running.
     func writeMark(isCleanStop: Bool, mayTakeReserve: Bool = false) -> Outcome {
         if shared.hasFailed.load(ordering: .acquiring) { return .failed }
-        do throws(FileError) {
-            own.removeAll()
-            shared.locked {
-                if shared.pending.isEmpty, shared.inFlight == nil { own.chosenThrough = shared.chosenThrough }
+        while !writes.isEmpty {
+            let outcome = writeGroup()
+            guard outcome == .wrote else { return outcome }
+        }
+        own.removeAll()
+        // `append(chosenThrough:)` may have left its slot number for this mark to carry.
+        shared.locked { if shared.pending.isEmpty { own.chosenThrough = shared.chosenThrough } }
+        let outcome = makeRoom(for: own, mayTakeReserve: mayTakeReserve)
+        guard outcome == .wrote else { return outcome }
+        issue(own, isCleanStop ? [.mark, .cleanStop] : .mark)
+        return perform(0)
+    }
+
+    /// Switches to the next segment if the group, or a slow disk's backlog, does not fit in the active one. Nothing may be in flight.
+    ///
+    /// - Returns: `wrote` if the group fits now.
+    private func makeRoom(for group: GroupBuffer, mayTakeReserve: Bool) -> Outcome {
+        while let next = shared.locked({ shared.takePreparedForBacklog() }) {
+            let outcome = begin(next)
+            guard outcome == .wrote else { return outcome }
+        }
+        let reserved = mayTakeReserve ? 0 : shared.locked { shared.reservedByteCount }
+        if UInt64(group.byteCount + reserved) <= position.byteCountLeft { return .wrote }
+        let isLong = group.segmentByteCountMin > 0
+        repeat {
+            let next = shared.locked {
+                isLong
+                    ? shared.takePrepared(forLongRecordIn: group.segmentByteCountMin)
+                    : shared.takePrepared(mayTakeReserve)
             }
-            guard try makeRoom(for: own, mayTakeReserve: mayTakeReserve) else { return .stalled }
-            // `append(chosenThrough:)` may have left its slot number for this mark to carry. If no group is pending,
-            // every sequence number assigned so far is durable once the mark is. Otherwise the pending records are not,
-            // so `durableSequence` must not advance.
-            let covered = shared.locked { shared.pending.isEmpty ? shared.lastSequence : nil }
-            try write(own, isCleanStop ? [.mark, .cleanStop] : .mark)
-            if let covered { shared.durableSequence.store(covered.rawValue, ordering: .releasing) }
-        } catch {
-            return note(error)
-        }
-        shared.locked {
-            shared.counters.markCount += 1
-            shared.counters.writtenByteCount += UInt64(own.byteCount)
-        }
+            let outcome = next.map(begin) ?? .stalled
+            guard outcome == .wrote else { return outcome }
+        } while isLong && UInt64(group.byteCount) > position.byteCountLeft
         return .wrote
     }
 
-    /// Handles a write error: stalls if it is transient, and otherwise stops the log permanently.
-    private func note(_ error: FileError) -> Outcome {
-        file = nil
-        guard error.isTransient else {
-            shared.fail(error)
-            return .failed
-        }
-        lastStall = error
-        // A mark that could not be written blocks no client, so it does not count as a shortage.
-        let isNew = shared.locked {
-            shared.lacksRoom = error.isOutOfSpace
-            guard shared.putBackGroup() else { return false }
-            defer { shared.writerShortage = error }
-            return shared.writerShortage == nil
-        }
-        shared.preparerWake.signal()
-        if isNew { shared.onProgress() }
-        return .stalled
-    }
-
-    /// Switches to the next segment if the group, or a slow disk's backlog, does not fit in the active one.
-    /// Returns false if none is available.
-    private func makeRoom(for group: GroupBuffer, mayTakeReserve: Bool) throws(FileError) -> Bool {
-        while beginning == nil, let next = shared.locked({ shared.takePreparedForBacklog() }) {
-            beginning = next
-            try begin(next)
-        }
-        if beginning == nil {
-            let reserved = mayTakeReserve ? 0 : shared.locked { shared.reservedByteCount }
-            if UInt64(group.byteCount + reserved) <= position.byteCountLeft { return true }
-        }
-        let isLong = group.segmentByteCountMin > 0
-        repeat {
-            if beginning == nil {
-                beginning = shared.locked {
-                    isLong
-                        ? shared.takePrepared(forLongRecordIn: group.segmentByteCountMin)
-                        : shared.takePrepared(mayTakeReserve)
-                }
-            }
-            guard let next = beginning else { return false }
-            try begin(next)
-        } while isLong && UInt64(group.byteCount) > position.byteCountLeft
-        return true
-    }
-
     /// Switches to a prepared segment. Writes its first group, which repeats the membership and the base so that older
-    /// segments can be removed.
-    private func begin(_ segment: PreparedSegment) throws(FileError) {
-        file = nil
-        let reading = try SegmentFile(segment.header.ordinal, in: shared.directory, shared.fileSystem)
+    /// segments can be removed. The writer never returns to the previous segment, because even a failed attempt may have reached
+    /// the disk, and would supersede any later group there.
+    private func begin(_ segment: PreparedSegment) -> Outcome {
+        idleFiles.removeAll()
         position.segment = segment
         position.offset = Layout.firstGroupOffset
 
@@ -203,24 +216,12 @@ final class LogWriter: @unchecked Sendable {
         }
         let buffer = GroupBuffer(byteCount: builder.count + 2 * Layout.blockByteCount)
         buffer.append(.state, .none, .none, builder.bytes)
-        try write(buffer, .first)
-        beginning = nil
-        shared.locked {
-            shared.counters.groupCount += 1
-            shared.counters.writtenByteCount += UInt64(buffer.byteCount)
-            invariant(shared.catalog.live.last?.ordinal ?? 0 < segment.header.ordinal, "segments must be used in order")
-            shared.catalog.live.append(
-                LiveSegment(
-                    header: segment.header, file: reading,
-                    highestSlotBefore: position.highestSlot, firstGroup: position.groupOrdinal - 1,
-                    index: SegmentIndex()))
-        }
-        shared.preparerWake.signal()
-        shared.archiverWake.signal()
+        issue(buffer, .first)
+        return perform(0)
     }
 
-    /// Closes a group and makes it durable at the writer's position.
-    private func write(_ group: GroupBuffer, _ flags: GroupFlags) throws(FileError) {
+    /// Closes a group, and gives it the writer's position.
+    private func issue(_ group: GroupBuffer, _ flags: GroupFlags) {
         guard let segment = position.segment else { invariantBroken("a group has no segment", #fileID, #line) }
         invariant(
             position.offset % UInt64(Layout.blockByteCount) == 0, "a group must not share a block with a synced one")
@@ -228,101 +229,178 @@ final class LogWriter: @unchecked Sendable {
         // Use the group's value, not the latest `shared.chosenThrough`. A header must not declare a slot chosen whose
         // record is in a later group, because a crash could lose that record.
         let (promised, chosenThrough) = shared.locked { (shared.promised, group.chosenThrough) }
-        let durableThrough = mode.isUnsafe ? 0 : position.groupOrdinal - (position.followsTornGroup ? 2 : 1)
+        let firstUnproven = position.firstTornGroup ?? writes.first?.header.ordinal ?? position.groupOrdinal
         var header = GroupHeader(
             generation: segment.header.generation, ordinal: position.groupOrdinal, offset: position.offset,
             payloadByteCount: UInt32(group.payloadByteCount), recordCount: UInt32(group.entries.count),
-            chain: position.chain, durableThrough: durableThrough, promised: promised,
+            chain: position.chain, durableThrough: mode.isUnsafe ? 0 : firstUnproven - 1, promised: promised,
             chosenThrough: max(chosenThroughWritten, chosenThrough),
             highestSlot: max(position.highestSlot, group.summary.highestSlot),
             baseSlot: max(position.baseSlot, group.baseSlot), summary: group.summary, previous: position.previous,
-            flags: mode.isUnsafe ? flags.union(.unsafeNoSync) : flags)
+            flags: mode.isUnsafe ? flags.union(.unsafeNoSync) : flags, isOverlapping: !writes.isEmpty)
         let chain = group.close(&header)
-
-        let start = MonotonicClock.nanoseconds
-        shared.syncStart.store(start, ordering: .relaxed)
-        defer { shared.syncStart.store(0, ordering: .relaxed) }
-        try put(group, in: segment)
-        lastWriteNanoseconds = MonotonicClock.nanoseconds
+        writes.append(
+            GroupWrite(
+                buffer: group, header: header, chain: chain, segment: segment,
+                isExclusive: group.summary.holdsState || position.firstTornGroup != nil || mode.isUnsafe))
 
         position.offset += UInt64(group.byteCount)
         position.groupOrdinal += 1
-        position.followsTornGroup = false
+        position.firstTornGroup = nil
         position.chain = chain
         position.previous = group.summary
         position.highestSlot = header.highestSlot
         position.baseSlot = header.baseSlot
         position.isMarked = flags.contains(.mark)
         chosenThroughWritten = header.chosenThrough
-        // A mark acknowledges nothing, so it is not worth another sync of the position.
-        if !flags.contains(.mark) || !hasRecordedPosition { recordPosition(promised: promised) }
-        let took = lastWriteNanoseconds - start
-        shared.locked {
-            shared.controller.noteSync(nanoseconds: took)
-            shared.controller.noteGroup(
-                ofByteCount: group.byteCount,
-                nanoseconds: shared.options.runsOwnThreads ? took : shared.options.steppedSyncMilliseconds * 1_000_000)
-            shared.counters.syncTime.add(nanoseconds: took)
-            shared.activeByteCountLeft = position.byteCountLeft
-            shared.activeOrdinal = segment.header.ordinal
-            shared.durableGroup = position.groupOrdinal - 1
-            if shared.writerShortage != nil { shared.writerShortage = nil }
-        }
     }
 
-    /// The durable write itself.
-    private func put(_ group: GroupBuffer, in segment: PreparedSegment) throws(FileError) {
+    // MARK: Writing
+
+    /// Writes a group in flight, and acknowledges those that no longer wait. Releases `writeLock` during the write.
+    private func perform(_ place: Int) -> Outcome {
+        writes[place].state = .running
+        writes[place].start = MonotonicClock.nanoseconds
+        noteSyncStart()
+        defer { noteSyncStart() }
+        var write = writes[place]
+        var file = idleFiles.popLast()
+        var usedMode = mode
+        var failure: FileError?
+        writeLock.unlock()
         do throws(FileError) {
-            try putOnce(group, in: segment)
+            try put(&write, with: &file, &usedMode)
+        } catch {
+            failure = error
+        }
+        let end = MonotonicClock.nanoseconds
+        writeLock.lock()
+
+        let place = Int(write.header.ordinal - writes[0].header.ordinal)
+        write.state = failure == nil && writes[place].state == .running ? .synced : .due
+        writes[place] = write
+        if let failure { return note(failure) }
+        if shared.hasFailed.load(ordering: .acquiring) { return .failed }
+        guard write.state == .synced else { return .idle }
+        if usedMode != mode {
+            mode = .dataSync
+            idleFiles.removeAll()
+            shared.locked { shared.syncMode = .dataSync }
+        } else if let file {
+            idleFiles.append(file)
+        }
+        lastWriteNanoseconds = end
+        noteTime(of: write.header, nanoseconds: end - write.start)
+        while writes.first?.state == .synced { acknowledge(writes.removeFirst()) }
+        if writes.isEmpty { isRetrying = false }
+        return .wrote
+    }
+
+    private func noteSyncStart() {
+        shared.syncStart.store(writes.first(where: \.isRunning)?.start ?? 0, ordering: .relaxed)
+    }
+
+    /// The durable write itself, which uses no state that `writeLock` guards.
+    private func put(_ write: inout GroupWrite, with file: inout (any File)?, _ mode: inout SyncMode) throws(FileError)
+    {
+        if write.header.flags.contains(.first), write.reading == nil {
+            write.reading = try SegmentFile(write.segment.header.ordinal, in: shared.directory, shared.fileSystem)
+        }
+        do throws(FileError) {
+            if file == nil { file = try shared.fileSystem.open(write.segment.path, mode.fileOptions) }
+            let memory = write.buffer.memory
+            try file?.write(memory.bytes(0..<write.header.byteCount), at: write.header.offset)
+            if mode == .syncCall { try file?.sync() }
         } catch {
             // Some file systems open a file for direct I/O, but then reject some or all writes. Plain `O_DSYNC` is
             // equally durable, and the whole group is rewritten.
             guard mode == .direct, error.errno == .invalidArgument else { throw error }
-            mode = .dataSync
-            shared.locked { shared.syncMode = .dataSync }
-            file = nil
-            try putOnce(group, in: segment)
+            (mode, file) = (.dataSync, nil)
+            try put(&write, with: &file, &mode)
         }
     }
 
-    private func putOnce(_ group: GroupBuffer, in segment: PreparedSegment) throws(FileError) {
-        if file == nil { file = try shared.fileSystem.open(segment.path, mode.fileOptions) }
-        let memory = group.memory
-        try file?.write(memory.bytes(0..<group.byteCount), at: position.offset)
-        if mode == .syncCall { try file?.sync() }
-    }
-
-    /// Finishes a group that has become durable: indexes its records, updates the counters, advances `durableSequence`
-    /// and recycles the buffer.
-    private func complete(_ group: GroupBuffer) {
-        let groupOffset = position.offset - UInt64(group.byteCount)
+    private func noteTime(of header: GroupHeader, nanoseconds: UInt64) {
         shared.locked {
-            if let active = shared.catalog.live.last {
-                for (entry, checksum) in zip(group.entries, group.checksums) where entry.kind.isProposal {
-                    active.index?.append(LocatedRecord(entry, checksum: checksum, groupOffset: groupOffset))
-                }
-            }
-            shared.counters.groupCount += 1
-            shared.counters.recordCount += UInt64(group.entries.count)
-            shared.counters.writtenByteCount += UInt64(group.byteCount)
-            shared.controller.released(group.writerCount, at: lastWriteNanoseconds)
-            invariant(
-                group.lastSequence.rawValue >= shared.durableSequence.load(ordering: .relaxed),
-                "groups must become durable in append order")
-            shared.durableSequence.store(group.lastSequence.rawValue, ordering: .releasing)
-            shared.inFlight = nil
-            shared.recycle(group)
+            shared.controller.noteSync(nanoseconds: nanoseconds, isOverlapping: header.isOverlapping)
+            shared.controller.noteGroup(
+                ofByteCount: header.byteCount,
+                nanoseconds: shared.options.runsOwnThreads
+                    ? nanoseconds : shared.options.steppedSyncMilliseconds * 1_000_000)
+            shared.counters.syncTime.add(nanoseconds: nanoseconds)
         }
     }
 
-    /// How long to wait for more records before the group that is due is written; nil if none is due.
-    func waitNanoseconds() -> UInt64? {
-        shared.locked { () throws(Never) -> UInt64? in
-            guard shared.isWorkDue else { return nil }
-            // Do not wait if a group is full or the log is closing.
-            guard shared.pending.count == 1, !shared.isClosing else { return 0 }
-            return shared.controller.waitNanoseconds(
-                pendingByteCount: shared.pending[0].byteCount, now: MonotonicClock.nanoseconds)
+    /// Handles a write error, which fails every group in flight. Stalls if it is transient, and otherwise stops the log
+    /// permanently.
+    private func note(_ error: FileError) -> Outcome {
+        idleFiles.removeAll()
+        isRetrying = true
+        for place in writes.indices { writes[place].state = writes[place].isRunning ? .spoiled : .due }
+        guard error.isTransient else {
+            shared.fail(error)
+            return .failed
         }
+        lastStall = error
+        // A mark that could not be written blocks no client, so it does not count as a shortage.
+        let isNew = shared.locked {
+            shared.lacksRoom = error.isOutOfSpace
+            guard shared.isWorkDue || !shared.inFlight.isEmpty else { return false }
+            defer { shared.writerShortage = error }
+            return shared.writerShortage == nil
+        }
+        shared.preparerWake.signal()
+        if isNew { shared.onProgress() }
+        return .stalled
+    }
+
+    // MARK: Acknowledging
+
+    /// Publishes a group that is durable, as are all before it.
+    private func acknowledge(_ write: GroupWrite) {
+        let header = write.header
+        let isMark = header.flags.contains(.mark)
+        // A mark acknowledges nothing, so it is not worth another sync of the position.
+        if !isMark || !hasRecordedPosition { record(write.durablePosition(of: shared.identity)) }
+        shared.locked {
+            shared.activeByteCountLeft = write.byteCountLeft
+            shared.activeOrdinal = write.segment.header.ordinal
+            shared.durableGroup = header.ordinal
+            if shared.writerShortage != nil { shared.writerShortage = nil }
+            shared.counters.writtenByteCount += UInt64(header.byteCount)
+            if isMark { return shared.counters.markCount += 1 }
+            shared.counters.groupCount += 1
+            if header.isOverlapping { shared.counters.overlapCount += 1 }
+            if let reading = write.reading { addSegment(of: write, reading) } else { complete(write) }
+        }
+        guard write.reading != nil else { return }
+        shared.preparerWake.signal()
+        shared.archiverWake.signal()
+    }
+
+    /// Makes the segment of a first group live. Requires the shared lock.
+    private func addSegment(of write: GroupWrite, _ reading: SegmentFile) {
+        let segment = write.segment.header
+        invariant(shared.catalog.live.last?.ordinal ?? 0 < segment.ordinal, "segments must be used in order")
+        shared.catalog.live.append(
+            LiveSegment(
+                header: segment, file: reading, highestSlotBefore: write.header.highestSlot,
+                firstGroup: write.header.ordinal, index: SegmentIndex()))
+    }
+
+    /// Indexes a group's records, advances `durableSequence` and recycles the buffer. Requires the shared lock.
+    private func complete(_ write: GroupWrite) {
+        let group = shared.inFlight.removeFirst()
+        invariant(group === write.buffer, "groups must be acknowledged in append order")
+        if let active = shared.catalog.live.last {
+            for (entry, checksum) in zip(group.entries, group.checksums) where entry.kind.isProposal {
+                active.index?.append(LocatedRecord(entry, checksum: checksum, groupOffset: write.header.offset))
+            }
+        }
+        shared.counters.recordCount += UInt64(group.entries.count)
+        shared.controller.released(
+            group.writerCount, at: lastWriteNanoseconds, isOverlapping: write.header.isOverlapping)
+        shared.durableSequence.store(group.lastSequence.rawValue, ordering: .releasing)
+        shared.recycle(group)
     }
 }

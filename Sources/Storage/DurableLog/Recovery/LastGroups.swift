@@ -2,14 +2,14 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// Ensures that the last group that recovery kept is really on disk.
+/// Ensures that the last groups that recovery kept are really on disk.
 ///
-/// **Invariant: recovery relies only on data that is on disk**, so the mark that follows may declare it durable.
+/// **Invariant: recovery relies only on data that is on disk**, so the mark that follows may declare them durable.
 /// Syncing the segment before reading it is not enough. After a failed sync, the kernel marks the pages as clean
 /// whether or not they reached the disk, and later syncs ignore them, in this process and in the next.
 ///
-/// It is enough to check the last group and the block after it. Only one write is in flight, and the next group starts
-/// only after that write has succeeded. Every group that has a successor was therefore synced successfully. Data after
+/// It is enough to check the last group, those that were in flight with it, and the block after it. The last header shows
+/// that every earlier group was synced successfully. Data after
 /// the last group was never acknowledged. Only the first block of that data matters, because recovery concludes from
 /// that block that the log ends there.
 ///
@@ -17,10 +17,10 @@ internal import SystemPackage
 /// That never changes a block with acknowledged data, because such a block is identical on disk and is skipped. A block
 /// that differs was never durable or is corrupt, so overwriting it loses nothing. A crash during this step leaves the
 /// group torn or intact, just as the failed write did.
-struct LastGroup: Sendable {
+struct LastGroups: Sendable {
     let segment: SegmentHeader
     let path: FilePath
-    /// The group's byte range in its file.
+    /// The groups' byte range in their file.
     let bytes: Range<UInt64>
 
     /// Makes the disk match the data that recovery read. Trusts the page cache if the file system has no direct I/O.

@@ -1,0 +1,46 @@
+internal import CoreTypes
+internal import ReplicaEngine
+
+/// Runs a host's tick when the engine needs it, and whenever input has woken a resting engine anyway.
+final class Ticker {
+    private let engine: ReplicaEngine
+    private let host: any GatewayHost
+    private let isIdle: () -> Bool
+    /// Nil once the ticks have stopped.
+    private var tick: (() -> Void)?
+    private var due = Tick(rawValue: 0)
+    /// The times of the host's timers. A timer is never canceled, because it can serve a later tick.
+    private var timers: [Tick] = []
+
+    /// - Parameter isIdle: whether the gateway has no work that waits for a tick.
+    init(_ engine: ReplicaEngine, _ host: any GatewayHost, isIdle: @escaping () -> Bool, tick: @escaping () -> Void) {
+        (self.engine, self.host, self.isIdle, self.tick) = (engine, host, isIdle, tick)
+        plan()
+    }
+
+    func stop() { tick = nil }
+
+    /// Called at the end of a turn that has interrupted a rest.
+    func restInterrupted(at now: Tick) {
+        guard now >= engine.earliestTick else { return plan() }
+        _ = engine.planTick(mayRest: false)
+        expect(engine.earliestTick)
+    }
+
+    private func plan() { expect(engine.planTick(mayRest: isIdle())) }
+
+    private func expect(_ time: Tick) {
+        due = time
+        guard !timers.contains(where: { $0 <= time }) else { return }
+        timers.append(time)
+        host.schedule(atNanoseconds: Int64(time.rawValue) * 1_000_000) { [self] in fire(time) }
+    }
+
+    private func fire(_ time: Tick) {
+        timers.removeAll { $0 == time }
+        guard let tick else { return }
+        guard max(time, Tick(nanoseconds: host.nanoseconds)) >= due else { return expect(due) }
+        tick()
+        if self.tick != nil { plan() }
+    }
+}
