@@ -67,6 +67,7 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
     @Option(help: "Session timeout in failover.")
     var sessionSeconds = 10
     @OptionGroup(title: "Running servers") var running: WorkspaceOptions
+    @OptionGroup var delays: DelayOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -89,8 +90,11 @@ struct CoordinationCommand: ParsableCommand, CoordinationBenchmark.Options {
         try validating { (try recipes(), try CoordinationBenchmark(self)) }
     }
 
+    /// The cluster size for which the delays must be possible.
+    private var sizeOfDelays: Int { delays.isAnyGiven && replicas?.values == [3] ? 3 : 1 }
+
     private func recipes() throws -> [ServerRecipe] {
-        let recipes = try choice.recipes(servers, replicaCount: 1, valueByteCount: 100)
+        let recipes = try delays.added(to: choice.recipes(servers, replicaCount: sizeOfDelays, valueByteCount: 100))
         try recipes.require(
             { $0.tls == nil && !$0.isEtcd }, "by this command; use floor, aviaryd, zookeeper or NAME=HOST:PORT")
         try recipes.require(

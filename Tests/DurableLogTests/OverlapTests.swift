@@ -170,6 +170,25 @@ struct OverlapTests {
         #expect(tornCount > 10)
     }
 
+    @Test("a reader of a stopped member's log reports a gap until its slots are replaced")
+    func replacedGap() throws {
+        let flight = try Flight([100, 100], policy: .cluster)
+        #expect(flight.log.stepWriter(skipping: 1))
+        let fixture = try powerFailure(of: flight.fixture)
+        func loss() throws -> LogDamage? {
+            let stopped = try StoppedLog(
+                fileSystem: fixture.fileSystem, directory: LogFixture.directory, policy: .cluster,
+                firstSlotNeeded: .none)
+            _ = try stopped.forEachRecord(in: 0) { _, _ in true }
+            return stopped.skipped[0]
+        }
+        #expect(try loss()?.wasDurable == false)
+        let (log, _) = try fixture.open()
+        try log.accept(2, 2)
+        log.flush()
+        #expect(try loss() == nil)
+    }
+
     @Test("the loss of an acknowledged group that was overlapped is corruption", arguments: [false, true])
     func corruption(isProvenByMark: Bool) throws {
         let flight = try Flight([100, 100, 100])

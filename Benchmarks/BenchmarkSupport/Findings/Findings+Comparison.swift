@@ -47,6 +47,9 @@ extension Findings {
     package mutating func add(_ freshness: [Freshness], of recipes: [ServerRecipe]) {
         for (recipe, found) in zip(recipes, freshness) where found.readCount > 0 {
             add(Self.freshnessSubject, recipe.name, "old values", .share, [found.staleShare])
+            for (role, share) in found.staleSharesByRole {
+                add(Self.freshnessSubject, recipe.name, "old values, set through \(role)", .share, [share])
+            }
             label(Self.freshnessSubject, tree: "one hot key")
         }
     }

@@ -31,7 +31,7 @@ enum RecoveryDecision: Hashable, Sendable {
     /// 6. If an operator asserts that the torn records were never durable, rule 5 does not wait for the voters that have not
     ///    answered. A record that was never durable was never counted as a vote, so its acceptor has not accepted the value,
     ///    and rules 1 to 4 are exact without that report. The assertion is false only if a record was corrupted after it was
-    ///    synced, in the last group before a crash.
+    ///    synced, in the groups in flight at a crash.
     ///
     /// Without corruption only rules 1, 2 and 4 apply. Rule 3 is the `dontHave` majority of *Protocol-Aware Recovery*
     /// (FAST 2018, §3.4.3) in terms of Paxos.

@@ -159,7 +159,7 @@ package struct DirectorySummary: Sendable {
             if isNotice { notices.append("\(damage)") } else { problems.append("\(damage)") }
         }
         if found.report.cut?.mayHaveBeenAcknowledged == true {
-            problems.append("the log's last group is torn, and may have been acknowledged: run aviaryctl verify")
+            problems.append("the log's end is torn, and may have been acknowledged: run aviaryctl verify")
         }
     }
 

@@ -57,7 +57,7 @@ package final class WireGateway {
     private let thread = DedicatedThread.current
 
     private static let connectionCheckNanoseconds: Int64 = 100_000_000
-    private var ticker: Ticker?
+    @safe @exclusivity(unchecked) private var ticker: Ticker?
 
     /// Commands are passed to the transaction log before the end of the turn once they total this many bytes. Writing that
     /// much takes longer than syncing it, so the additional sync costs little. A smaller threshold increases tail latency.
@@ -158,7 +158,7 @@ package final class WireGateway {
         outputs.isWriteImminent = false
         outputs.write()
         engine.reads.loadPending()
-        if engine.isResting { ticker?.restInterrupted(at: nowTick) }
+        ticker?.turnEnded(at: nowTick)
     }
 
     /// Whether this thread may write and sync the transaction log itself. The disk must be fast, and any active client must
@@ -190,7 +190,7 @@ package final class WireGateway {
         engine.reads.loadPending()
         scheduler.isTurnEndScheduled = wasScheduled
         if !scheduler.due.isEmpty { scheduler.scheduleTurnEnd() }
-        if engine.isResting { ticker?.restInterrupted(at: nowTick) }
+        ticker?.turnEnded(at: nowTick)
     }
 
     /// Called when another thread has completed work for the engine.

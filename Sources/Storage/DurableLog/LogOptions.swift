@@ -123,7 +123,7 @@ package enum SyncMode: String, Sendable, CaseIterable {
 /// How recovery handles corruption of data that may have been acknowledged.
 package enum RecoveryPolicy: Sendable, CaseIterable {
     /// No other replica has a copy. Recovery refuses to open the log if acknowledged data is corrupt. It truncates and
-    /// reports a last group that has an intact header but corrupt records.
+    /// reports torn groups at the end.
     case alone
     /// Other replicas have copies. Recovery reports corrupt slots as faulty, and truncates nothing that peers can
     /// repair.

@@ -66,7 +66,7 @@ struct LogRepair {
             let found = log.recovered
             if found.report.cut == nil, found.mayHaveLostLastGroup {
                 plan.notices.append(
-                    "the last group of the transaction log is torn: the next start recovers its writes from other "
+                    "the end of the transaction log is torn: the next start recovers its writes from other "
                         + "servers, or discards them if no server has them")
             }
             guard found.identity == survey.identity.logIdentity else {

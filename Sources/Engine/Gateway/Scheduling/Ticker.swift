@@ -8,6 +8,8 @@ final class Ticker {
     private let isIdle: () -> Bool
     /// Nil once the ticks have stopped.
     private var tick: (() -> Void)?
+    /// Whether the next tick is later than the earliest one. An embedded store's driver also plans ticks for the engine.
+    @safe @exclusivity(unchecked) private var isResting = false
     private var due = Tick(rawValue: 0)
     /// The times of the host's timers. A timer is never canceled, because it can serve a later tick.
     private var timers: [Tick] = []
@@ -20,14 +22,17 @@ final class Ticker {
 
     func stop() { tick = nil }
 
-    /// Called at the end of a turn that has interrupted a rest.
-    func restInterrupted(at now: Tick) {
-        guard now >= engine.earliestTick else { return plan() }
-        _ = engine.planTick(mayRest: false)
-        expect(engine.earliestTick)
+    /// Called at the end of each turn, which may have interrupted a rest.
+    @inline(__always)
+    func turnEnded(at now: @autoclosure () -> Tick) {
+        guard isResting else { return }
+        plan(mayRest: now() < engine.earliestTick)
     }
 
-    private func plan() { expect(engine.planTick(mayRest: isIdle())) }
+    private func plan(mayRest: Bool = true) {
+        expect(engine.planTick(mayRest: mayRest && isIdle()))
+        isResting = engine.isResting
+    }
 
     private func expect(_ time: Tick) {
         due = time
@@ -40,6 +45,7 @@ final class Ticker {
         timers.removeAll { $0 == time }
         guard let tick else { return }
         guard max(time, Tick(nanoseconds: host.nanoseconds)) >= due else { return expect(due) }
+        isResting = false
         tick()
         if self.tick != nil { plan() }
     }

@@ -210,12 +210,12 @@ struct EngineOpening {
                 report: report, runNumber: life, journal: journal)
         } catch {
             log.close()
-            // Recovery has truncated the log's torn last group. Include that in the error, because the next start will
+            // Recovery has truncated the log's torn end. Include that in the error, because the next start will
             // find no trace of it.
             guard recovered.report.cut?.mayHaveBeenAcknowledged == true else { throw error }
             throw EngineError(
                 error.kind,
-                "\(error); the log's last group was torn and truncated, and its writes may have been acknowledged"
+                "\(error); the log's end was torn and truncated, and its writes may have been acknowledged"
             )
         }
     }

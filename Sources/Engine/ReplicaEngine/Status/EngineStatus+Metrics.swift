@@ -30,13 +30,13 @@ extension EngineStatus {
                 ? "its writes may have been acknowledged and cannot be verified" : "nothing in it was acknowledged"
             notices.append(
                 """
-                the last group of the transaction log was torn and truncated: \(cut.path) at byte \(cut.offset); \
+                the end of the transaction log was torn and truncated: \(cut.path) at byte \(cut.offset); \
                 \(fate)
                 """)
         }
         if replay.log.cut == nil, let torn = replay.log.damages.last, !torn.wasDurable {
             notices.append(
-                "the last group of the transaction log is torn: \(torn.path) at byte \(torn.offset); its writes are recovered "
+                "the end of the transaction log is torn: \(torn.path) at byte \(torn.offset); its writes are recovered "
                     + "from other servers, or discarded if no server has them")
         }
         if let end = replay.log.damages.last, end.isMissingEnd {

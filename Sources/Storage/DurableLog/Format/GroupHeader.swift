@@ -28,7 +28,7 @@ struct GroupHeader: Equatable, Sendable {
     /// The slot of the last installed snapshot (base) recorded in this group or an earlier one; 0 if there was none.
     var baseSlot: Slot
     var summary: GroupSummary
-    /// The summary of the group before it.
+    /// The summary of the group before it, or of all groups in flight if this one is overlapping.
     var previous: GroupSummary
     var flags: GroupFlags
     /// Whether the group was issued while the groups after `durableThrough` were in flight. None of those holds state.
@@ -159,5 +159,14 @@ struct GroupSummary: Equatable, Sendable {
         lowestSlot = isEmpty ? slot : min(lowestSlot, slot)
         highestSlot = max(highestSlot, slot)
         self.ballot = max(self.ballot, ballot)
+    }
+
+    func union(_ other: GroupSummary) -> GroupSummary {
+        var both = self
+        both.holdsState = holdsState || other.holdsState
+        guard !other.isEmpty else { return both }
+        both.add(other.lowestSlot, other.ballot)
+        both.add(other.highestSlot, other.ballot)
+        return both
     }
 }

@@ -77,21 +77,19 @@ package final class LogScrub {
         var damages: [LogDamage] = []
         var expected = segment.firstGroup ?? scan.groups.first?.header.ordinal ?? end
         var offset = Layout.firstGroupOffset
-        var chosenThrough = Slot.none
         func note(_ part: LogDamage.Part, _ offset: UInt64) {
             damages.append(LogDamage(path: segment.path, offset: offset, part: part, wasDurable: true))
         }
         for group in scan.groups where group.header.ordinal < end {
             let ordinal = group.header.ordinal
-            if ordinal > expected, try !hasReplaced(gapFrom: expected, before: group.header, chosenThrough) {
+            if ordinal > expected, try !shared.hasReplaced(gapFrom: expected, before: group.header) {
                 note(.groups(first: expected, last: ordinal - 1), offset)
             }
             if let part = group.firstDamage {
                 let summary = group.header.summary
-                let isReplaced = group.isTableIntact || !summary.holdsState ? try hasCopies(of: summary) : false
+                let isReplaced = group.isTableIntact || !summary.holdsState ? try shared.hasCopies(of: summary) : false
                 if !isReplaced { note(part, group.header.offset) }
             }
-            chosenThrough = group.header.chosenThrough
             expected = ordinal + 1
             offset = group.end
         }
@@ -101,34 +99,11 @@ package final class LogScrub {
         return damages
     }
 
-    /// Whether a crash may have lost these groups before a later one, and the peers have supplied their slots since.
-    private func hasReplaced(gapFrom first: UInt64, before header: GroupHeader, _ chosenBefore: Slot) throws(LogError)
-        -> Bool
-    {
-        guard header.overlaps(groupsFrom: first), shared.options.policy == .cluster else { return false }
-        let lost = header.bounds(ofGapFrom: first, chosenBefore: chosenBefore)
-        return lost.isEmpty ? true : try hasCopies(of: lost)
-    }
-
     /// Whether a start found the segment's end to be lost (`LostEnd`), and the peers have supplied its slots since.
     private func hasRecovered(endOf segment: LiveSegment) throws(LogError) -> Bool {
         guard let next = shared.locked({ shared.catalog.live.first { $0.ordinal > segment.ordinal } }),
             let first = try SegmentScan.firstGroup(of: next.file, next.header)?.header, first.chain == 0
         else { return false }
-        return first.previous.isEmpty ? true : try hasCopies(of: first.previous)
-    }
-
-    /// Whether a member's log has an intact record of each of these slots, or a base after it.
-    private func hasCopies(of slots: GroupSummary) throws(LogError) -> Bool {
-        guard shared.options.policy == .cluster, !slots.isEmpty else { return false }
-        let reader = LogReader(shared)
-        let scratch = ByteBuilder()
-        var slot = max(slots.lowestSlot, shared.locked { shared.base?.slot ?? .none }.next)
-        while slot <= slots.highestSlot {
-            scratch.removeAll()
-            guard try reader.read(slot, into: scratch)?.state == .whole else { return false }
-            slot = slot.next
-        }
-        return true
+        return first.previous.isEmpty ? true : try shared.hasCopies(of: first.previous)
     }
 }

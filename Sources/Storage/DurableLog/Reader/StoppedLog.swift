@@ -71,8 +71,10 @@ package final class StoppedLog {
         segments = recovery.live.map(Segment.init)
         var catalog = SegmentCatalog()
         catalog.live = recovery.live
+        var options = LogOptions()
+        options.policy = policy
         shared = LogShared(
-            fileSystem: fileSystem, directory: directory, options: LogOptions(), syncMode: .syncCall,
+            fileSystem: fileSystem, directory: directory, options: options, syncMode: .syncCall,
             recovered: recovery.log, catalog: catalog, positionFiles: nil, onProgress: {})
     }
 
@@ -126,6 +128,9 @@ package final class StoppedLog {
         var expected = files[segment].firstGroup ?? (groups.first?.header.ordinal ?? end) - 1
         var offset = Layout.firstGroupOffset
         for group in groups {
+            if expected < group.header.ordinal, try shared.hasReplaced(gapFrom: expected, before: group.header) {
+                expected = group.header.ordinal
+            }
             guard group.header.ordinal == expected, group.isTableIntact else { break }
             expected += 1
             offset = group.end
@@ -136,7 +141,8 @@ package final class StoppedLog {
             let next = try SegmentScan.firstGroup(of: files[segment + 1].file, files[segment + 1].header)
             guard let next, next.header.chain != 0 else { return nil }
         }
+        let isTear = recovered.report.damages.contains { $0.path == scan.path && $0.offset == offset && !$0.wasDurable }
         return LogDamage(
-            path: scan.path, offset: offset, part: .groups(first: expected, last: expected), wasDurable: true)
+            path: scan.path, offset: offset, part: .groups(first: expected, last: expected), wasDurable: !isTear)
     }
 }

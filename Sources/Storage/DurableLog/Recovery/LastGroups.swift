@@ -8,10 +8,9 @@ internal import SystemPackage
 /// Syncing the segment before reading it is not enough. After a failed sync, the kernel marks the pages as clean
 /// whether or not they reached the disk, and later syncs ignore them, in this process and in the next.
 ///
-/// It is enough to check the last group, those that were in flight with it, and the block after it. The last header shows
-/// that every earlier group was synced successfully. Data after
-/// the last group was never acknowledged. Only the first block of that data matters, because recovery concludes from
-/// that block that the log ends there.
+/// It is enough to check the last group, those that were in flight with it, and the block after it. The last header shows that
+/// every earlier group was synced successfully. Data after the last group was never acknowledged. The cache has no intact header
+/// there, so the disk has none, and only the block in which the log continues matters.
 ///
 /// `settle` rereads these blocks with direct I/O. Where the disk differs from the cache, it writes the cached block.
 /// That never changes a block with acknowledged data, because such a block is identical on disk and is skipped. A block

@@ -49,7 +49,7 @@ struct LogFiles {
     /// Lists a directory and reads all segment headers.
     ///
     /// With `isSyncing`, syncs the directory before listing it and each segment before reading it. Recovery then never
-    /// relies on names or data that a killed process left only in the kernel's cache. `LastGroup` handles pages whose
+    /// relies on names or data that a killed process left only in the kernel's cache. `LastGroups` handles pages whose
     /// sync failed earlier.
     ///
     /// - Parameters:

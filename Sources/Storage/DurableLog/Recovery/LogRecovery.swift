@@ -209,14 +209,13 @@ struct LogRecovery {
         case .takeAsFaulty:
             log.report.damages.append(damage)
             let wasTorn = facts.header == .overtaken && noteTear(of: first, before: later())
-            if first < header.ordinal - 1 {
-                lose(header.bounds(ofGapFrom: first, chosenBefore: log.chosenThrough), isTorn: wasTorn)
-            }
+            let lost = header.bounds(ofGapFrom: first, chosenBefore: log.chosenThrough)
+            if lost != header.previous { lose(lost) }
             lose(header.previous, isTorn: wasTorn)
         case .cut:
             cut(before: first, damage)
         case .cutPossiblyAcknowledged:
-            cut(before: first, damage, reporting: header.bounds(ofGapFrom: first, chosenBefore: log.highestSlot), scan)
+            cut(before: first, damage, reporting: header.previous, scan)
         case .take, .refuse:
             throw .damaged(damage)
         }
@@ -374,9 +373,10 @@ struct LogRecovery {
         log.report.damages.append(damage)
         log.report.cut?.mayHaveBeenAcknowledged = true
         let later = scan.groups.filter { $0.header.ordinal > ordinal }.map(\.header.summary)
-        let all = ([slots] + later).filter { !$0.isEmpty }
-        guard let lowest = all.map(\.lowestSlot).min(), let highest = all.map(\.highestSlot).max() else { return }
-        log.report.cut?.slots = lowest.rawValue...highest.rawValue
+        let all = later.reduce(slots) { $0.union($1) }
+        // The bounds of a gap can include groups that are kept.
+        let lowest = max(all.lowestSlot, log.highestSlot.next)
+        if lowest <= all.highestSlot { log.report.cut?.slots = lowest.rawValue...all.highestSlot.rawValue }
     }
 
     /// Determines where the log continues, and completes the report.

@@ -45,12 +45,12 @@ extension GroupHeader {
 
     /// Bounds the proposals of the missing groups from `first` to the one before this header.
     ///
-    /// The header summarizes only the last of them. An acceptor writes no record for a slot that it knows to be chosen and holds
+    /// The header may summarize only the last of them. An acceptor writes no record for a slot that it knows to be chosen and holds
     /// intact, so the others held no slot up to `chosenBefore`, and none above `highestSlot`. No lost ballot exceeds `promised`,
     /// because a promise precedes the first record under its ballot.
     func bounds(ofGapFrom first: UInt64?, chosenBefore: Slot) -> GroupSummary {
-        if first == ordinal - 1 { return previous }
-        var lost = GroupSummary(holdsState: first.map(overlaps(groupsFrom:)) != true)
+        if let first, first == ordinal - 1 || overlaps(groupsFrom: first) { return previous }
+        var lost = GroupSummary(holdsState: true)
         if chosenBefore < highestSlot {
             lost.add(chosenBefore.next, promised)
             lost.add(highestSlot, promised)

@@ -4,7 +4,7 @@ internal import Synchronization
 internal import SystemPackage
 
 /// Makes groups durable, and acknowledges them in order. The caller holds `writeLock`, and is one of the `WriterThreads`, an
-/// appending thread in `submitAndWrite`, or a test that steps the log manually.
+/// appending thread in `submitAndWrite`, or a test that steps the log manually. The methods that write release that lock meanwhile.
 ///
 /// Issuing a group fixes its bytes and its position. A few small groups may be in flight at once, each on its own thread and its
 /// own open file, because Linux reports a writeback error only once per open file. The article *CrashSafety* has the rules.
@@ -230,13 +230,14 @@ final class LogWriter: @unchecked Sendable {
         // record is in a later group, because a crash could lose that record.
         let (promised, chosenThrough) = shared.locked { (shared.promised, group.chosenThrough) }
         let firstUnproven = position.firstTornGroup ?? writes.first?.header.ordinal ?? position.groupOrdinal
+        let previous = writes.reduce(position.previous) { $0.union($1.header.summary) }
         var header = GroupHeader(
             generation: segment.header.generation, ordinal: position.groupOrdinal, offset: position.offset,
             payloadByteCount: UInt32(group.payloadByteCount), recordCount: UInt32(group.entries.count),
             chain: position.chain, durableThrough: mode.isUnsafe ? 0 : firstUnproven - 1, promised: promised,
             chosenThrough: max(chosenThroughWritten, chosenThrough),
             highestSlot: max(position.highestSlot, group.summary.highestSlot),
-            baseSlot: max(position.baseSlot, group.baseSlot), summary: group.summary, previous: position.previous,
+            baseSlot: max(position.baseSlot, group.baseSlot), summary: group.summary, previous: previous,
             flags: mode.isUnsafe ? flags.union(.unsafeNoSync) : flags, isOverlapping: !writes.isEmpty)
         let chain = group.close(&header)
         writes.append(
