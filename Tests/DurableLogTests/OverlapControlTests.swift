@@ -85,9 +85,11 @@ struct OverlapControlTests {
         #expect(result.overlapping < 0.03 && result.high < 2.1)
     }
 
-    @Test("a fast disk has one group in flight")
+    @Test("a fast disk has one group in flight, and so has a cloud volume under a heavy load")
     func fast() {
         #expect(DiskModel(sync: 350_000, turnaround: 35_000_000).run().overlapping == 0)
+        #expect(DiskModel(sync: 1_000_000, turnaround: 40_000_000).run().overlapping < 0.03)
+        #expect(DiskModel(sync: 1_000_000, turnaround: 400_000_000).run().median < 1.1)
     }
 
     @Test("busy clients stay one cohort", arguments: [8, 32, 128])

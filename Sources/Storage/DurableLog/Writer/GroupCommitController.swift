@@ -34,9 +34,11 @@ package struct GroupCommitController: Sendable, Equatable {
     package static let fullByteCount = 256 * 1024
     /// The most groups in flight.
     static let depthMax = 4
-    /// The least time between the starts of overlapping groups. It keeps a fast disk at one group in flight, and the log within
-    /// the 3,000 operations per second of a basic cloud volume.
-    private static let gapNanosecondsMin: UInt64 = 400_000
+    /// The least time between the starts of overlapping groups, for each client that the last sync released. A fast disk thus has
+    /// one group in flight. So has a cloud volume under a heavy load, which needs its operations and the CPU for other work.
+    private static let gapNanosecondsPerClient: UInt64 = 400_000
+    /// At this distance, overlapping groups cost little under any load.
+    private static let cheapGapNanoseconds: UInt64 = 2_000_000
     private static let smallSize = 128.0 * 1024
 
     /// The moving average of the sync time; 0 before the first sync.
@@ -67,8 +69,17 @@ package struct GroupCommitController: Sendable, Equatable {
     /// How many times the usual size a group may have: about what a disk of 64 MB/s writes in the time of a small sync.
     var groupSizeFactor: Int { min(Int(smallSyncNanoseconds / 16_000_000), 16) }
 
-    /// Whether the disk is slow enough for overlapping syncs, and has not been slowed by them lately.
-    var overlaps: Bool { syncNanoseconds > Self.gapNanosecondsMin && gauge.pays && fixedNanoseconds == nil }
+    /// Whether the next group may start before the running sync ends. A cohort's does not, because that would keep the cohort
+    /// split, at the cost of more syncs.
+    var overlaps: Bool {
+        gapNanoseconds < syncNanoseconds && gauge.pays && fixedNanoseconds == nil
+            && (releasedCount < 2 || !areClientsPrompt)
+    }
+
+    private var gapNanoseconds: UInt64 {
+        let least = min(Self.gapNanosecondsPerClient * UInt64(max(releasedCount, 1)), Self.cheapGapNanoseconds)
+        return max(syncNanoseconds / UInt64(Self.depthMax), least)
+    }
 
     /// Records the duration of a sync.
     package mutating func noteSync(nanoseconds: UInt64, isOverlapping: Bool = false) {
@@ -122,10 +133,9 @@ package struct GroupCommitController: Sendable, Equatable {
     }
 
     /// How long to wait before a group starts beside the one that began at `start`; nil if it should wait for that one.
-    /// A cohort waits, because overlapping would keep it split, at the cost of more syncs.
     func overlapWaitNanoseconds(after start: UInt64, now: UInt64) -> UInt64? {
-        guard overlaps, releasedCount < 2 || !areClientsPrompt else { return nil }
-        let end = start + max(syncNanoseconds / UInt64(Self.depthMax), Self.gapNanosecondsMin)
+        guard overlaps else { return nil }
+        let end = start + gapNanoseconds
         return end - min(end, now)
     }
 
