@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from html import escape
 from pathlib import Path
 
+from distances import distances
 from embedded import collections, plain_values
 from formatting import ABSENT, duration, mebibytes, number, table
 from records import HERE, RECORD, Run, last_commit, measured, median, parts, serialized, variant
@@ -265,7 +266,7 @@ def page(runs: dict[str, Run]) -> str:
     """Fills in the template, which has one line for each paragraph, and wraps the paragraphs."""
     template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
     values = comparison(runs["results"]) | others(runs) | volumes(runs)
-    values |= sustained(runs["volume"]) | curves(runs["curves"])
+    values |= sustained(runs["volume"]) | curves(runs["curves"]) | distances(runs)
     values |= plain_values(runs["embedded"]) | collections(runs["queries"])
     values["slower"] = slower_cases(runs, WORKLOADS | YCSB | SUSTAINED)
     values["origins"] = origins(runs)

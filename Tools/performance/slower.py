@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from distances import TITLES
 from formatting import number, table
 from records import Run
 
@@ -28,6 +29,7 @@ PREFIXES = {
     "bystander": "Isolation: ",
     "embedded": "Embedded: ",
     "queries": "Embedded: ",
+    **TITLES,
 }
 
 Figures = dict[str, float]
