@@ -95,6 +95,17 @@ struct JSONCoderTests {
         expectSameDecoding([String: String].self, text.utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] })
     }
 
+    @Test("on any byte at any place of a word in a string")
+    func bytesInStrings() {
+        for byte in UInt8.min...UInt8.max {
+            for offset in 0..<10 {
+                var string = [UInt8](repeating: UInt8(ascii: "n"), count: 17)
+                string[offset] = byte
+                expectSameDecoding([String].self, Array(#"[""#.utf8) + string + Array(#""]"#.utf8))
+            }
+        }
+    }
+
     @Test("on objects around the size at which names are hashed", arguments: [64, 65, 5_000])
     func largeObject(count: Int) throws {
         let members = Dictionary(uniqueKeysWithValues: (0..<count).map { ("\($0)", $0) })

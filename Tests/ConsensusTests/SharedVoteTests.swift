@@ -55,6 +55,10 @@ import Testing
         replica.step(.message(.voted(ballot: ballot, through: 1), from: identity(4, life: 9)))
         replica.receive(.voted(ballot: ballot, through: 1), from: 5)
         #expect(replica.core.chosenThrough == .none)
+        // The simulation never runs two incarnations of a replica at once, so only this script reaches the mutant.
+        var mutated = replica.core
+        Mutant.voteOfFormerIncarnation.spoil(&mutated)
+        #expect(mutated.chosenThrough == 1)
         #expect(replica.receive(.voted(ballot: ballot, through: 1), from: 4).chosenThrough == 1)
     }
 

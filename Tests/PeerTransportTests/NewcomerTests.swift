@@ -35,8 +35,9 @@ struct NewcomerTests {
     func copy() async throws {
         let peer = try await start(1, run: 10, peers: [2: Self.nowhere])
         let original = try await start(2, run: 20, peers: [1: peer.port])
-        try await tell(peer, of: 2, at: original.port)
         try await peer.wait("the original") { $0.isConnected(to: 2) }
+        // With an earlier address, both could dial at once, and then reconnect.
+        try await tell(peer, of: 2, at: original.port)
         let copy = try await start(2, run: 21, peers: [1: peer.port])
         try await peer.wait("the verdict") { $0.transport?.peer(number(2))?.copyRuns == [21] }
         #expect(try await peer.run { $0.events } == [.connected(2)])

@@ -122,7 +122,7 @@ sanitizers() {
         Tests/ConformanceTests/test_{busy_server,kills,dpkg}.py
     blackbox "background threads under Thread Sanitizer" $built "${workers[@]}" \
         Tests/ConformanceTests/test_{background_reads,compaction,change_feed,large_writes,stalled_log,herds,follow}.py \
-        Tests/ConformanceTests/test_{remote_administration,reload,packed_history}.py \
+        Tests/ConformanceTests/test_{remote_administration,reload,packed_history,overlapping_syncs}.py \
         Tests/ConformanceTests/test_jobs.py::test_a_{job_shows_progress_and_can_be_cancelled,scrub_replaces_a_corrupt_snapshot}
     phase "simulation with exclusivity checks"
     check_in_parallel "$built/simulate --first-seed $(first_seed) --seeds 10" \

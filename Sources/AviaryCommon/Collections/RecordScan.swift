@@ -2,15 +2,35 @@ internal import FoundationEssentials
 
 /// The place of a record in a ``RecordScan``. Another scan in the same order can continue after it, even in another process.
 public struct PageToken: RawRepresentable, Hashable, Codable, Sendable {
+    private enum Form: Sendable {
+        case text(String)
+        /// Most tokens of a scan are never used, so their text is made on demand.
+        case place(EncodedKey, order: [UInt8])
+    }
+
+    private let form: Form
+
     /// Text that is safe in a URL. It reveals the record's keys.
-    public let rawValue: String
+    public var rawValue: String {
+        switch form {
+        case .text(let text): text
+        case .place(let position, let order): Data(order + position.bytes).encodedKey.name
+        }
+    }
 
     /// Takes any text. A scan throws `badArguments` if it is not a token for its order.
-    public init(rawValue: String) { self.rawValue = rawValue }
+    public init(rawValue: String) { form = .text(rawValue) }
 
-    fileprivate init(_ position: EncodedKey, order: [UInt8]) { rawValue = Data(order + position.bytes).encodedKey.name }
+    fileprivate init(_ position: EncodedKey, order: [UInt8]) { form = .place(position, order: order) }
+
+    /// Tokens are equal if their texts are.
+    public static func == (first: PageToken, second: PageToken) -> Bool { first.rawValue == second.rawValue }
+
+    /// Hashes the text.
+    public func hash(into hasher: inout Hasher) { hasher.combine(rawValue) }
 
     fileprivate func position(in order: [UInt8]) -> EncodedKey? {
+        if case .place(let position, order) = form { return position }
         let digits = Array(rawValue.utf8)
         let bytes = stride(from: 0, to: digits.count, by: 2).compactMap {
             UInt8(String(decoding: digits[$0...].prefix(2), as: UTF8.self), radix: 16)
@@ -22,7 +42,7 @@ public struct PageToken: RawRepresentable, Hashable, Codable, Sendable {
 
 /// The records in a range of a ``RecordCollection``, each with the token that continues after it.
 ///
-/// A scan of a store reads each page of 128 records from a new view, so it can take any time. A record whose keys change meanwhile
+/// A scan of a store reads each page of up to 128 records from a new view, so it can take any time. A record whose keys change meanwhile
 /// can appear twice, or not at all.
 public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
     enum Source {
@@ -44,6 +64,8 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
         private var nextIndex = 0
         private var position: EncodedKey?
         private var hasEnded = false
+        /// The names that the pages so far have examined.
+        private var examinedCount = 0
 
         private var layout: CollectionLayout { scan.reader.schema.layout }
 
@@ -67,9 +89,11 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
                         "\(layout.path.short): the page token is not for this index, version and direction; start without a token"
                     )
                 }
-                if position != nil { await Task.yield() }
+                if examinedCount >= RecordScan.pageCountMax { await Task.yield() }
                 if Task.isCancelled { throw CallLimit.error(layout.path.short) }
-                page = try await scan.page(after: position)
+                let count = Swift.min(Swift.max(examinedCount, RecordScan.firstPageCount), RecordScan.pageCountMax)
+                page = try await scan.page(after: position, localCount: count)
+                examinedCount += count
                 nextIndex = 0
                 position = page.end
                 hasEnded = position == nil
@@ -80,14 +104,25 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
         }
     }
 
-    private nonisolated(nonsending) func page(after position: EncodedKey?) async throws -> CollectionReader<Record>.Page
+    /// A caller may stop at any record, so the pages of a local store begin small, and each doubles the records read so far.
+    private static var firstPageCount: Int { 25 }
+    private static var pageCountMax: Int { 128 }
+
+    private nonisolated(nonsending) func page(after position: EncodedKey?, localCount: Int) async throws
+        -> CollectionReader<Record>.Page
     {
-        let count = 128
         switch source {
-        case .view(let view): return try await reader.page(query, after: position, count: count, in: view)
-        case .store(let store):
-            return try await store.read { try await reader.page(query, after: position, count: count, in: $0) }
+        case .view(let view): try await page(after: position, localCount: localCount, in: view)
+        case .store(let store): try await store.read { try await page(after: position, localCount: localCount, in: $0) }
         }
+    }
+
+    /// A round trip costs more than a full page.
+    private nonisolated(nonsending) func page(after position: EncodedKey?, localCount: Int, in view: ReadView)
+        async throws
+        -> CollectionReader<Record>.Page
+    {
+        try await reader.page(query, after: position, count: view.isRemote ? Self.pageCountMax : localCount, in: view)
     }
 
     /// Creates an iterator that starts after the scan's token.

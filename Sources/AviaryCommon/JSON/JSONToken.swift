@@ -94,6 +94,8 @@ private struct Scanner {
         var end = position + 1
         var isPlain = true
         while end < text.count {
+            end = skippingPlainWords(from: end)
+            guard end < text.count else { break }
             let byte = text[end]
             if byte == UInt8(ascii: "\"") { return add(.string, through: end + 1, isPlain: isPlain) }
             if byte == UInt8(ascii: "\\") {
@@ -105,6 +107,23 @@ private struct Scanner {
             end &+= 1
         }
         return false
+    }
+
+    /// Skips printable ASCII other than quotes and backslashes, eight bytes at a time. It may stop within the last seven.
+    @inline(__always)
+    private func skippingPlainWords(from start: Int) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        var offset = start
+        while offset &+ 8 <= text.count {
+            let word = UInt64(
+                littleEndian: UnsafeRawBufferPointer(text).loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+            let (quotes, backslashes) = (word ^ (ones &* 0x22), word ^ (ones &* 0x5C))
+            // A subtraction borrows only from the first special byte on, so the lowest high bit is exact.
+            let special = (word | (word &- ones &* 0x20) | (quotes &- ones) | (backslashes &- ones)) & (ones &* 0x80)
+            if special != 0 { return offset &+ special.trailingZeroBitCount / 8 }
+            offset &+= 8
+        }
+        return offset
     }
 
     private mutating func number() -> Bool {

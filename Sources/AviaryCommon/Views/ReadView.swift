@@ -23,6 +23,8 @@ public struct ReadView: ZnodeReader {
     var attempt: OpenAttempt?
     private let writeCount: Int?
 
+    var isRemote: Bool { backend.isRemote }
+
     package init(_ backend: any ViewBackend, in attempt: OpenAttempt?) {
         (self.backend, self.attempt, writeCount) = (backend, attempt, attempt?.writeCount)
     }

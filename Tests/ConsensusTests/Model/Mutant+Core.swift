@@ -31,6 +31,13 @@ extension Mutant {
             core.learnFromVotes(into: &effects)
         case .votesOfMixedBallots:
             for index in core.peers.indices { core.peers[index].vote.ballot = core.promised }
+        case .voteOfFormerIncarnation:
+            for member in core.memberships[0].membership.members {
+                guard let index = core.peerIndex(of: member.identity.replica) else { continue }
+                core.peers[index].incarnation = member.identity.incarnation
+            }
+            var effects = Effects()
+            core.learnFromVotes(into: &effects)
         case .readIndexWithoutVote where core.isLeader: core.vote = Vote()
         case .roundNotSettled: core.leadership.unsettledRounds = []
         case .voteDenied:

@@ -138,6 +138,8 @@ enum Mutant: String, CaseIterable {
     case voteNotDurable
     /// A shared vote counts for the receiver's ballot, whichever ballot it was cast in.
     case votesOfMixedBallots
+    /// A shared vote counts for the voter with the sender's number, whichever incarnation cast it.
+    case voteOfFormerIncarnation
     /// The read index omits the slots for which the leader has shared its vote.
     case readIndexWithoutVote
     /// A heartbeat round is confirmed before the leader has chosen the slots for which it had voted.
@@ -149,7 +151,8 @@ enum Mutant: String, CaseIterable {
 
     var needsSharedVotes: Bool {
         [
-            .voteNotDurable, .votesOfMixedBallots, .readIndexWithoutVote, .roundNotSettled, .voteDenied,
+            .voteNotDurable, .votesOfMixedBallots, .voteOfFormerIncarnation, .readIndexWithoutVote, .roundNotSettled,
+            .voteDenied,
             .pollWithoutQuorum,
         ]
         .contains(self)

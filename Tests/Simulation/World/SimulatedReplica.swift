@@ -85,6 +85,8 @@ final class SimulatedReplica {
     var heldFrames: [NetworkEvent] = []
     var isIterationEndDue = false
     var isWriteDue = false
+    /// The groups that were put in flight since the last log write.
+    var issuedCount = 0
     var isCompletionDue = false
     /// The time at which the current checkpoint, snapshot or verification ends.
     var workEnd = SimulatedTime.zero

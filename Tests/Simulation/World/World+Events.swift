@@ -186,7 +186,9 @@ extension World {
         noteRole(of: replica)
         for connection in host.gateway.withheld { expiries.noteOutput(for: connection.session) }
         host.scheduleReads()
-        if options.overlapsSyncs, let engine = replica.engine { _ = replica.onOtherThread(engine.stepLogIssue) }
+        if options.overlapsSyncs, let engine = replica.engine, replica.onOtherThread(engine.stepLogIssue) {
+            replica.issuedCount += 1
+        }
         scheduleLogWrite(replica)
     }
 
@@ -238,6 +240,10 @@ extension World {
         guard replica.onOtherThread({ stepLogWriter(of: engine) || options.isSlow && engine.stepLogMark() }) else {
             if replica.isDiskFailing { scheduleCompletions(replica) }
             return
+        }
+        // A slow write lasts for two syncs, so the others in flight and the next group end within it.
+        for _ in 0..<exchange(&replica.issuedCount, with: 0) where options.isSlow {
+            _ = replica.onOtherThread { stepLogWriter(of: engine) }
         }
         // The file has a thread of its own, so a series of slow groups must not postpone it.
         if options.isSlow { _ = replica.onOtherThread(engine.stepFileWriter) }

@@ -19,6 +19,7 @@ extension World {
             heldUpgrade?.commandVersionMax(of: replica)
             ?? commandVersionMax(ofRun: replica.isSpare ? 2 : replica.runCount)
         (replica.isIterationEndDue, replica.isWriteDue, replica.isCompletionDue) = (false, false, false)
+        replica.issuedCount = 0
         replica.removals = RemovalWatch()
         replica.compactions.forgetRequest()
         replica.detaching.removeAll()

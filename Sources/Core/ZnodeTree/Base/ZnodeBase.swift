@@ -61,6 +61,9 @@ package protocol ZnodeBaseReader: AnyObject {
         prefix: [UInt8], _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Void
     ) throws(StorageFault)
 
+    /// Whether a scan compares each page with a checksum, so that its keys need no check of their rows.
+    var verifiesPages: Bool { get }
+
     /// Moves this reader to the newest committed state.
     func renew() throws(StorageFault)
 
@@ -80,6 +83,7 @@ extension ZnodeBaseReader {
         try forEachChild(of: parent, after: keyName, body)
     }
 
+    package var verifiesPages: Bool { false }
     package func unmergedRowCount(below parent: NodeID, countMax: Int) -> Int { 0 }
     package func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool)
         -> Int

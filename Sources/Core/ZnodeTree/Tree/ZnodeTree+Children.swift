@@ -214,7 +214,7 @@ extension ZnodeTree {
     /// Calls `body` with the children of `parent` that are in the store, in key order, until it returns false.
     ///
     /// - Parameter choose: decides for each key whether to skip the row, read it, or stop.
-    /// - Parameter readsRows: if false, rows are verified but not decoded, and a child has only its key.
+    /// - Parameter readsRows: if false and the store verifies its pages, a child has only its key.
     @inline(__always)
     private func scanBase(
         _ parent: NodeID, behind start: RawSpan, readsRows: Bool = true,
@@ -225,19 +225,20 @@ extension ZnodeTree {
         let key = ByteBuilder(capacity: ZnodeKey.byteCountMax)
         let buffer = ZnodeBuffer()
         let reader = reader
+        let needsOnlyKeys = !readsRows && reader.verifiesPages
         try reader.forEachRow(below: parent, after: start) { keyName, value throws(StorageFault) in
             switch choose(keyName, value.isEmpty) {
             case .passed: return true
             case .last: return false
             case .wanted: break
             }
-            key.removeAll()
-            ZnodeKey.append(parent: parent, keyName: keyName, to: key)
-            if !readsRows, ZnodeRow.verify(key: key.bytes, value: value) {
+            if needsOnlyKeys {
                 let none = keyName.extracting(first: 0)
                 return body(
                     ChildView(name: none, keyName: keyName, node: .empty, acl: none, data: none, isDataLeftOut: true))
             }
+            key.removeAll()
+            ZnodeKey.append(parent: parent, keyName: keyName, to: key)
             do throws(RowError) {
                 try ZnodeRow.decode(key: key.bytes, value: value, into: buffer)
             } catch {

@@ -27,6 +27,7 @@ struct MaintenanceThreads: Sendable {
         transfers = MaintenanceThread(name: "aviary-transfer", niceness: 5, onOutcome: onOutcome)
     }
 
+    /// Each thread starts with its first job.
     func start() {
         for thread in [checkpoints, snapshots, scrubs, transfers, files] { thread.start() }
     }
@@ -61,7 +62,10 @@ final class MaintenanceThread: Sendable {
     private struct State {
         var jobs: [Job] = []
         var outcomes: [MaintenanceOutcome] = []
+        /// Whether jobs run on a thread of their own, rather than in `step`.
+        var isStarted = false
         var isStopping = false
+        var thread: DedicatedThread?
     }
 
     private let state = Mutex(State())
@@ -70,7 +74,6 @@ final class MaintenanceThread: Sendable {
     private let hasOutcomes = Atomic(false)
     private let signal = WakeSignal()
     private let onOutcome: @Sendable () -> Void
-    private let thread = Mutex<DedicatedThread?>(nil)
 
     private let name: String
     private let niceness: Int32
@@ -83,9 +86,15 @@ final class MaintenanceThread: Sendable {
     }
 
     func start() {
-        thread.withLock { thread in
-            thread = DedicatedThread(name: name, niceness: niceness) { [self] in run() }
+        state.withLock { state in
+            state.isStarted = true
+            startThreadIfNeeded(&state)
         }
+    }
+
+    private func startThreadIfNeeded(_ state: inout State) {
+        guard state.thread == nil, state.isStarted, !state.isStopping, !state.jobs.isEmpty else { return }
+        state.thread = DedicatedThread(name: name, niceness: niceness) { [self] in run() }
     }
 
     /// Queues a job.
@@ -94,7 +103,10 @@ final class MaintenanceThread: Sendable {
     func perform(
         _ job: @escaping @Sendable () -> MaintenanceOutcome, cancel: @escaping @Sendable () -> MaintenanceOutcome
     ) {
-        state.withLock { $0.jobs.append(Job(run: job, cancel: cancel)) }
+        state.withLock { state in
+            state.jobs.append(Job(run: job, cancel: cancel))
+            startThreadIfNeeded(&state)
+        }
         signal.signal()
     }
 
@@ -118,16 +130,14 @@ final class MaintenanceThread: Sendable {
 
     /// Cancels the queued jobs, and waits for the thread to finish its running job and exit.
     func stop() {
-        state.withLock { state in
+        let thread = state.withLock { state in
             state.isStopping = true
             for job in state.jobs { add(job.cancel(), to: &state) }
             state.jobs.removeAll()
+            return state.thread.take()
         }
         signal.signal()
-        thread.withLock { thread in
-            thread?.join()
-            thread = nil
-        }
+        thread?.join()
     }
 
     /// Runs one queued job on the calling thread. A thread other than the maintenance thread may call this only if

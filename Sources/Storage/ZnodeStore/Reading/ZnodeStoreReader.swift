@@ -85,6 +85,8 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         }
     }
 
+    package var verifiesPages: Bool { unsafe view.tables.hasPageChecksums }
+
     package func probe(_ list: inout LookupList) {
         if rows.noticesEvictions(store.residency) { unsafe view.tables.forgetLoadedPages() }
         unsafe rows.probe(&list, in: view.tables)

@@ -24,6 +24,8 @@ final class TableSet: @unchecked Sendable {
     /// The runs, and then the partitions.
     let files: [MappedFile]
     let byteCount: Int
+    /// False for the legacy file that an offline tool reads in place.
+    let hasPageChecksums: Bool
     /// The store's path, for errors.
     let path: String
     private let routes: [Route]
@@ -54,6 +56,7 @@ final class TableSet: @unchecked Sendable {
         // The runs of a legacy file have no pages of their own.
         files = manifest.tables.filter { $0.geometry.pageCount > 0 }.compactMap { tables[$0.number]?.file }
         byteCount = files.reduce(0) { $0 + $1.geometry.byteCount }
+        hasPageChecksums = files.allSatisfy { $0.geometry.salt != nil }
         self.keys = keys
         self.manifest = manifest
         self.tables = tables
