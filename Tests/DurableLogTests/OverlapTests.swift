@@ -158,7 +158,9 @@ struct OverlapTests {
             }
             log.flush()
             log.stepPosition()
-            #expect(try powerFailure(of: fixture).inspect().accepted == recovered.accepted)
+            let later = try powerFailure(of: fixture).inspect()
+            #expect(later.accepted == recovered.accepted)
+            #expect(later.report.damages.allSatisfy { $0.description.hasSuffix(" torn") })
 
             while log.stepPreparer() {}
             for entry in torn { try log.accept(entry.slot.rawValue, 2) }
@@ -168,6 +170,21 @@ struct OverlapTests {
             while let finding = try scrub.step() { #expect(finding.damages.isEmpty) }
         }
         #expect(tornCount > 10)
+    }
+
+    @Test("a reader of a running server's log takes no group in flight for a fault", arguments: RecoveryPolicy.allCases)
+    func liveLog(policy: RecoveryPolicy) throws {
+        let (image, _) = try Flight([5_000, 100, 5_000], policy: policy).unsyncedImage()
+        for state in crashes(of: image, seed: 1) {
+            let live = try StoppedLog(
+                fileSystem: MemoryFileSystem(image: state), directory: LogFixture.directory, policy: policy,
+                firstSlotNeeded: .none, isLive: true)
+            #expect(live.recovered.report.damages.isEmpty && live.recovered.report.cut == nil)
+            #expect(
+                live.recovered.accepted.map(\.state)
+                    == Array(repeating: .whole, count: Int(live.recovered.highestSlot.rawValue)))
+            #expect(try live.forEachRecord(in: 0) { record, _ in !record.isDamaged } && live.skipped.isEmpty)
+        }
     }
 
     @Test("a reader of a stopped member's log reports a gap until its slots are replaced")

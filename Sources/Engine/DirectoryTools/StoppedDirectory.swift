@@ -258,7 +258,7 @@ package final class StoppedDirectory {
                 fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
                 policy: policy,
                 firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax,
-                tolerance: tolerance)
+                tolerance: tolerance, isLive: isRunning)
         }
         // A running server may write a group or retire a segment during the scan, which looks like corruption. Real
         // corruption is the same in every scan.

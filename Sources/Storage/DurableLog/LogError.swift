@@ -117,6 +117,8 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     package var part: Part
     /// Whether a later group or the durable position proves that these bytes had been synced.
     package var wasDurable: Bool
+    /// Whether a crash during the write is the likely cause. A recovery may have synced the remains since.
+    package var isTorn = false
 
     /// Whether a server refuses the log, even if its peers have the records.
     package var preventsStart: Bool {
@@ -130,24 +132,25 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     package var isRepairableInPlace: Bool { part == .oneSegmentHeader || part == .unusedSpace }
 
     package var description: String {
-        "\(path), offset \(offset): \(partDescription)\(wasDurable ? " (it had been synced)" : "")"
+        "\(path), offset \(offset): \(partDescription)\(wasDurable && !isTorn ? " (it had been synced)" : "")"
     }
 
     private var partDescription: String {
-        switch part {
+        let state = isTorn ? "torn" : "corrupt"
+        return switch part {
         case .oneSegmentHeader: "one of two copies of the segment header is corrupt"
         case .segmentHeader: "both copies of the segment header are corrupt"
         case .packedHeader: "the header of the packed segment is corrupt"
         case .fileSize: "the file size differs from the size in its header"
         case .unusedSpace: "the file was truncated after its last record; aviaryctl repair restores its size"
         case .missingSegment: "the segment is missing"
-        case .groups(let first, let last) where first == last: "group \(first) is corrupt"
-        case .groups(let first, let last): "groups \(first) to \(last) are corrupt"
+        case .groups(let first, let last) where first == last: "group \(first) is \(state)"
+        case .groups(let first, let last): "groups \(first) to \(last) are \(state)"
         case .end(let last, let synced) where last < synced:
             "the end of the log is missing, with slots \(last.next.rawValue) to \(synced.rawValue)"
         case .end: "the end of the log is missing"
-        case .recordTable: "the record table is corrupt"
-        case .payload(let slot): "the record of slot \(slot.rawValue) is corrupt"
+        case .recordTable: "the record table is \(state)"
+        case .payload(let slot): "the record of slot \(slot.rawValue) is \(state)"
         }
     }
 }

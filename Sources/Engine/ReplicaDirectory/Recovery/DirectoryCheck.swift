@@ -157,7 +157,7 @@ package struct DirectoryCheck: Sendable {
         do throws(LogError) {
             let found = try LogAudit(
                 fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
-                policy: policy
+                policy: policy, isLive: directory.access == .unlocked
             ).recovered
             let isUndamaged = found.report.damages.isEmpty && found.report.cut?.mayHaveBeenAcknowledged != true
             // In a cluster member's log, a corrupt record is harmless if the log holds an intact later copy of it. A

@@ -41,7 +41,7 @@ extension LogFinding {
             try LogAnalysis(
                 fileSystem: directory.fileSystem, directory: directory.logPath, dataDirectory: directory.path,
                 policy: identity.policy,
-                firstSlotNeeded: checkpoint.next, tolerance: tolerance)
+                firstSlotNeeded: checkpoint.next, tolerance: tolerance, isLive: directory.access == .unlocked)
         }
         var finding = LogFinding()
         do throws(LogError) {

@@ -55,15 +55,16 @@ package final class StoppedLog {
     ///   - firstSlotNeeded: `recovered.accepted` omits older slots.
     ///   - archive: a directory of older, archived segments to read along with the log.
     ///   - segmentCountMax: the number of segments to read from `firstSlotNeeded` on, which bounds memory use.
+    ///   - isLive: whether a server is writing the log, so that its last groups may be in flight.
     package init(
         fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil, policy: RecoveryPolicy,
         firstSlotNeeded: Slot, archive: FilePath? = nil, segmentCountMax: Int = .max,
-        tolerance: SegmentTolerance = .lossless
+        tolerance: SegmentTolerance = .lossless, isLive: Bool = false
     ) throws(LogError) {
         let recovery = try LogOpening.recover(
             fileSystem, directory, dataDirectory: dataDirectory, policy: policy, firstSlotNeeded: firstSlotNeeded,
             archive: archive,
-            segmentCountMax: segmentCountMax, tolerance: tolerance)
+            segmentCountMax: segmentCountMax, tolerance: tolerance, isLive: isLive)
         hasMore = recovery.hasMore
         recovered = recovery.log
         files = recovery.live
@@ -141,8 +142,8 @@ package final class StoppedLog {
             let next = try SegmentScan.firstGroup(of: files[segment + 1].file, files[segment + 1].header)
             guard let next, next.header.chain != 0 else { return nil }
         }
-        let isTear = recovered.report.damages.contains { $0.path == scan.path && $0.offset == offset && !$0.wasDurable }
-        return LogDamage(
-            path: scan.path, offset: offset, part: .groups(first: expected, last: expected), wasDurable: !isTear)
+        return recovered.report.damages.first { $0.isTorn && $0.path == scan.path && $0.offset == offset }
+            ?? LogDamage(
+                path: scan.path, offset: offset, part: .groups(first: expected, last: expected), wasDurable: true)
     }
 }

@@ -17,17 +17,19 @@ package struct LogAnalysis {
 
     /// Reads a log that must exist.
     ///
-    /// - Parameter tolerance: `DurableLog.open` needs `strict`.
+    /// - Parameters:
+    ///   - tolerance: `DurableLog.open` needs `strict`.
+    ///   - isLive: see `StoppedLog`.
     /// - Throws: the error of `DurableLog.open`.
     package init(
         fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil, policy: RecoveryPolicy,
-        firstSlotNeeded: Slot, tolerance: SegmentTolerance = .strict
+        firstSlotNeeded: Slot, tolerance: SegmentTolerance = .strict, isLive: Bool = false
     ) throws(LogError) {
         let start = MonotonicClock.nanoseconds
         files = try LogFiles(
             fileSystem, directory, dataDirectory: dataDirectory, isSyncing: false, tolerance: tolerance)
         guard let owner = try files.owner(expected: nil) else { throw .missing(directory: directory) }
-        var recovery = LogRecovery(policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
+        var recovery = LogRecovery(policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner, isLive: isLive)
         try recovery.run(files)
         guard recovery.log.report.groupCount > 0 else { throw .missing(directory: directory) }
         self.recovery = recovery

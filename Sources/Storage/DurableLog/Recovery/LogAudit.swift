@@ -17,15 +17,17 @@ package struct LogAudit {
     /// - Parameters:
     ///   - dataDirectory: see `DurableLog.open`.
     ///   - policy: whether corruption throws an error (`alone`) or is listed in the report.
+    ///   - isLive: see `StoppedLog`.
     package init(
         fileSystem: any FileSystem, directory: FilePath, dataDirectory: FilePath? = nil, policy: RecoveryPolicy,
-        windowSegmentCount: Int = 16
+        windowSegmentCount: Int = 16, isLive: Bool = false
     ) throws(LogError) {
         let start = MonotonicClock.nanoseconds
         let files = try LogFiles(fileSystem, directory, dataDirectory: dataDirectory, isSyncing: false)
         let owner = try files.requiredOwner(in: directory)
         func recover(_ place: Int, _ count: Int) throws(LogError) -> LogRecovery {
-            var recovery = LogRecovery(policy: policy, firstSlotNeeded: .none, identity: owner, segmentCountMax: count)
+            var recovery = LogRecovery(
+                policy: policy, firstSlotNeeded: .none, identity: owner, segmentCountMax: count, isLive: isLive)
             try recovery.run(files, from: place)
             return recovery
         }

@@ -105,14 +105,15 @@ struct LogOpening {
     static func recover(
         _ fileSystem: any FileSystem, _ directory: FilePath, dataDirectory: FilePath?, policy: RecoveryPolicy,
         firstSlotNeeded: Slot, archive: FilePath? = nil, segmentCountMax: Int = .max,
-        tolerance: SegmentTolerance = .lossless
+        tolerance: SegmentTolerance = .lossless, isLive: Bool = false
     ) throws(LogError) -> LogRecovery {
         let files = try LogFiles(
             fileSystem, directory, dataDirectory: dataDirectory, isSyncing: false, archive: archive,
             tolerance: tolerance)
         let owner = try files.requiredOwner(in: directory)
         var recovery = LogRecovery(
-            policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner, segmentCountMax: segmentCountMax)
+            policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner, segmentCountMax: segmentCountMax,
+            isLive: isLive)
         try recovery.run(files)
         return recovery
     }

@@ -19,6 +19,9 @@ struct LogRecovery {
     /// The maximum number of segments to read. Later segments are treated as not yet written. That is safe, because
     /// every prefix of the log is a consistent state that the log had at some earlier time.
     private let segmentCountMax: Int
+    /// Whether a server is writing the log. A group that is neither intact nor known to be durable is then in flight, and the log
+    /// ends before it.
+    private let isLive: Bool
     /// Whether `segmentCountMax` left segments unread.
     private(set) var hasMore = false
 
@@ -47,8 +50,10 @@ struct LogRecovery {
     private var loss: LostEnd?
 
     init(
-        policy: RecoveryPolicy, firstSlotNeeded: Slot, identity: LogIdentity, segmentCountMax: Int = .max
+        policy: RecoveryPolicy, firstSlotNeeded: Slot, identity: LogIdentity, segmentCountMax: Int = .max,
+        isLive: Bool = false
     ) {
+        self.isLive = isLive
         self.segmentCountMax = segmentCountMax
         self.policy = policy
         self.firstSlotNeeded = firstSlotNeeded
@@ -201,17 +206,18 @@ struct LogRecovery {
         if header.overlaps(groupsFrom: first) {
             facts.header = scan.unreadableBlocks.contains(position.offset) ? .unreadable : .overtaken
         }
-        let damage = LogDamage(
+        if isLive, !facts.wasDurable { return isCut = true }
+        var damage = LogDamage(
             path: position.segment?.path ?? scan.path,
             offset: position.segment == nil ? Layout.firstGroupOffset : position.offset,
             part: .groups(first: first, last: header.ordinal - 1), wasDurable: facts.wasDurable)
         switch facts.verdict {
         case .takeAsFaulty:
+            damage.isTorn = facts.header == .overtaken && noteTear(of: first, before: later())
             log.report.damages.append(damage)
-            let wasTorn = facts.header == .overtaken && noteTear(of: first, before: later())
             let lost = header.bounds(ofGapFrom: first, chosenBefore: log.chosenThrough)
             if lost != header.previous { lose(lost) }
-            lose(header.previous, isTorn: wasTorn)
+            lose(header.previous, isTorn: damage.isTorn)
         case .cut:
             cut(before: first, damage)
         case .cutPossiblyAcknowledged:
@@ -244,14 +250,17 @@ struct LogRecovery {
         later: @autoclosure () -> some Sequence<GroupHeader>
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
+        if isLive, !wasDurable, !group.areRecordsIntact { return isCut = true }
         let facts = GroupFacts(
             header: .whole, areRecordsIntact: group.areRecordsIntact, wasDurable: wasDurable, policy: policy)
         switch facts.verdict {
         case .take:
             take(group, scan, isTorn: false)
         case .takeAsFaulty:
-            log.report.damages.append(damage(of: group, scan, facts))
-            take(group, scan, isTorn: noteTear(of: group.header.ordinal, before: later()))
+            var damage = damage(of: group, scan, facts)
+            damage.isTorn = noteTear(of: group.header.ordinal, before: later())
+            log.report.damages.append(damage)
+            take(group, scan, isTorn: damage.isTorn)
         case .cutPossiblyAcknowledged:
             cut(before: group.header.ordinal, damage(of: group, scan, facts), reporting: group.header.summary, scan)
         case .cut, .refuse:
@@ -370,6 +379,8 @@ struct LogRecovery {
         before ordinal: UInt64, _ damage: LogDamage, reporting slots: GroupSummary, _ scan: SegmentScan
     ) {
         cut(before: ordinal, damage)
+        var damage = damage
+        damage.isTorn = true
         log.report.damages.append(damage)
         log.report.cut?.mayHaveBeenAcknowledged = true
         let later = scan.groups.filter { $0.header.ordinal > ordinal }.map(\.header.summary)
