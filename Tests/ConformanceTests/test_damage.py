@@ -16,8 +16,10 @@ import time
 
 import pytest
 
+from support.cluster import Cluster
 from support.contents import Contents
 from support.control import aviaryctl
+from support.expiry import open_session
 from support.jute import JuteError
 from support.server import Aviary, ServerFailure, wait_until
 from support.store import tables
@@ -211,3 +213,16 @@ def test_pages_that_are_gone_end_one_life_and_not_the_next(tmp_path, monkeypatch
         wait_until(lambda: not server.is_running, 10, "the server dies of a page that is gone")
         server.start()
         assert contents.missing(server.port) == []
+
+
+def test_inspect_says_that_a_member_with_a_corrupt_record_needs_its_peers(tmp_path):
+    value = b"a value that only the log has"
+    with Cluster(tmp_path, 3) as cluster:
+        follower = cluster.start().followers()[0]
+        with open_session(follower) as wire:
+            assert wire.create("/first", value).error == 0 and wire.create("/second").error == 0
+        wait_until(lambda: any(value in path.read_bytes() for path in follower.data.glob("log/log-*")), 10, "the sync")
+        follower.kill()
+        for path in follower.data.glob("log/log-*"):
+            path.write_bytes(path.read_bytes().replace(value, value.upper()))
+        assert "must get some of its data from the other servers" in aviaryctl("inspect", follower.data, status=(0, 65))

@@ -97,9 +97,9 @@ struct OverlapTests {
             return log.stepIssue()
         }
         #expect(try overlaps([100, 100, 100]) { try $0.accept(9) })
-        #expect(try !overlaps([100, 100, 100, 100]) { try $0.accept(9) })
-        #expect(try !overlaps([100]) { try $0.append(membership: [UInt8]([4]).span.bytes) })
-        #expect(try !overlaps([30_000]) { try $0.accept(9, count: 30_000) })
+        #expect(try overlaps([100, 100, 100, 100]) { try $0.accept(9) } == false)
+        #expect(try overlaps([100]) { try $0.append(membership: [UInt8]([4]).span.bytes) } == false)
+        #expect(try overlaps([30_000]) { try $0.accept(9, count: 30_000) } == false)
 
         let log = try Flight([]).log
         _ = try log.append(membership: [UInt8]([4]).span.bytes)
@@ -185,6 +185,21 @@ struct OverlapTests {
                     == Array(repeating: .whole, count: Int(live.recovered.highestSlot.rawValue)))
             #expect(try live.forEachRecord(in: 0) { record, _ in !record.isDamaged } && live.skipped.isEmpty)
         }
+    }
+
+    @Test(
+        "a reader of a running log reports corruption, also without syncs",
+        arguments: [SyncMode.syncCall, .unsafeNoSync])
+    func liveCorruption(mode: SyncMode) throws {
+        let flight = try Flight([100], mode: mode)
+        flight.log.flush()
+        let record = try #require(try map(flight.fixture.fileSystem).groups.flatMap(\.records).first)
+        let fileSystem = flight.fixture.fileSystem
+        let path = try map(fileSystem).segments[0].path
+        fileSystem.change { $0.damage(path, at: record.bytes.lowerBound, flipping: 1) }
+        let audit = try LogAudit(
+            fileSystem: fileSystem, directory: LogFixture.directory, policy: .cluster, isLive: true)
+        #expect(audit.recovered.report.damages.map(\.part) == [.payload(Slot(rawValue: 1))])
     }
 
     @Test("a reader of a stopped member's log reports a gap until its slots are replaced")

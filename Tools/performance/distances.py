@@ -32,11 +32,14 @@ def distances(runs: dict[str, Run]) -> dict[str, str]:
 
     def stale(role: str) -> list[str]:
         run = runs["distance-1"]
-        shares = (median(run, "set, then get elsewhere", server, f"old values, set through {role}") for server in servers(run))
+        name = f"old values, set through {role}"
+        shares = (median(run, "set, then get elsewhere", server, name) for server in servers(run))
         return [role.capitalize(), *(number(share, "%", 0.01) for share in shares)]
 
     writes = [[title, *(write(runs[part], case, name) for name in servers(runs[part]))] for part, case, title in WRITES]
-    locks = [[title, *(handover(runs[part], name) for name in servers(runs[part])[:2])] for part, title in LOCKS.items()]
+    locks = [
+        [title, *(handover(runs[part], name) for name in servers(runs[part])[:2])] for part, title in LOCKS.items()
+    ]
     return {
         "distant_writes": table(["Round trip", "Aviary", "ZooKeeper", "etcd"], writes),
         "distant_locks": table(["Round trip", "Aviary", "ZooKeeper"], locks),

@@ -128,8 +128,6 @@ def comparison(run: Run) -> dict[str, str]:
         "peers": f"{version(zookeeper)} and {version(etcd)}",
         "throughput": table(["Workload", "Aviary", "ZooKeeper"], rows(WORKLOADS, [aviary, zookeeper])),
         "ycsb": table(["Three servers", "Aviary", "ZooKeeper", "etcd"], rows(YCSB, [aviary, zookeeper, etcd])),
-        "stale": number(median(run, "set, then get elsewhere", aviary, "old values"), "%", 0.01),
-        "stale_zookeeper": number(median(run, "set, then get elsewhere", zookeeper, "old values"), "%", 0.01),
         "delayed": duration(median(run, "1 ms links and syncs, set/1x1", aviary, "p50")),
     }
 

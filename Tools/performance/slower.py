@@ -23,6 +23,9 @@ RESULTS = {
     "written each": "bytes written",
     "written per set": "bytes written",
     "max": "longest wait",
+    "old values": "stale reads",
+    "old values, set through the leader": "stale reads after a write through the leader",
+    "old values, set through a follower": "stale reads after a write through a follower",
 }
 PREFIXES = {
     "volume": "One server on a cloud volume: ",

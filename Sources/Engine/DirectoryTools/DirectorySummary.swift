@@ -154,6 +154,7 @@ package struct DirectorySummary: Sendable {
         // Corrupt log records are only a notice if there are other voters, from which the server can fetch them again,
         // or if every slot already has another intact record.
         let isRepaired = state.policy == .cluster && found.accepted.allSatisfy { $0.state == .whole }
+        if !isSoleVoter, found.accepted.contains(where: { $0.state != .whole }) { needsPeers = true }
         for damage in found.report.damages {
             let isNotice = !damage.preventsStart && (!isSoleVoter || isRepaired)
             if isNotice { notices.append("\(damage)") } else { problems.append("\(damage)") }

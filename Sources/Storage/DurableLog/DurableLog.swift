@@ -17,8 +17,8 @@ package final class DurableLog: @unchecked Sendable {
     // or to the one that calls `stepPreparer`.
 
     let shared: LogShared
-    private let writer: LogWriter
-    private let preparer: SegmentPreparer
+    let writer: LogWriter
+    let preparer: SegmentPreparer
     private let probe: [SyncModeProbe.Result]
     private let reader: LogReader
     /// Whether segments start small. Cached from `LogOptions`, which is too large to copy for each command.
@@ -28,9 +28,9 @@ package final class DurableLog: @unchecked Sendable {
     private let writerThread: DedicatedThread?
     private let preparerThread: DedicatedThread?
     private let positionThread: DedicatedThread?
-    private let packer: SegmentPacker
+    let packer: SegmentPacker
     private let packerThread: DedicatedThread?
-    private let archiver: SegmentArchiver?
+    let archiver: SegmentArchiver?
     private let archiverThread: DedicatedThread?
 
     /// Opens or creates the log in a directory. The directory must exist, and the caller must have locked it.
@@ -452,7 +452,7 @@ package final class DurableLog: @unchecked Sendable {
     }
 
     /// Repeats a stalled write for as long as the preparer makes progress. No preparer thread may be running.
-    private func preparingSegments(for write: () -> LogWriter.Outcome) -> LogWriter.Outcome {
+    func preparingSegments(for write: () -> LogWriter.Outcome) -> LogWriter.Outcome {
         var outcome = writer.locked(write)
         while outcome == .stalled {
             let preparation = preparer.step()
@@ -461,42 +461,5 @@ package final class DurableLog: @unchecked Sendable {
             if preparation == .shortOfSpace { break }
         }
         return outcome
-    }
-
-    // MARK: Manual stepping
-
-    /// Writes one group, as the writer thread would. For a log that runs without its own threads.
-    ///
-    /// - Parameter skippedCount: lets the group overtake this many of those that `stepIssue` has put in flight.
-    /// - Returns: whether a group was written.
-    @discardableResult
-    package func stepWriter(skipping skippedCount: Int = 0) -> Bool {
-        let outcome = preparingSegments { writer.writeGroup(skipping: skippedCount) }
-        if outcome == .wrote { shared.onProgress() }
-        return outcome == .wrote
-    }
-
-    /// Puts the next group in flight, if the rules for overlapping allow that. `stepWriter` writes it.
-    @discardableResult
-    package func stepIssue() -> Bool { failure == nil && writer.locked(writer.issueGroup) == .wrote }
-
-    /// Does one step of background work for a log that runs without its own threads: archives a full segment,
-    /// prepares an empty segment for future writes, or packs a segment of history.
-    ///
-    /// - Returns: whether more work may remain.
-    @discardableResult
-    package func stepPreparer() -> Bool { archiver?.step() == true || preparer.step() == .worked || packer.step() }
-
-    /// Syncs the durable position, as its thread does.
-    package func stepPosition() { shared.recorder?.sync() }
-
-    /// Brings the archive up to date, as the archiver thread does once per interval.
-    package func stepArchiver() { archiver?.synchronize() }
-
-    /// Writes a mark, as the writer thread does when idle or, with `isCleanStop`, as `close` does.
-    @discardableResult
-    package func stepMark(isCleanStop: Bool = false) -> Bool {
-        if isCleanStop { return preparingSegments { writer.writeMark(isCleanStop: true) } == .wrote }
-        return writer.locked { writer.needsMark && writer.writeMark(isCleanStop: false) == .wrote }
     }
 }

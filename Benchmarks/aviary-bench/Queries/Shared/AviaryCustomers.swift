@@ -26,6 +26,18 @@ struct AviaryCustomers: CustomerStore {
         }
     }
 
+    nonisolated(nonsending) func scannedPage(fromScore score: Int, limit: Int) async throws -> [Customer] {
+        var page: [Customer] = []
+        var token: PageToken?
+        for try await (customer, next) in Self.all.scan(KeyRange(from: score), by: Self.byScore, in: store).prefix(
+            limit)
+        {
+            page.append(customer)
+            token = next
+        }
+        return token?.rawValue.isEmpty == false ? page : []
+    }
+
     nonisolated(nonsending) func page(fromID id: Int, limit: Int) async throws -> [Customer] {
         try await store.read { try await Self.all.records(KeyRange(from: id), limit: limit, in: $0) }
     }

@@ -4,6 +4,7 @@ enum CustomerRow: String, QueryRow {
     case range = "Range of 5 records"
     case page = "Page of 50 records"
     case pageOnMainActor = "Page of 50 on the main actor"
+    case scannedPage = "Page of 50 from a scan"
     case pageByID = "Page of 50 by primary key"
     case count = "Count of 1,000"
     case update = "Update of one record"

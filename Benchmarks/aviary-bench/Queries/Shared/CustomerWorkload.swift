@@ -37,6 +37,10 @@ struct CustomerWorkload: QueryWorkload {
             let (scores, ids) = randomScores(customerCount: Self.pageLength, using: &random)
             let page = try await store.page(fromScore: scores.lowerBound, limit: Self.pageLength)
             isCorrect = page.elementsEqual(ids) { $0.id == $1 }
+        case .scannedPage:
+            let (scores, ids) = randomScores(customerCount: Self.pageLength, using: &random)
+            let page = try await store.scannedPage(fromScore: scores.lowerBound, limit: Self.pageLength)
+            isCorrect = page.elementsEqual(ids) { $0.id == $1 }
         case .pageByID:
             let first = random.number(below: data.count - Self.pageLength + 1)
             let page = try await store.page(fromID: first, limit: Self.pageLength)

@@ -27,7 +27,6 @@ struct MaintenanceThreads: Sendable {
         transfers = MaintenanceThread(name: "aviary-transfer", niceness: 5, onOutcome: onOutcome)
     }
 
-    /// Each thread starts with its first job.
     func start() {
         for thread in [checkpoints, snapshots, scrubs, transfers, files] { thread.start() }
     }
@@ -92,8 +91,12 @@ final class MaintenanceThread: Sendable {
         }
     }
 
+    /// A background thread starts with its first job. Any other starts at once, because it keeps the priority of its creator,
+    /// and a job can come from any thread of an embedding program.
     private func startThreadIfNeeded(_ state: inout State) {
-        guard state.thread == nil, state.isStarted, !state.isStopping, !state.jobs.isEmpty else { return }
+        guard state.thread == nil, state.isStarted, !state.isStopping, niceness == 0 || !state.jobs.isEmpty else {
+            return
+        }
         state.thread = DedicatedThread(name: name, niceness: niceness) { [self] in run() }
     }
 

@@ -82,8 +82,9 @@ package final class LogScrub {
         }
         for group in scan.groups where group.header.ordinal < end {
             let ordinal = group.header.ordinal
-            if ordinal > expected, try !shared.hasReplaced(gapFrom: expected, before: group.header) {
-                note(.groups(first: expected, last: ordinal - 1), offset)
+            if ordinal > expected {
+                let isReplaced = try shared.hasReplaced(gapFrom: expected, before: group.header)
+                if !isReplaced { note(.groups(first: expected, last: ordinal - 1), offset) }
             }
             if let part = group.firstDamage {
                 let summary = group.header.summary

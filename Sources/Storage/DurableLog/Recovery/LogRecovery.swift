@@ -206,7 +206,7 @@ struct LogRecovery {
         if header.overlaps(groupsFrom: first) {
             facts.header = scan.unreadableBlocks.contains(position.offset) ? .unreadable : .overtaken
         }
-        if isLive, !facts.wasDurable { return isCut = true }
+        if !facts.wasDurable, mayBeInFlight(header) { return isCut = true }
         var damage = LogDamage(
             path: position.segment?.path ?? scan.path,
             offset: position.segment == nil ? Layout.firstGroupOffset : position.offset,
@@ -226,6 +226,9 @@ struct LogRecovery {
             throw .damaged(damage)
         }
     }
+
+    /// A log without syncs proves no group durable, so a fault anywhere in it would pass for a write in flight.
+    private func mayBeInFlight(_ header: GroupHeader) -> Bool { isLive && !header.flags.contains(.unsafeNoSync) }
 
     /// Returns whether a corrupt or missing group is torn, and tells the writer if so.
     private mutating func noteTear(of group: UInt64, before later: some Sequence<GroupHeader>) -> Bool {
@@ -250,7 +253,7 @@ struct LogRecovery {
         later: @autoclosure () -> some Sequence<GroupHeader>
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
-        if isLive, !wasDurable, !group.areRecordsIntact { return isCut = true }
+        if !wasDurable, !group.areRecordsIntact, mayBeInFlight(group.header) { return isCut = true }
         let facts = GroupFacts(
             header: .whole, areRecordsIntact: group.areRecordsIntact, wasDurable: wasDurable, policy: policy)
         switch facts.verdict {

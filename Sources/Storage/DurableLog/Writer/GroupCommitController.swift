@@ -14,7 +14,7 @@
 /// 4. otherwise waits until twice the usual turnaround time or half a sync has passed since the release.
 ///
 /// Clients that write independently form no cohort, and each would wait for the rest of the running sync. For them, the next
-/// group starts a quarter of a sync after the previous one, as long as `OverlapGauge` finds that the disk keeps up.
+/// group starts at least a quarter of a sync after the previous one, as long as `OverlapGauge` finds that the disk keeps up.
 ///
 /// The controller counts the clients itself, because no other component knows which clients have a response and are
 /// about to send again.
