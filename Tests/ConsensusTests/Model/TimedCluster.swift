@@ -81,6 +81,10 @@ struct TimedCluster {
     }
 
     private mutating func settle() {
+        // As in a resting engine, the clock also advances between the ticks.
+        for index in nodes.indices where nodes[index].core.map({ now < $0.nextDeadline }) == true {
+            nodes[index].core?.advanceClock(to: now)
+        }
         var isMoving = true
         while isMoving {
             isMoving = false
