@@ -51,7 +51,7 @@ simulation() {
     simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000" \
         "$simulate --first-seed 167435131 --seeds 1 --slow --changing" "$simulate --first-seed 125826855 --seeds 1 --slow" \
         "$simulate --first-seed 211655133 --seeds 1 --transactions" "$simulate --first-seed 31829976 --seeds 1 --growing" \
-        "$simulate --first-seed $(first_seed) --seeds 200"
+        "$simulate --first-seed 26405708 --seeds 1 --transactions" "$simulate --first-seed $(first_seed) --seeds 200"
 }
 
 simulation_campaign() {

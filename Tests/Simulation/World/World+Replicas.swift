@@ -166,7 +166,21 @@ extension World {
             let left = crashed(image, way: way)
             if mayTear(left, at: replica) { return left }
         }
-        return crashed(image, way: 1)
+        let kept = crashed(image, way: 1)
+        return !options.overlapsSyncs || mayTear(kept, at: replica) ? kept : withoutOvertakingGroups(kept)
+    }
+
+    /// Even with all its changes, a disk can lack a group that later ones have overtaken. That is a tear. If `atlas` denies it,
+    /// the crash loses those later groups too, which were not acknowledged.
+    private func withoutOvertakingGroups(_ image: DiskImage) -> DiskImage {
+        guard let gap = inspect(image)?.report.damages.first(where: { $0.isTorn && !$0.wasDurable }) else {
+            return image
+        }
+        var image = image
+        for group in map(of: image)?.groups ?? [] where group.path == gap.path && group.bytes.lowerBound > gap.offset {
+            image.zero(group.path, blocks: group.bytes)
+        }
+        return image
     }
 
     private func crashed(_ image: DiskImage, way: UInt64) -> DiskImage {
