@@ -29,8 +29,12 @@ private struct DiskModel {
         }
         var controller = GroupCommitController()
         var coming = (0..<clientCount).map { _ in pause() }.sorted()
-        var (pending, flight, latencies): ([UInt64], [Group], [UInt64]) = ([], [], [])
-        var (now, groupCount, overlapCount): (UInt64, Int, Int) = (0, 0, 0)
+        var pending: [UInt64] = []
+        var flight: [Group] = []
+        var latencies: [UInt64] = []
+        var now: UInt64 = 0
+        var groupCount = 0
+        var overlapCount = 0
         while groupCount < 4_000 {
             var wait: UInt64?
             if !pending.isEmpty, flight.count < GroupCommitController.depthMax {

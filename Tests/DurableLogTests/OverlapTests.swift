@@ -82,7 +82,7 @@ struct OverlapTests {
         #expect(try flight.fixture.inspect().accepted.count == 4)
     }
 
-    @Test("overlap needs permission, and excludes state, large groups, another segment and a fifth group")
+    @Test("overlap needs permission, and excludes state, another segment and a fifth group")
     func limits() throws {
         let (held, _) = try LogFixture().open()
         for slot in 1...2 as ClosedRange<UInt64> {
@@ -108,6 +108,20 @@ struct OverlapTests {
         try log.accept(2)
         log.submit()
         #expect(!log.stepIssue())
+    }
+
+    @Test("no group overlaps while 256 KiB wait for a sync", arguments: [50_000, 70_000])
+    func backlog(byteCount: Int) throws {
+        var fixture = try LogFixture()
+        fixture.options.segmentByteCount = 1_048_576
+        let (log, _) = try fixture.open()
+        log.allowOverlap()
+        try log.accept(1, count: 200_000)
+        log.submit()
+        #expect(log.stepIssue())
+        try log.accept(2, count: byteCount)
+        log.submit()
+        #expect(log.stepIssue() == (byteCount == 50_000))
     }
 
     @Test("a standalone log keeps a prefix after a crash with any subset of the blocks", arguments: shapes)
@@ -249,7 +263,8 @@ struct OverlapTests {
     func failure() throws {
         for failing in 0..<3 {
             let flight = try Flight([100, 100, 100])
-            let (log, fileSystem) = (flight.log, flight.fixture.fileSystem)
+            let log = flight.log
+            let fileSystem = flight.fixture.fileSystem
             if failing < 2 { #expect(log.stepWriter(skipping: 2)) }
             fileSystem.inject(FaultInjection(.sync, errno: .ioError, pathPart: "log-0"))
             #expect(!log.stepWriter(skipping: failing) && !log.stepWriter())
@@ -266,7 +281,8 @@ struct OverlapTests {
     @Test("after a lack of space, every group in flight is written again")
     func shortage() throws {
         let flight = try Flight([100, 5_000, 100])
-        let (log, fileSystem) = (flight.log, flight.fixture.fileSystem)
+        let log = flight.log
+        let fileSystem = flight.fixture.fileSystem
         #expect(log.stepWriter(skipping: 2))
         fileSystem.inject(FaultInjection(.sync, errno: .noSpace, isPersistent: true, pathPart: "log-0"))
         #expect(!log.stepWriter(skipping: 1) && log.status.isShortOfSpace)

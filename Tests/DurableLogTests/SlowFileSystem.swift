@@ -18,7 +18,10 @@ final class SlowFileSystem: FileSystem {
         private let owner: SlowFileSystem
         private let runningCount = Atomic(0)
 
-        init(_ base: any File, _ owner: SlowFileSystem) { (self.base, self.owner) = (base, owner) }
+        init(_ base: any File, _ owner: SlowFileSystem) {
+            self.base = base
+            self.owner = owner
+        }
 
         func write(_ bytes: RawSpan, at offset: UInt64) throws(FileError) {
             if runningCount.add(1, ordering: .relaxed).oldValue > 0 { owner.sharedFileCount.add(1, ordering: .relaxed) }

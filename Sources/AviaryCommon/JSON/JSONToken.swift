@@ -117,7 +117,8 @@ private struct Scanner {
         while offset &+ 8 <= text.count {
             let word = UInt64(
                 littleEndian: UnsafeRawBufferPointer(text).loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-            let (quotes, backslashes) = (word ^ (ones &* 0x22), word ^ (ones &* 0x5C))
+            let quotes = word ^ (ones &* 0x22)
+            let backslashes = word ^ (ones &* 0x5C)
             // A subtraction borrows only from the first special byte on, so the lowest high bit is exact.
             let special = (word | (word &- ones &* 0x20) | (quotes &- ones) | (backslashes &- ones)) & (ones &* 0x80)
             if special != 0 { return offset &+ special.trailingZeroBitCount / 8 }

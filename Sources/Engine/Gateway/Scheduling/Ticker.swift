@@ -16,7 +16,10 @@ final class Ticker {
 
     /// - Parameter isIdle: whether the gateway has no work that waits for a tick.
     init(_ engine: ReplicaEngine, _ host: any GatewayHost, isIdle: @escaping () -> Bool, tick: @escaping () -> Void) {
-        (self.engine, self.host, self.isIdle, self.tick) = (engine, host, isIdle, tick)
+        self.engine = engine
+        self.host = host
+        self.isIdle = isIdle
+        self.tick = tick
         plan()
     }
 

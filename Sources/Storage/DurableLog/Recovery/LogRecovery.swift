@@ -425,6 +425,9 @@ struct LogRecovery {
         live.removeAll { $0.ordinal > lastTaken }
         if isCut { position.segment = nil }
         // The log ends in a packed segment if the later ones are lost. That file is durable, and must not be written.
-        if live.last?.packedByteCount != nil { (position.segment, lastGroups) = (nil, nil) }
+        if live.last?.packedByteCount != nil {
+            position.segment = nil
+            lastGroups = nil
+        }
     }
 }

@@ -316,7 +316,8 @@ final class LogWriter: @unchecked Sendable {
             // Some file systems open a file for direct I/O, but then reject some or all writes. Plain `O_DSYNC` is
             // equally durable, and the whole group is rewritten.
             guard mode == .direct, error.errno == .invalidArgument else { throw error }
-            (mode, file) = (.dataSync, nil)
+            mode = .dataSync
+            file = nil
             try put(&write, with: &file, &mode)
         }
     }
