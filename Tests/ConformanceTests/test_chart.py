@@ -19,7 +19,7 @@ from support.kubernetes.release import CHART, Load, Release
 from support.machines.site import Site, Witness, manual
 from support.server import CHECKOUT
 
-MANUAL = CHECKOUT / "docs/getting-started/kubernetes.md"
+MANUAL = CHECKOUT / "docs/operating/kubernetes.md"
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ import zlib
 from .cluster import Cluster, Replica
 from .server import CHECKOUT, LOG_JAR, Aviary, Server, ZooKeeper, free_port, wait_until
 
-MANUAL = (CHECKOUT / "docs/getting-started/migrating-from-zookeeper.md").read_text()
+MANUAL = (CHECKOUT / "docs/operating/migrating-from-zookeeper.md").read_text()
 NEWER_JARS = CHECKOUT / ".build/peers/usr/share/java"
 #: Quorum TLS needs it, but Debian's manifest omits it.
 CODEC_JAR = "/usr/share/java/netty-codec.jar"
