@@ -61,7 +61,8 @@ struct CollectionsCommand: AsyncParsableCommand {
         for recordCount in queries.recordCounts(records: records) where records > 0 {
             let table = try await QueryTable(
                 recordCount: recordCount, filter: queries.only,
-                rounds: QueryRounds(count: rounds, duration: .seconds(seconds)), directory: "\(directory)/queries")
+                rounds: QueryRounds(count: rounds, duration: .seconds(seconds), taskCounts: queries.readers.values),
+                directory: "\(directory)/queries")
             common.print([table.text, ""])
             findings.add(table.findings)
         }

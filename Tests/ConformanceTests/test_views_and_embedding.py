@@ -121,17 +121,18 @@ def test_the_collections_benchmark_compares_with_sqlite(tmp_path):
     command = [Aviary.executable.parent / "aviary-bench", "collections", "--sizes", "1", *sizes]
     output = subprocess.run(command, capture_output=True, check=True, timeout=120).stdout
     figures = json.loads(output)["findings"]["figures"]
-    assert len(figures) == 22 + 15 * 3 and all(figure["rounds"][0] > 0 for figure in figures), figures
-    assert [figure["server"] for figure in figures[22:]] == ["aviary", "sqlite", "lmdb"] * 15
+    assert len(figures) == 22 + 29 * 3 and all(figure["rounds"][0] > 0 for figure in figures), figures
+    assert [figure["server"] for figure in figures[22:]] == ["aviary", "sqlite", "lmdb"] * 29
 
 
 @pytest.mark.benchmark
 def test_the_collections_benchmark_measures_selected_rows_at_each_size(tmp_path):
     sizes = ["--query-records", "1000", "--sizes", "1,2", "--rounds", "2", "--seconds", "0.01", "--directory", tmp_path]
-    command = [Aviary.executable.parent / "aviary-bench", "collections", *sizes, "--json", "--only"]
+    command = [Aviary.executable.parent / "aviary-bench", "collections", *sizes, "--readers", "1,3", "--json", "--only"]
     output = subprocess.run([*command, "PAGE OF 100"], capture_output=True, check=True, timeout=120).stdout
     figures = json.loads(output)["findings"]["figures"]
-    subjects = [f"Plain: page of 100 with data, {count} values" for count in (2000, 4000) for _ in range(3)]
+    rows = ["Plain: page of 100 with data", "Plain: page of 100 with data, 3 tasks"]
+    subjects = [f"{row}, {count} values" for count in (2000, 4000) for row in rows for _ in range(3)]
     assert [figure["subject"] for figure in figures] == subjects
     assert all(len(figure["rounds"]) == 2 for figure in figures)
     assert subprocess.run([*command, "no such row"], capture_output=True, timeout=120).returncode == 64

@@ -2,7 +2,7 @@ internal import CLMDB
 
 /// A thin wrapper around LMDB's C interface, used as the baseline for a store built on LMDB.
 ///
-/// Only one thread at a time may use it. Every return code is checked, and errors name the failed call.
+/// Several threads may read, but only one at a time may write. Every return code is checked, and errors name the failed call.
 package final class RawLMDB: @unchecked Sendable {
     private var environment: OpaquePointer?
     private var database: MDB_dbi = 0

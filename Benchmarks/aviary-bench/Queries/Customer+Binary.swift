@@ -1,22 +1,34 @@
-/// The record format for raw LMDB: the ID, score, balance and length of the address, followed by the address and name.
+import FoundationEssentials
+
+/// The record format for raw LMDB: the numbers, followed by each text after its length.
 extension Customer {
-    private static let headerByteCount = 32
+    private typealias Numbers = (id: Int, score: Int, balance: Int, postalCode: Int, created: Double, isActive: Int)
 
     init(binary bytes: UnsafeRawBufferPointer) {
-        let nameStart = Self.headerByteCount + bytes.loadUnaligned(fromByteOffset: 24, as: Int.self)
-        id = bytes.loadUnaligned(fromByteOffset: 0, as: Int.self)
-        score = bytes.loadUnaligned(fromByteOffset: 8, as: Int.self)
-        balance = bytes.loadUnaligned(fromByteOffset: 16, as: Int.self)
-        email = String(decoding: bytes[Self.headerByteCount..<nameStart], as: UTF8.self)
-        name = String(decoding: bytes[nameStart...], as: UTF8.self)
+        let numbers = bytes.loadUnaligned(as: Numbers.self)
+        var offset = MemoryLayout<Numbers>.size
+        func text() -> String {
+            let start = offset + 1
+            offset = start + Int(bytes[offset])
+            return String(decoding: bytes[start..<offset], as: UTF8.self)
+        }
+        self.init(
+            id: numbers.id, email: text(), name: text(), score: numbers.score, balance: numbers.balance,
+            isActive: numbers.isActive != 0, created: Date(timeIntervalSinceReferenceDate: numbers.created),
+            notes: text(), address: Address(street: text(), city: text(), postalCode: numbers.postalCode))
     }
 
     var binary: [UInt8] {
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(Self.headerByteCount + email.utf8.count + name.utf8.count)
-        withUnsafeBytes(of: (id, score, balance, email.utf8.count)) { bytes += $0 }
-        bytes += email.utf8
-        bytes += name.utf8
+        bytes.reserveCapacity(512)
+        let numbers: Numbers = (
+            id, score, balance, address.postalCode, created.timeIntervalSinceReferenceDate, isActive ? 1 : 0
+        )
+        withUnsafeBytes(of: numbers) { bytes += $0 }
+        for text in [email, name, notes, address.street, address.city] {
+            bytes.append(UInt8(text.utf8.count))
+            bytes += text.utf8
+        }
         return bytes
     }
 }

@@ -7,7 +7,6 @@ struct LMDBCustomers: CustomerStore {
         case records, emails, scores
     }
 
-    let name = "lmdb"
     private let database: RawLMDB
 
     init(directory: String) throws { database = try RawLMDB(opening: directory) }

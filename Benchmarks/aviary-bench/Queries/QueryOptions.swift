@@ -10,6 +10,8 @@ struct QueryOptions: ParsableArguments {
     var queryRecords: Int?
     @Option(help: "Comma-separated multiples of --query-records. Each has its own table.")
     var sizes = NumberList(1, 10)
+    @Option(help: "Comma-separated numbers of tasks that read at once in the query table.")
+    var readers = NumberList(1, 2, 4)
     @Flag(help: "Measure only the query table.")
     var queriesOnly = false
     @Option(
@@ -23,9 +25,10 @@ struct QueryOptions: ParsableArguments {
     func validate() throws {
         if let queryRecords { try check(queryRecords, in: CustomerData.countMin...1_000_000, "--query-records") }
         for size in sizes.values { try check(size, in: 1...100, "--sizes") }
-        guard !CustomerRow.matching(only).isEmpty || !PlainRow.matching(only).isEmpty else {
-            let names = CustomerRow.allCases.map(\.rawValue) + PlainRow.allCases.map(\.rawValue)
-            throw ValidationError("--only matches no row; the rows are: \(names.joined(separator: "; "))")
+        for count in readers.values { try check(count, in: 1...64, "--readers") }
+        guard QueryComparison.hasRow(matching: only) else {
+            let titles = QueryComparison.titles.joined(separator: "; ")
+            throw ValidationError("--only matches no row; the rows are: \(titles)")
         }
     }
 

@@ -15,26 +15,13 @@ struct QueryTable {
     /// Measures the rows whose title contains `filter`, and then removes `directory`.
     init(recordCount: Int, filter: String?, rounds: QueryRounds, directory: String) async throws {
         self.recordCount = recordCount
-        let customerRows = CustomerRow.matching(filter)
-        if !customerRows.isEmpty {
-            try ScratchDirectory.make(directory)
-            defer { ScratchDirectory.remove(directory) }
-            let comparison = CustomerComparison(
-                rows: customerRows, recordCount: recordCount, rounds: rounds, reportStep: { ProgressReporter.step($0) })
-            let samples = try await comparison.measure([
-                LMDBCustomers(directory: "\(directory)/lmdb"),
-                SQLiteCustomers(path: "\(directory)/customers.db"),
-                AviaryCustomers(directory: "\(directory)/aviary"),
-            ])
-            add(samples, titles: customerRows.map(\.rawValue), size: "\(recordCount) records")
-        }
-        let plainRows = PlainRow.matching(filter)
-        if !plainRows.isEmpty {
-            defer { ScratchDirectory.remove(directory) }
-            let comparison = PlainComparison(
-                rows: plainRows, valueCount: valueCount, rounds: rounds, directory: directory)
-            add(try await comparison.measure(), titles: plainRows.map(\.rawValue), size: "\(valueCount) values")
-        }
+        let lmdb = StoreKind(product: "lmdb", customers: LMDBCustomers.init, rows: LMDBRows.init)
+        let comparison = QueryComparison(
+            kinds: [lmdb] + StoreKind.sqlite + [.aviary], recordCount: recordCount, rounds: rounds,
+            directory: directory,
+            reportStep: { ProgressReporter.step($0) })
+        add(try await comparison.measure(CustomerRow.matching(filter)), size: "\(recordCount) records")
+        add(try await comparison.measure(PlainRow.matching(filter)), size: "\(valueCount) values")
     }
 
     /// The medians, and SQLite's time divided by Aviary's.
@@ -50,13 +37,12 @@ struct QueryTable {
         return table.text
     }
 
-    private mutating func add(_ samples: [QuerySample], titles: [String], size: String) {
-        for title in titles {
+    private mutating func add(_ samples: [QuerySample], size: String) {
+        for title in samples.rows {
             let subject = "\(title), \(size)"
             rows.append((title, subject))
             for name in Self.storeNames {
-                let times = samples.filter { $0.row == title && $0.storeName == name }.map(\.nanoseconds)
-                findings.add(subject, name, "time", .nanoseconds, times)
+                findings.add(subject, name, "time", .nanoseconds, samples.times(of: title, in: name))
             }
         }
     }

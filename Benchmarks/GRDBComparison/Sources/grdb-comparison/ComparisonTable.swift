@@ -4,38 +4,43 @@ struct ComparisonTable: Encodable {
         let name: String
         /// The time per operation in each round, by store.
         let nanoseconds: [String: [Double]]
-        /// The median of the faster GRDB store, divided by Aviary's median.
-        let ratio: Double
+        /// The median of each product's fastest configuration.
+        let medians: [String: Double]
+        /// GRDB's median divided by Aviary's; nil for plain values.
+        let ratio: Double?
+        let sqliteRatio: Double?
     }
 
-    private static let storeNames = ["aviary"] + GRDBCustomers.Access.allCases.map(\.rawValue)
+    private static let products = ["aviary", "grdb", "sqlite"]
 
     let records: Int
     let rows: [Row]
 
-    init(recordCount: Int, rows: [CustomerRow], samples: [QuerySample]) {
+    init(recordCount: Int, samples: [QuerySample]) {
         records = recordCount
-        self.rows = rows.map { row in
-            let own = samples.filter { $0.row == row.rawValue }
-            let times = Dictionary(grouping: own, by: \.storeName).mapValues { $0.map(\.nanoseconds) }
-            let medians = Self.medians(times)
-            return Row(name: row.rawValue, nanoseconds: times, ratio: min(medians[1], medians[2]) / medians[0])
+        rows = samples.rows.map { row in
+            var medians: [String: Double] = [:]
+            for product in Self.products {
+                let times = samples.times(of: row, in: product)
+                if !times.isEmpty { medians[product] = Spread(times).median }
+            }
+            let own = medians["aviary"] ?? .nan
+            let byStore = Dictionary(grouping: samples.filter { $0.row == row }, by: \.storeName)
+            return Row(
+                name: row, nanoseconds: byStore.mapValues { $0.map(\.nanoseconds) }, medians: medians,
+                ratio: medians["grdb"].map { $0 / own }, sqliteRatio: medians["sqlite"].map { $0 / own })
         }
     }
 
     var text: String {
         var table = TextTable([
-            "\(records) records", "Aviary, us", "DatabaseQueue, us", "DatabasePool, us", "faster GRDB / Aviary",
+            "\(records) records or \(2 * records) values", "Aviary, us", "GRDB, us", "SQLite, us", "GRDB / Aviary",
+            "SQLite / Aviary",
         ])
         for row in rows {
-            let times = Self.medians(row.nanoseconds).map { Format.decimal($0 / 1e3, 2) }
-            table.add([row.name] + times + [Format.ratio(row.ratio)])
+            let times = Self.products.map { row.medians[$0].map { Format.decimal($0 / 1e3, 2) } ?? "-" }
+            table.add([row.name] + times + [row.ratio, row.sqliteRatio].map { $0.map { Format.ratio($0) } ?? "-" })
         }
         return table.text
-    }
-
-    /// In the order of `storeNames`.
-    private static func medians(_ times: [String: [Double]]) -> [Double] {
-        storeNames.map { Spread(times[$0] ?? []).median }
     }
 }

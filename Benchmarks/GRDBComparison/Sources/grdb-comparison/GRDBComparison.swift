@@ -1,22 +1,25 @@
 import ArgumentParser
 import Foundation
 
-/// Compares typed collections with GRDB's `Codable` records.
+/// Compares typed collections with GRDB's `Codable` records, and with SQLite itself.
 @main
 struct GRDBComparison: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "grdb-comparison",
-        abstract: "Compare Aviary's typed collections with GRDB's Codable records.",
+        abstract: "Compare Aviary's typed collections with GRDB's Codable records and with SQLite.",
         discussion: """
-            Measures the time per operation of the record rows of 'aviary-bench collections', in alternating rounds. \
+            Measures the time per operation of the query table of 'aviary-bench collections', in alternating rounds. \
             GRDB uses its query interface, WAL mode and synchronous=FULL, with both a DatabaseQueue and a \
-            DatabasePool. The ratio is the faster one's time divided by Aviary's, so Aviary is faster above 1.
+            DatabasePool. A ratio is the time of the peer's faster configuration divided by Aviary's, so Aviary is \
+            faster above 1.
             """)
 
     @Option(help: "Number of records at size 1.")
     var records = 100_000
     @Option(help: "Comma-separated multiples of --records. Each has its own table.")
     var sizes = "1,10"
+    @Option(help: "Comma-separated numbers of tasks that read at once.")
+    var readers = "1,2,4"
     @Option(
         help: ArgumentHelp("Measure only the rows whose name contains this text, ignoring case.", valueName: "text"))
     var only: String?
@@ -30,16 +33,19 @@ struct GRDBComparison: AsyncParsableCommand {
     var json = false
 
     /// An entry that is not a number becomes 0, which `validate` rejects.
-    private var multiples: [Int] { sizes.split(separator: ",", omittingEmptySubsequences: false).map { Int($0) ?? 0 } }
+    private func numbers(_ list: String) -> [Int] {
+        list.split(separator: ",", omittingEmptySubsequences: false).map { Int($0) ?? 0 }
+    }
 
     func validate() throws {
         try check(records, in: CustomerData.countMin...1_000_000, "--records")
-        for multiple in multiples { try check(multiple, in: 1...100, "each number of --sizes") }
+        for multiple in numbers(sizes) { try check(multiple, in: 1...100, "each number of --sizes") }
+        for count in numbers(readers) { try check(count, in: 1...64, "each number of --readers") }
         try check(rounds, in: 1...10_000, "--rounds")
         try check(seconds, in: 0.001...86_400, "--seconds")
         guard !directory.isEmpty else { throw ValidationError("--directory must not be empty") }
-        guard !CustomerRow.matching(only).isEmpty else {
-            let names = CustomerRow.allCases.map(\.rawValue).joined(separator: "; ")
+        guard QueryComparison.hasRow(matching: only) else {
+            let names = QueryComparison.titles.joined(separator: "; ")
             throw ValidationError("--only matches no row; the rows are: \(names)")
         }
     }
@@ -49,7 +55,7 @@ struct GRDBComparison: AsyncParsableCommand {
         printError("warning: the times of a debug build are not meaningful; build with -c release")
         #endif
         var tables: [ComparisonTable] = []
-        for multiple in multiples { tables.append(try await measure(recordCount: multiple * records)) }
+        for multiple in numbers(sizes) { tables.append(try await measure(recordCount: multiple * records)) }
         if json {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
@@ -60,18 +66,19 @@ struct GRDBComparison: AsyncParsableCommand {
     }
 
     private func measure(recordCount: Int) async throws -> ComparisonTable {
-        let scratch = "\(directory)/grdb-comparison-\(UUID())"
-        try FileManager.default.createDirectory(atPath: scratch, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(atPath: scratch) }
-        let comparison = CustomerComparison(
-            rows: CustomerRow.matching(only), recordCount: recordCount,
-            rounds: QueryRounds(count: rounds, duration: .seconds(seconds)), reportStep: { ProgressReporter.step($0) })
-        let samples = try await comparison.measure([
-            GRDBCustomers(.queue, directory: scratch),
-            GRDBCustomers(.pool, directory: scratch),
-            AviaryCustomers(directory: "\(scratch)/aviary"),
-        ])
-        return ComparisonTable(recordCount: recordCount, rows: comparison.rows, samples: samples)
+        let grdb = GRDBCustomers.Access.allCases.map { access in
+            StoreKind(
+                product: "grdb", configuration: access.rawValue, customers: { try GRDBCustomers(access, directory: $0) }
+            )
+        }
+        let comparison = QueryComparison(
+            kinds: grdb + StoreKind.sqlite + [.aviary],
+            recordCount: recordCount,
+            rounds: QueryRounds(count: rounds, duration: .seconds(seconds), taskCounts: numbers(readers)),
+            directory: "\(directory)/grdb-comparison-\(UUID())", reportStep: { ProgressReporter.step($0) })
+        let samples =
+            try await comparison.measure(CustomerRow.matching(only)) + comparison.measure(PlainRow.matching(only))
+        return ComparisonTable(recordCount: recordCount, samples: samples)
     }
 
     private func check<Value: Comparable>(_ value: Value, in range: ClosedRange<Value>, _ option: String) throws {

@@ -1,26 +1,35 @@
 import GRDB
 
-extension Customer: FetchableRecord, PersistableRecord {}
+/// A number is the fastest form of a date.
+extension Customer: FetchableRecord, PersistableRecord {
+    static func databaseDateDecodingStrategy(for column: String) -> DatabaseDateDecodingStrategy {
+        .timeIntervalSinceReferenceDate
+    }
+
+    static func databaseDateEncodingStrategy(for column: String) -> DatabaseDateEncodingStrategy {
+        .timeIntervalSinceReferenceDate
+    }
+}
 
 /// Customers as `Codable` records in GRDB. The synchronous calls avoid the thread switches of the asynchronous ones.
 struct GRDBCustomers: CustomerStore {
     enum Access: String, CaseIterable {
-        case queue = "grdb-queue"
-        case pool = "grdb-pool"
+        case queue, pool
     }
 
     private static let id = Column("id")
     private static let score = Column("score")
 
-    let name: String
     private let database: any DatabaseWriter
 
     init(_ access: Access, directory: String) throws {
         var configuration = Configuration()
         configuration.journalMode = .wal
-        configuration.prepareDatabase { try $0.execute(sql: "PRAGMA cache_size = -65536") }
-        name = access.rawValue
-        let path = "\(directory)/\(name).db"
+        configuration.prepareDatabase { connection in
+            if access == .queue { try connection.execute(sql: "PRAGMA locking_mode = EXCLUSIVE") }
+            try connection.execute(sql: SQLiteConnection.cacheSettings)
+        }
+        let path = "\(directory)/customers.db"
         switch access {
         case .queue: database = try DatabaseQueue(path: path, configuration: configuration)
         case .pool: database = try DatabasePool(path: path, configuration: configuration)
@@ -34,6 +43,10 @@ struct GRDBCustomers: CustomerStore {
                 table.column("name", .text).notNull()
                 table.column("score", .integer).notNull().indexed()
                 table.column("balance", .integer).notNull()
+                table.column("isActive", .boolean).notNull()
+                table.column("created", .real).notNull()
+                table.column("notes", .text).notNull()
+                table.column("address", .jsonText).notNull()
             }
         }
     }

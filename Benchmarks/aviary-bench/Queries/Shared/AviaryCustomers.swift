@@ -6,7 +6,6 @@ struct AviaryCustomers: CustomerStore {
     private static let byScore = RecordIndex("score", key: \Customer.score)
     private static let all = RecordCollection("/customers", key: \Customer.id).indexed(by: byEmail).indexed(by: byScore)
 
-    let name = "aviary"
     private let store: MetadataStore
 
     init(directory: String) async throws { store = try await MetadataStore.open(directory) }

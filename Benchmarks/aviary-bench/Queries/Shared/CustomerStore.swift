@@ -2,8 +2,8 @@
 ///
 /// The calls start on the caller's actor, so that a row can measure them on the main actor.
 protocol CustomerStore: Sendable {
-    var name: String { get }
-
+    /// The same store, for the reads of another task.
+    func reader() throws -> any CustomerStore
     nonisolated(nonsending) func find(email: String) async throws -> Customer?
     /// Ordered by score and then by ID.
     nonisolated(nonsending) func customers(scores: Range<Int>) async throws -> [Customer]
@@ -20,6 +20,8 @@ protocol CustomerStore: Sendable {
 }
 
 extension CustomerStore {
+    func reader() -> any CustomerStore { self }
+
     /// Without tokens, the last record serves as one.
     nonisolated(nonsending) func scannedPage(fromScore score: Int, limit: Int) async throws -> [Customer] {
         try await page(fromScore: score, limit: limit)

@@ -3,23 +3,32 @@ struct CustomerWorkload: QueryWorkload {
     private static let pageLength = 50
     private static let countedLength = 1_000
 
-    private let store: any CustomerStore
+    let storeName: String
+    private var store: any CustomerStore
     private let data: CustomerData
     /// The expected balance of each customer in the store, by ID.
     private var balances: [Int]
     private var lastWrittenID = 0
 
-    var storeName: String { store.name }
-
     /// Loads the customers into an empty store.
-    init(loading data: CustomerData, into store: any CustomerStore) async throws {
-        self.store = store
+    init(_ kind: StoreKind, directory: String, loading data: CustomerData) async throws {
+        storeName = kind.name
+        store = try await kind.customers(directory)
         self.data = data
         balances = Array(repeating: 0, count: data.count)
         for first in stride(from: 0, to: data.count, by: 1_000) {
             try await store.insert((first..<min(first + 1_000, data.count)).map { data.customer($0) })
         }
     }
+
+    func reader() throws -> CustomerWorkload {
+        var reader = self
+        reader.store = try store.reader()
+        reader.balances = []
+        return reader
+    }
+
+    func close() async throws { try await store.close() }
 
     /// A round inserts at most a tenth of the loaded records, so that a faster store does not grow much larger.
     func callCountMax(of row: CustomerRow) -> Int { row.isInsert ? data.count / 10 / row.operationCount : .max }
@@ -48,7 +57,7 @@ struct CustomerWorkload: QueryWorkload {
         case .count:
             let (scores, ids) = randomScores(customerCount: Self.countedLength, using: &random)
             isCorrect = try await store.count(scores: scores) == ids.count
-        case .update, .batchUpdate:
+        case .update, .updateBesideReader, .batchUpdate:
             let ids = (0..<row.operationCount).map { _ in random.number(below: data.count) }
             let expectedSum = noteCredits(ids)
             isCorrect = try await store.credit(ids) == expectedSum

@@ -1,4 +1,4 @@
-// Benchmarks/GRDBComparison also compiles this folder, so its files can import no project module other than Aviary.
+// Benchmarks/GRDBComparison also compiles this folder, so its files can import no project module other than Aviary and CSQLite.
 
 /// One row of a table of times per operation.
 protocol QueryRow: CaseIterable, RawRepresentable<String>, Sendable {
@@ -6,6 +6,10 @@ protocol QueryRow: CaseIterable, RawRepresentable<String>, Sendable {
     var operationCount: Int { get }
     var isWrite: Bool { get }
     var isOnMainActor: Bool { get }
+    /// Whether the row is also measured with several tasks.
+    var isParallel: Bool { get }
+    /// A read that another task repeats meanwhile.
+    var background: Self? { get }
 }
 
 extension QueryRow {
@@ -25,6 +29,8 @@ protocol QueryWorkload: Sendable {
     /// The maximum number of calls in one round.
     func callCountMax(of row: Row) -> Int
     nonisolated(nonsending) mutating func perform(_ row: Row, using random: inout KeyGenerator) async throws
+    /// A copy that reads the same store in another task.
+    func reader() throws -> Self
     /// Reads back the last write. The time of this check is not measured.
     func checkLastWrite() async throws
 }

@@ -1,10 +1,14 @@
-import BenchmarkSupport
+#if canImport(GRDBSQLite)
+import GRDBSQLite
+#else
 import CSQLite
+#endif
 
 /// A prepared statement with typed columns. Its connection owns it, and callers hold the connection's mutex.
 struct SQLiteStatement: @unchecked Sendable {
     enum Argument {
         case integer(Int)
+        case real(Double)
         case text(String)
     }
 
@@ -27,6 +31,8 @@ struct SQLiteStatement: @unchecked Sendable {
 
     func integer(_ column: Int32) -> Int { Int(sqlite3_column_int64(handle, column)) }
 
+    func real(_ column: Int32) -> Double { sqlite3_column_double(handle, column) }
+
     func text(_ column: Int32) -> String { String(decoding: buffer(column), as: UTF8.self) }
 
     func bytes(_ column: Int32) -> [UInt8] { Array(buffer(column)) }
@@ -42,6 +48,7 @@ struct SQLiteStatement: @unchecked Sendable {
             let status =
                 switch argument {
                 case .integer(let number): sqlite3_bind_int64(handle, position, Int64(number))
+                case .real(let number): sqlite3_bind_double(handle, position, number)
                 case .text(let text): sqlite3_bind_text(handle, position, text, -1, transient)
                 }
             guard status == SQLITE_OK else { throw lastError }
@@ -55,7 +62,14 @@ struct SQLiteStatement: @unchecked Sendable {
         return status == SQLITE_ROW
     }
 
-    private var lastError: BenchmarkError {
-        BenchmarkError("SQLite failed: \(String(cString: sqlite3_errmsg(sqlite3_db_handle(handle))))")
+    private var lastError: SQLiteFailure { SQLiteFailure(of: sqlite3_db_handle(handle)) }
+}
+
+/// The last error of a connection.
+struct SQLiteFailure: Error, CustomStringConvertible {
+    let description: String
+
+    init(of connection: OpaquePointer?) {
+        description = "SQLite failed: \(String(cString: sqlite3_errmsg(connection)))"
     }
 }

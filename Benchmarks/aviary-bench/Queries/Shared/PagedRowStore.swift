@@ -4,6 +4,12 @@ import Aviary
 protocol PagedRowStore: RowStore {
     /// Reads the rows after the key `/rows/NAME` into an array of keys and values, and summarizes it.
     func page(after name: String, limit: Int) throws -> PageSummary
+    /// The same store, for the reads of another task.
+    func reader() throws -> any PagedRowStore
+}
+
+extension PagedRowStore {
+    func reader() -> any PagedRowStore { self }
 }
 
 /// The properties of a page that a benchmark checks.

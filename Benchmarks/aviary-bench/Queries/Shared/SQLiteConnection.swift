@@ -1,23 +1,43 @@
-import BenchmarkSupport
-import CSQLite
 import Synchronization
 
-/// A SQLite database in WAL mode with `synchronous=FULL`. SQLite allows one writer at a time, so tasks share one connection
-/// and its prepared statements under a mutex.
+#if canImport(GRDBSQLite)
+import GRDBSQLite
+#else
+import CSQLite
+#endif
+
+/// A SQLite database in WAL mode with `synchronous=FULL` and a memory map. SQLite allows one writer at a time, so writers share
+/// one connection and its prepared statements under a mutex.
 final class SQLiteConnection: @unchecked Sendable {
+    enum Locking: String, CaseIterable {
+        /// One connection, which takes no file lock for a read.
+        case exclusive
+        /// Each further reader has a connection of its own.
+        case normal
+    }
+
+    static let cacheSettings = "PRAGMA cache_size = -65536; PRAGMA mmap_size = 2147418112;"
+
     static var version: String { String(cString: sqlite3_libversion()) }
 
+    let path: String
+    let locking: Locking
     private let mutex = Mutex(())
     private var connection: OpaquePointer?
     /// A statement is identified by its index. The first two begin and commit a transaction.
     private var prepared: [OpaquePointer?] = []
 
-    init(path: String, schema: String) throws {
-        try check(sqlite3_open(path, &connection))
-        let settings = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -65536;"
-        try check(sqlite3_exec(connection, settings + schema, nil, nil, nil))
+    init(path: String, schema: String, locking: Locking = .exclusive) throws {
+        self.path = path
+        self.locking = locking
+        try check(
+            sqlite3_open_v2(path, &connection, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, nil))
+        let settings = "PRAGMA locking_mode = \(locking); PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
+        try check(sqlite3_exec(connection, settings + Self.cacheSettings + schema, nil, nil, nil))
         _ = try (prepare("BEGIN IMMEDIATE"), prepare("COMMIT"))
     }
+
+    deinit { try? close() }
 
     func prepare(_ statement: String) throws -> Int {
         var handle: OpaquePointer?
@@ -32,8 +52,9 @@ final class SQLiteConnection: @unchecked Sendable {
     }
 
     func close() throws {
-        for statement in prepared { sqlite3_finalize(statement) }
+        while let statement = prepared.popLast() { sqlite3_finalize(statement) }
         try check(sqlite3_close(connection))
+        connection = nil
     }
 
     func locked<Value: Sendable>(_ body: () throws -> Value) throws -> Value { try mutex.withLock { _ in try body() } }
@@ -64,6 +85,6 @@ final class SQLiteConnection: @unchecked Sendable {
 
     private func check(_ status: Int32) throws {
         guard status != SQLITE_OK, status != SQLITE_ROW, status != SQLITE_DONE else { return }
-        throw BenchmarkError("SQLite failed: \(String(cString: sqlite3_errmsg(connection)))")
+        throw SQLiteFailure(of: connection)
     }
 }

@@ -1,13 +1,15 @@
+import FoundationEssentials
+
 /// Customers in ordinary columns of a SQLite table.
 struct SQLiteCustomers: CustomerStore {
     private static let schema = """
-        CREATE TABLE customers (
+        CREATE TABLE IF NOT EXISTS customers (
             id INTEGER PRIMARY KEY, email TEXT NOT NULL UNIQUE, name TEXT NOT NULL, score INTEGER NOT NULL,
-            balance INTEGER NOT NULL);
-        CREATE INDEX customers_by_score ON customers (score);
+            balance INTEGER NOT NULL, is_active INTEGER NOT NULL, created REAL NOT NULL, notes TEXT NOT NULL,
+            street TEXT NOT NULL, city TEXT NOT NULL, postal_code INTEGER NOT NULL);
+        CREATE INDEX IF NOT EXISTS customers_by_score ON customers (score);
         """
 
-    let name = "sqlite"
     private let database: SQLiteConnection
     private let selectByID: SQLiteStatement
     private let selectByEmail: SQLiteStatement
@@ -18,9 +20,9 @@ struct SQLiteCustomers: CustomerStore {
     private let updateBalance: SQLiteStatement
     private let insertCustomer: SQLiteStatement
 
-    init(path: String) throws {
-        let select = "SELECT id, email, name, score, balance FROM customers WHERE"
-        database = try SQLiteConnection(path: path, schema: Self.schema)
+    init(path: String, locking: SQLiteConnection.Locking) throws {
+        let select = "SELECT * FROM customers WHERE"
+        database = try SQLiteConnection(path: path, schema: Self.schema, locking: locking)
         selectByID = try database.statement("\(select) id = ?")
         selectByEmail = try database.statement("\(select) email = ?")
         selectRange = try database.statement("\(select) score >= ? AND score < ? ORDER BY score, id")
@@ -28,7 +30,11 @@ struct SQLiteCustomers: CustomerStore {
         selectPageByID = try database.statement("\(select) id >= ? ORDER BY id LIMIT ?")
         countRange = try database.statement("SELECT count(*) FROM customers WHERE score >= ? AND score < ?")
         updateBalance = try database.statement("UPDATE customers SET balance = ? WHERE id = ?")
-        insertCustomer = try database.statement("INSERT INTO customers VALUES (?, ?, ?, ?, ?)")
+        insertCustomer = try database.statement("INSERT INTO customers VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)")
+    }
+
+    func reader() throws -> any CustomerStore {
+        database.locking == .exclusive ? self : try SQLiteCustomers(path: database.path, locking: .normal)
     }
 
     func find(email: String) throws -> Customer? {
@@ -73,7 +79,9 @@ struct SQLiteCustomers: CustomerStore {
             for customer in customers {
                 try insertCustomer.execute(
                     .integer(customer.id), .text(customer.email), .text(customer.name), .integer(customer.score),
-                    .integer(customer.balance))
+                    .integer(customer.balance), .integer(customer.isActive ? 1 : 0),
+                    .real(customer.created.timeIntervalSinceReferenceDate), .text(customer.notes),
+                    .text(customer.address.street), .text(customer.address.city), .integer(customer.address.postalCode))
             }
         }
     }
@@ -82,6 +90,9 @@ struct SQLiteCustomers: CustomerStore {
 
     private static func customer(_ row: SQLiteStatement) -> Customer {
         Customer(
-            id: row.integer(0), email: row.text(1), name: row.text(2), score: row.integer(3), balance: row.integer(4))
+            id: row.integer(0), email: row.text(1), name: row.text(2), score: row.integer(3), balance: row.integer(4),
+            isActive: row.integer(5) != 0, created: Date(timeIntervalSinceReferenceDate: row.real(6)),
+            notes: row.text(7),
+            address: Customer.Address(street: row.text(8), city: row.text(9), postalCode: row.integer(10)))
     }
 }

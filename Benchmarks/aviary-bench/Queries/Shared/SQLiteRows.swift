@@ -4,15 +4,20 @@ struct SQLiteRows: PagedRowStore {
     private let statements: (insert: Int, update: Int, select: Int)
     private let selectPage: SQLiteStatement
 
-    init(path: String) throws {
+    init(path: String, locking: SQLiteConnection.Locking = .exclusive) throws {
         database = try SQLiteConnection(
-            path: path, schema: "CREATE TABLE IF NOT EXISTS rows (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID")
+            path: path, schema: "CREATE TABLE IF NOT EXISTS rows (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID",
+            locking: locking)
         statements = try (
             database.prepare("INSERT INTO rows VALUES (?1, ?2)"),
             database.prepare("UPDATE rows SET value = ?2 WHERE key = ?1"),
             database.prepare("SELECT value FROM rows WHERE key = ?1")
         )
         selectPage = try database.statement("SELECT key, value FROM rows WHERE key > ? ORDER BY key LIMIT ?")
+    }
+
+    func reader() throws -> any PagedRowStore {
+        database.locking == .exclusive ? self : try SQLiteRows(path: database.path, locking: .normal)
     }
 
     func insert(_ keys: ArraySlice<String>, _ value: [UInt8]) throws {

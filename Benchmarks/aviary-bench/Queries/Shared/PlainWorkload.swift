@@ -1,25 +1,22 @@
-import BenchmarkSupport
-
 /// Performs the operations on plain values with random keys, and compares each result with the expected data.
 struct PlainWorkload: QueryWorkload {
-    private static let value = LoadPlan.value(byteCount: 100)
+    private static let value = (0..<100).map { UInt8(33 + $0 * 167 % 94) }
     private static let pageLength = 100
     private static let commitLength = 10_000
 
-    private let kind: PlainStoreKind
-    private let directory: String
+    let storeName: String
+    private let open: @Sendable () async throws -> any PagedRowStore
     private var store: any PagedRowStore
     /// The expected first byte of each value.
     private var balances: [UInt8]
     private var lastWritten: Int
 
-    var storeName: String { kind.rawValue }
-
-    /// Creates an empty store for `count` values.
-    init(_ kind: PlainStoreKind, directory: String, count: Int) async throws {
-        self.kind = kind
-        self.directory = directory
-        store = try await kind.create(in: directory)
+    /// Creates an empty store for `count` values. Returns nil if the kind has only records.
+    init?(_ kind: StoreKind, directory: String, count: Int) async throws {
+        guard let rows = kind.rows else { return nil }
+        storeName = kind.name
+        open = { try await rows(directory) }
+        store = try await open()
         balances = Array(repeating: Self.value[0], count: count)
         lastWritten = count - 1
     }
@@ -27,21 +24,27 @@ struct PlainWorkload: QueryWorkload {
     /// Inserts all values in key order, and returns the nanoseconds per value.
     func load() async throws -> Double {
         let keys = balances.indices.map(Self.key)
-        let start = monotonicNanoseconds()
+        let start = ContinuousClock.now
         for first in stride(from: 0, to: keys.count, by: Self.commitLength) {
             try await store.insert(keys[first...].prefix(Self.commitLength), Self.value)
         }
-        return Double(monotonicNanoseconds() - start) / Double(keys.count)
+        return (.now - start) / .nanoseconds(1) / Double(keys.count)
     }
 
-    /// Closes the store, and returns the nanoseconds that it takes to open it again and read one value.
-    mutating func reopen(using random: inout KeyGenerator) async throws -> Double {
+    /// Returns the nanoseconds that it takes to close the store, and to open it again and read one value.
+    mutating func reopen() async throws -> (close: Double, open: Double) {
+        let start = ContinuousClock.now
         try await close()
-        let index = random.number(below: balances.count)
-        let start = monotonicNanoseconds()
-        store = try await kind.open(directory)
-        try check(index, subject: PlainRow.open.rawValue)
-        return Double(monotonicNanoseconds() - start)
+        let closed = ContinuousClock.now
+        store = try await open()
+        try checkLastWrite()
+        return ((closed - start) / .nanoseconds(1), (.now - closed) / .nanoseconds(1))
+    }
+
+    func reader() throws -> PlainWorkload {
+        var reader = self
+        reader.store = try store.reader()
+        return reader
     }
 
     func close() async throws { try await store.close() }
@@ -50,6 +53,11 @@ struct PlainWorkload: QueryWorkload {
 
     nonisolated(nonsending) mutating func perform(_ row: PlainRow, using random: inout KeyGenerator) async throws {
         switch row {
+        case .get:
+            let index = random.number(below: balances.count)
+            guard try store.get(Self.key(index)).first == balances[index] else {
+                throw WrongResult(storeName: storeName, subject: row.rawValue)
+            }
         case .page:
             let previous = random.number(below: balances.count - Self.pageLength)
             let expected = PageSummary(
@@ -65,17 +73,15 @@ struct PlainWorkload: QueryWorkload {
             balances[source] &-= 1
             balances[target] &+= 1
             lastWritten = target
-        case .load, .open:
-            throw BenchmarkError("'\(row.rawValue)' cannot be repeated on an open store")
+        case .load, .open, .close:
+            preconditionFailure("'\(row.rawValue)' cannot be repeated on an open store")
         }
     }
 
-    func checkLastWrite() throws { try check(lastWritten, subject: "the last written value") }
-
-    private func check(_ index: Int, subject: String) throws {
-        let value = try store.get(Self.key(index))
-        guard value.first == balances[index], value.dropFirst() == Self.value.dropFirst() else {
-            throw WrongResult(storeName: storeName, subject: subject)
+    func checkLastWrite() throws {
+        let value = try store.get(Self.key(lastWritten))
+        guard value.first == balances[lastWritten], value.dropFirst() == Self.value.dropFirst() else {
+            throw WrongResult(storeName: storeName, subject: "the last written value")
         }
     }
 
