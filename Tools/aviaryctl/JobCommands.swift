@@ -10,9 +10,8 @@ struct CompactCommand: AsyncParsableCommand {
         commandName: "compact",
         abstract: "Return the free space in a running server's store to the file system.",
         discussion: """
-            The server merges all runs of its store while it keeps serving. It does the same by itself when it is idle, or \
-            short of disk space. Interrupting this command does not stop \
-            the compaction; see "aviaryctl jobs".
+            The server merges all runs of its store while it keeps serving. It does the same by itself when the runs waste \
+            more space than the disk can spare. Interrupting this command does not stop the compaction; see "aviaryctl jobs".
 
             \(ServerTarget.discussion)
 
