@@ -145,8 +145,9 @@ final class BackgroundJobs {
         return true
     }
 
-    /// Cancels the long jobs that nothing depends on.
+    /// Cancels the long jobs that nothing depends on, and hurries the others.
     func cancelForShutdown() {
+        maintainer.hurryForShutdown()
         scrubber.cancel()
         if !snapshotter.current.isRequested { snapshotter.current.control.cancel() }
     }
