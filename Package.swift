@@ -301,7 +301,7 @@ let verification: [Target] = [
         name: "embedded-workload", dependencies: ["Aviary"], path: "Tests/EmbeddedWorkload", swiftSettings: standard),
     // Small programs in the style of real applications, which a test also kills.
     .executableTarget(
-        name: "sample-programs", dependencies: ["Aviary", "AviaryClient"], path: "Tests/SamplePrograms",
+        name: "sample-programs", dependencies: ["Aviary", "AviaryClient", logging], path: "Tests/SamplePrograms",
         swiftSettings: [.swiftLanguageMode(.v6)] + warnings),
     tests(
         "ZnodeStore", "store-workload", "LMDB", "SnapshotFile", "PosixIO", "ZnodeTree",

@@ -4,24 +4,23 @@ internal import Synchronization
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Reads are synchronous and run on the caller's thread against the local replica. A read needs at most O(depth)
-/// lookups, and only one if the parent path was read before. A replica that is too far behind throws `notReady`.
+/// Reads are synchronous and run on the caller's thread against the local replica. Readers do not wait for each other.
+/// A read needs at most O(depth) lookups, and only one if the parent path was read before. A replica that is too far behind throws `notReady`.
 extension MetadataStore {
     /// Returns the data and Stat of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`, or `damaged` if the stored znode is corrupt.
-    public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try get(path, as: Identities.owner) }
+    public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try get(path, as: nil) }
 
-    func get(_ path: String, as identities: [UInt8]) throws(AviaryError) -> AviaryCommon.Znode {
+    func get(_ path: String, as identities: [UInt8]?) throws(AviaryError) -> AviaryCommon.Znode {
         let znode = try znode(at: path, wantsData: true, identities)
         return Znode(data: znode.data, stat: NodeStat(znode.stat), path: path)
     }
 
-    private func znode(at path: String, wantsData: Bool, _ identities: [UInt8]) throws(AviaryError) -> ViewedZnode {
-        let znode = try reading(path, wantsData ? .data : .row) { bytes throws(TreeFailure) in
-            try tree.withViewLock { tree throws(TreeFailure) in
-                try tree.committedZnode(at: bytes, identities: identities.span.bytes, wantsData: wantsData)
-            }
+    private func znode(at path: String, wantsData: Bool, _ identities: [UInt8]?) throws(AviaryError) -> ViewedZnode {
+        let znode = try reading(path, as: identities) { bytes, cursor throws(TreeFailure) in
+            guard let znode = try cursor.znode(at: bytes, wantsData: wantsData) else { throw .refused(.noNode) }
+            return znode
         }
         driver.transactions.attempt?.noteRead(of: path, NodeStat(znode.stat))
         return znode
@@ -30,9 +29,9 @@ extension MetadataStore {
     /// Returns the Stat of a znode, or nil if the znode does not exist.
     ///
     /// - Throws: `AviaryError`: `damaged` if the stored znode is corrupt.
-    public func exists(_ path: String) throws(AviaryError) -> NodeStat? { try exists(path, as: Identities.owner) }
+    public func exists(_ path: String) throws(AviaryError) -> NodeStat? { try exists(path, as: nil) }
 
-    func exists(_ path: String, as identities: [UInt8]) throws(AviaryError) -> NodeStat? {
+    func exists(_ path: String, as identities: [UInt8]?) throws(AviaryError) -> NodeStat? {
         do throws(AviaryError) {
             return NodeStat(try znode(at: path, wantsData: false, identities).stat)
         } catch {
@@ -55,7 +54,7 @@ extension MetadataStore {
     public func children(
         of path: String, after: String? = nil, limit: Int = 1_000, includingData: Bool = false
     ) throws(AviaryError) -> ChildrenPage {
-        let page = try children(of: path, after: after, limit, includingData, as: Identities.owner)
+        let page = try children(of: path, after: after, limit, includingData, as: nil)
         if let attempt = driver.transactions.attempt {
             attempt.noteRead(of: path, page.parentStat)
             for child in page.children { attempt.noteRead(of: path.appendingName(child.name), child.stat) }
@@ -65,13 +64,13 @@ extension MetadataStore {
 
     /// Returns one page of children on behalf of `identities`. Only the parent's ACL is checked, not the children's.
     /// The caller must therefore give an ACL-checked session only the children's names, and not their Stats or data.
-    func children(of path: String, after: String?, _ limit: Int, _ includingData: Bool, as identities: [UInt8])
+    func children(of path: String, after: String?, _ limit: Int, _ includingData: Bool, as identities: [UInt8]?)
         throws(AviaryError) -> ChildrenPage
     {
         guard limit > 0 else { throw AviaryError(.badArguments, "invalid page limit \(limit): it must be at least 1") }
-        let listing = ChildListing(after: after, limit: limit, includesData: includingData, identities: identities)
-        let page = try reading(path, .row) { bytes throws(TreeFailure) in
-            try listing.read(bytes, from: tree, viewLimits)
+        let listing = ChildListing(after: after, limit: limit, includesData: includingData)
+        let page = try reading(path, as: identities, needsView: true) { bytes, cursor throws(TreeFailure) in
+            try listing.read(bytes, with: cursor)
         }
         driver.transactions.attempt?.noteRead(.children, of: path, page.parentStat)
         return page
@@ -81,15 +80,13 @@ extension MetadataStore {
     ///
     /// - Throws: `AviaryError`: `noNode`, `damaged`.
     public func acl(of path: String) throws(AviaryError) -> [AccessRule] {
-        try acl(of: path, as: Identities.owner)
+        try acl(of: path, as: nil)
     }
 
-    func acl(of path: String, as identities: [UInt8]) throws(AviaryError) -> [AccessRule] {
-        let (list, stat) = try reading(path, .row) { bytes throws(TreeFailure) in
+    func acl(of path: String, as identities: [UInt8]?) throws(AviaryError) -> [AccessRule] {
+        let (list, stat) = try reading(path, as: identities) { bytes, cursor throws(TreeFailure) in
             let body = ByteBuilder()
-            try tree.withLock { tree throws(TreeFailure) in
-                try tree.getACL(bytes, identities: identities.span.bytes, into: body)
-            }
+            try cursor.acl(at: bytes, into: body)
             var reader = JuteReader(body.bytes)
             let list = (try? ACL(from: &reader))?.entries ?? []
             return (list, try? Stat(from: &reader))
@@ -122,18 +119,35 @@ extension MetadataStore {
         throw isClosed.load(ordering: .acquiring) ? .closed : AviaryError(.stopped, "sync: the store has stopped")
     }
 
+    /// Lets the engine replace the store, as it does when a client's read meets corruption.
+    package func reportCorruption(_ reason: String) {
+        _ = driver.perform { engine, _ in engine.corruptionFound(reason) }
+    }
+
+    /// - Parameter identities: nil for the owner of the store.
     @inline(__always)
     private func reading<Value>(
-        _ path: String, _ need: LookupList.Need, _ body: (RawSpan) throws(TreeFailure) -> Value
+        _ path: String, as identities: [UInt8]?, needsView: Bool = false,
+        _ body: (RawSpan, ViewCursor) throws(TreeFailure) -> Value
     ) throws(AviaryError) -> Value {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         try driver.staleness?.check(path)
-        let bytes = Array(path.utf8)
-        tree.load(bytes.span.bytes, need)
+        let bytes = path.utf8.span.bytes
+        var value: Value?
         do throws(TreeFailure) {
-            return try body(bytes.span.bytes)
+            let guest = identities ?? []
+            let identities = identities == nil ? Identities.ownerBytes : guest.span.bytes
+            try tree.readLatest(bytes, identities: identities, needsView: needsView, viewLimits) {
+                cursor throws(TreeFailure) in value = try body(bytes, cursor)
+            }
+            guard let value else { throw .refused(.noNode) }
+            return value
         } catch {
             if error == .refused(.noNode) { driver.transactions.attempt?.noteRead(of: path, nil) }
+            if case .fault(let fault) = error {
+                if isClosed.load(ordering: .acquiring) { throw .closed }
+                reportCorruption(fault.description)
+            }
             throw AviaryError(error, path: path)
         }
     }

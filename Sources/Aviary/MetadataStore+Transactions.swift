@@ -11,7 +11,7 @@ extension MetadataStore: TransactionalStore {
     public func openView() throws(AviaryError) -> ReadView {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         try driver.staleness?.check("a view")
-        let view = LocalView(tree.withViewLock { viewLimits.open(in: &$0) }, of: tree)
+        let view = LocalView(of: tree, viewLimits)
         return ReadView(EmbeddedView(owner: self, view: view, history: driver.history), in: driver.transactions.attempt)
     }
 

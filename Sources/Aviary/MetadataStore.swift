@@ -187,7 +187,7 @@ extension MetadataStore: CoordinationStore, LeaseReading {
     ///
     /// - Throws: the same errors as `children`.
     public func childNames(of path: String, limit: Int) throws(AviaryError) -> [String] {
-        try children(of: path, after: nil, limit, false, as: Identities.owner).names
+        try children(of: path, after: nil, limit, false, as: nil).names
     }
 
     /// Commits a transaction atomically.

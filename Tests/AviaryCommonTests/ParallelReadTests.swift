@@ -23,7 +23,7 @@ struct ParallelReadTests {
 
         func values(of path: String, in range: ChildRange) -> ViewedPage { ViewedPage() }
 
-        func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError) -> [ViewedZnode?] {
+        func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError) -> ViewedPage {
             try await separateValues(of: path, named: names)
         }
 

@@ -180,6 +180,20 @@ def test_a_program_undoes_its_mistake_while_it_serves(tmp_path, report, count, s
     assert f"restored {count} " in journal.read_text()
 
 
+@pytest.mark.parametrize("generations", [120, pytest.param(3_000, marks=pytest.mark.campaign)])
+def test_readers_see_whole_commits_through_checkpoints_merges_a_snapshot_and_close(tmp_path, generations):
+    journal = tmp_path / "journal"
+    command = [Aviary.find().with_name("sample-programs"), "readers", tmp_path, journal, str(generations)]
+    run = subprocess.run(command, capture_output=True, text=True, timeout=1200)
+    assert run.returncode == 0, run.stderr
+    [line] = journal.read_text().splitlines()
+    _, reads, checkpoints = line.split()
+    assert int(reads) > generations and int(checkpoints) > 10, line
+    tables = [len(list(store.glob("*.mdb"))) for store in tmp_path.glob("*/store/znodes")]
+    assert len(tables) == 3 and max(tables) < int(checkpoints), "no merge has replaced a table"
+    assert "snapshot installed" in run.stderr, run.stderr
+
+
 def test_an_embedded_cluster_holds_its_upgrade_until_it_is_finalized(server, tmp_path, monkeypatch):
     monkeypatch.setenv("HOLD_UPGRADES", "1")
 

@@ -7,6 +7,7 @@
 //   sample-programs undo DIRECTORY JOURNAL RECORDSxSECONDS
 //   sample-programs backup DIRECTORY JOURNAL FILE
 //   sample-programs stores DIRECTORY JOURNAL COUNT
+//   sample-programs readers DIRECTORY JOURNAL GENERATIONS
 //   sample-programs hold|finalize DIRECTORY JOURNAL NAME [NUMBER PORT...]
 //
 // With NUMBER and ports, the program runs that replica of a local cluster. Without them, the store is standalone. With
@@ -21,6 +22,11 @@ let arguments = CommandLine.arguments
 guard arguments.count >= 5 else { fatalError("sample-programs PROGRAM DIRECTORY JOURNAL NAME [NUMBER PORT...]") }
 let (program, directory, name) = (arguments[1], arguments[2], arguments[4])
 let journal = Journal(arguments[3])
+
+if program == "readers" {
+    try await Readers.run(in: directory, generationCount: Int(name) ?? 0, journal: journal)
+    exit(0)
+}
 
 var cluster: ClusterConfiguration?
 if arguments.count > 6, let number = Int(arguments[5]) {

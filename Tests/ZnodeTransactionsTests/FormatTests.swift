@@ -19,9 +19,9 @@ struct FormatTests {
         request.reads[2].condition.content = .modified(9)
         request.writes = [(Array("/c".utf8), .delete)]
         let range = ChildRange(after: [97], limit: 5, isDescending: true, detail: .data)
-        var page = ViewedPage()
-        page.children = [([97], nil), ([98], ViewedZnode(data: [120], children: children, stat: Stat()))]
-        page.resumeKey = [98]
+        let page = ViewedPage(
+            children: [([97], nil), ([98], ViewedZnode(data: [120], children: children, stat: Stat()))], resumeKey: [98]
+        )
         let claim = request.claim(conflicts: [])
         for read in request.reads { #expect(request.claim(conflicts: [read.path]).starts(with: read.path)) }
         var checks = CommitRequest()

@@ -50,15 +50,14 @@ private final class TreePair {
 
         func readViews(_ path: [UInt8]) throws -> [[[UInt8]]] {
             try views.map { view in
-                guard let znode = try tree.znode(at: path.span.bytes, in: view, identities: RawSpan(), wantsData: true)
+                guard let znode = try tree.znode(at: path, in: view)
                 else { return [] }
-                let page = try tree.children(of: path.span.bytes, ChildRange(), in: view, identities: RawSpan())
+                let page = try tree.children(of: path, ChildRange(), in: view)
                 #expect(page.children.count == znode.stat.numChildren)
                 let values = try tree.children(
-                    of: path.span.bytes, ChildRange(isDescending: true, detail: .data), in: view, identities: RawSpan())
+                    of: path, ChildRange(isDescending: true, detail: .data), in: view)
                 #expect(values.children.map(\.name).reversed() == page.children.map(\.name))
-                let counted = try ViewCursor(view).count(
-                    of: path.span.bytes, ChildRange(), identities: RawSpan(), &tree)
+                let counted = try tree.count(of: path, ChildRange(), in: view)
                 #expect(counted.count == page.children.count)
                 return [znode.data ?? []] + values.children.map { $0.znode?.data ?? [] } + page.children.map(\.name)
             }
@@ -172,7 +171,7 @@ private final class TreePair {
         let path = Array(drawPath().utf8)
         try #require(try stepwise.readViews(path) == whole.readViews(path))
         let znodes = [whole, stepwise].map {
-            try? $0.tree.committedZnode(at: path.span.bytes, identities: RawSpan(), wantsData: true)
+            try? $0.tree.committedZnode(at: path)
         }
         try #require(znodes[0] == znodes[1])
     }
@@ -392,7 +391,7 @@ struct LargeWriteTests {
         try expire(driver)
         let parent = try driver.tree.znode(at: path.span.bytes)
         try driver.tree.forEachChild(of: #require(parent), after: []) { _ in true }
-        let page = try driver.tree.children(of: path.span.bytes, ChildRange(), in: view, identities: RawSpan())
+        let page = try driver.tree.children(of: path, ChildRange(), in: view)
         #expect(page.children.count == 512 && page.children.first?.name == Array("0".utf8))
     }
 

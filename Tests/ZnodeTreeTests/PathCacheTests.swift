@@ -24,7 +24,7 @@ struct PathCacheTests {
         // Round robin is the worst case: three paths that share a pair of slots always evict each other.
         #expect(known > 8_500)
         for path in paths {
-            cache.remove(path.span.bytes)
+            cache.remove(hash: hash64(path.span.bytes))
             if cache.node(at: path.span.bytes, hash: hash64(path.span.bytes)) != nil { Issue.record("\(path)") }
         }
     }

@@ -38,7 +38,7 @@ struct ViewCursorTests {
         var scan = ChildScan(range)
         var pages: [[[UInt8]]] = []
         while let next = scan.next {
-            let page = try driver.tree.children(of: parent.span.bytes, next, in: view, identities: RawSpan())
+            let page = try driver.tree.children(of: parent, next, in: view)
             pages.append(page.children.map(\.name))
             scan.add(page)
         }
@@ -49,7 +49,7 @@ struct ViewCursorTests {
         var rest = range
         var counts: [Int] = []
         while true {
-            let part = try ViewCursor(view).count(of: parent.span.bytes, rest, identities: RawSpan(), &driver.tree)
+            let part = try driver.tree.count(of: parent, rest, in: view)
             counts.append(part.count)
             guard let key = part.resumeKey else { return counts }
             rest.advance(past: key)
@@ -91,33 +91,87 @@ struct ViewCursorTests {
         #expect(try count(ChildRange(), former, driver).reduce(0, +) == total)
     }
 
-    @Test("matches a model across the store, both deltas and several views", arguments: 1...3 as ClosedRange<UInt64>)
-    func matchesModel(seed: UInt64) throws {
+    @Test("does not take a cached parent for the one that has replaced it")
+    func replacedParent() throws {
+        let driver = try makeDriver(count: 1)
+        let child = Array(path(0).utf8)
+        let first = try #require(try driver.tree.committedZnode(at: child))
+        let former = open(driver)
+        #expect(try driver.tree.znode(at: child, in: nil) == first)
+        try delete(0..<1, driver)
+        try driver.run(.delete) { $0.append(deleteRequest: "/p", version: -1) }
+        let between = open(driver)
+        try driver.create("/p")
+        try driver.create(path(0))
+        for _ in 0..<2 {
+            #expect(try driver.tree.znode(at: child, in: former) == first)
+            #expect(try driver.tree.committedZnode(at: child)?.stat.czxid == driver.tree.lastZxid.wireValue)
+            #expect(try driver.tree.znode(at: child, in: between) == nil)
+        }
+    }
+
+    @Test("skips the deleted start of a queue once, also in a view that is not current")
+    func skipsHeadOnce() throws {
+        let total = ViewCursor.countedCountMax + 1_000
+        let driver = try makeDriver(count: total)
+        try delete(0..<total - 900, driver)
+        let view = open(driver)
+        try delete(total - 900..<total - 890, driver)
+        #expect(try pages(ChildRange(limit: 1), view, driver) == [[], [name(total - 900)]])
+        #expect(try pages(ChildRange(limit: 1), view, driver) == [[name(total - 900)]])
+        #expect(try pages(ChildRange(limit: 1), open(driver), driver) == [[name(total - 890)]])
+        // The older view must not move the head past a child that it does not see.
+        try driver.create(path(0))
+        #expect(try pages(ChildRange(limit: 1), view, driver).last == [name(total - 900)])
+        #expect(try pages(ChildRange(limit: 1), open(driver), driver) == [[name(0)]])
+    }
+
+    @Test("merges changed values that exceed one excerpt", arguments: [100, 60_000])
+    func exceedsExcerpt(byteCount: Int) throws {
+        let driver = try makeDriver(count: 2_000)
+        let changed = 1_000..<1_040
+        let value = [UInt8](repeating: 7, count: byteCount)
+        for number in changed {
+            try driver.run(.setData) { $0.append(setDataRequest: path(number), data: value, version: -1) }
+        }
+        let view = open(driver)
+        var scan = ChildScan(ChildRange(after: name(989), limit: 60, detail: .data))
+        while let next = scan.next { scan.add(try driver.tree.children(of: parent, next, in: view)) }
+        #expect(scan.found.children.map(\.name) == (990..<1_050).map(name))
+        #expect(scan.found.children.map { $0.znode?.data == value } == (990..<1_050).map(changed.contains))
+    }
+
+    /// With many changed children, the deltas need their sorted orders, and a page needs several excerpts.
+    @Test(
+        "matches a model across the store, both deltas and several views", arguments: 1...3 as ClosedRange<UInt64>,
+        [1, 6])
+    func matchesModel(seed: UInt64, scale: Int) throws {
         var random = SplitMix64(seed: seed)
         func draw(_ count: Int) -> Int { Int(random.next() % UInt64(count)) }
-        let driver = try makeDriver(count: 40)
-        var numbers = Set(0..<40)
+        let driver = try makeDriver(count: 40 * scale)
+        var numbers = Set(0..<40 * scale)
         var views = [(view: open(driver), numbers: numbers)]
         for _ in 0..<1_500 {
-            let number = draw(60)
+            let number = draw(60 * scale)
             if numbers.remove(number) != nil {
                 try delete(number..<number + 1, driver)
             } else {
                 numbers.insert(number)
                 try driver.create(path(number))
             }
-            if draw(40) == 0 {
+            if draw(40 * scale) == 0 {
                 if driver.tree.frozenDelta == nil {
                     driver.base.writeCheckpoint(driver.tree.freeze())
                 } else {
                     try driver.tree.dropFrozen()
                 }
             }
-            if draw(15) == 0 { views.append((open(driver), numbers)) }
+            if draw(15 * scale) == 0 { views.append((open(driver), numbers)) }
             if views.count > 4 { driver.tree.views.close(views.remove(at: draw(5)).view) }
             let (view, seen) = views[draw(views.count)]
             let range = ChildRange(
-                after: draw(3) == 0 ? nil : name(draw(40)), before: draw(3) == 0 ? nil : name(20 + draw(40)),
+                after: draw(3) == 0 ? nil : name(draw(40 * scale)),
+                before: draw(3) == 0 ? nil : name(20 * scale + draw(40 * scale)),
                 limit: 1 + draw(50), isDescending: draw(2) == 0)
             try #require(Array(try pages(range, view, driver).joined()) == range.select(from: seen.map(name)))
             let whole = ChildRange(after: range.after, before: range.before)

@@ -25,7 +25,7 @@ struct EmbeddedView: ViewBackend {
         try children(of: path, in: range)
     }
 
-    func values(of path: String, named names: ArraySlice<[UInt8]>) throws(AviaryError) -> [ViewedZnode?] {
+    func values(of path: String, named names: ArraySlice<[UInt8]>) throws(AviaryError) -> ViewedPage {
         try read(path) { path throws(ViewFailure) in try view.children(of: path, named: names) }
     }
 
@@ -35,14 +35,16 @@ struct EmbeddedView: ViewBackend {
 
     func close() { view.close() }
 
-    private func read<Value>(_ path: String, _ body: ([UInt8]) throws(ViewFailure) -> Value) throws(AviaryError)
+    private func read<Value>(_ path: String, _ body: (RawSpan) throws(ViewFailure) -> Value) throws(AviaryError)
         -> Value
     {
         do throws(ViewFailure) {
-            return try body(Array(path.utf8))
+            return try body(path.utf8.span.bytes)
         } catch {
-            throw (owner as? MetadataStore)?.isClosed.load(ordering: .acquiring) == true
-                ? .closed : AviaryError(error, path: path)
+            let store = owner as? MetadataStore
+            if store?.isClosed.load(ordering: .acquiring) == true { throw .closed }
+            if case .fault(let reason) = error { store?.reportCorruption(reason) }
+            throw AviaryError(error, path: path)
         }
     }
 }

@@ -67,14 +67,14 @@ final class RemoteView: ViewBackend {
         return try await separateValues(of: path, in: range)
     }
 
-    func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError) -> [ViewedZnode?] {
+    func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError) -> ViewedPage {
         var byteCount = 0
         let first = names.prefix(ChildSelection.nameCountMax).prefix {
             exchange(&byteCount, with: byteCount + $0.count) < Self.nameByteCountMax
         }
-        guard let page = try await page(of: path, .named(Array(first))), (1...first.count).contains(page.children.count)
+        guard let page = try await page(of: path, .named(Array(first))), (1...first.count).contains(page.rows.count)
         else { return try await separateValues(of: path, named: names) }
-        return page.children.map(\.znode)
+        return page
     }
 
     /// Returns nil for `noAuth`, so that separate reads name the child.

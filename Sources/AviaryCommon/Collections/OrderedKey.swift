@@ -1,3 +1,4 @@
+internal import CoreTypes
 public import FoundationEssentials
 
 /// A type whose values can be the keys of a ``RecordCollection`` or a ``RecordIndex``.
@@ -131,7 +132,7 @@ extension Bool: OrderedKey {
 extension String: OrderedKey {
     /// The escaped text. Keys compare by their UTF-8 bytes, without Unicode normalization.
     public var encodedKey: EncodedKey {
-        let text = Array(utf8)
+        let text = [UInt8](copying: utf8.span.bytes)
         let isPlain = text.allSatisfy { $0 > UInt8(ascii: "%") && $0 < UInt8(ascii: "~") && $0 != UInt8(ascii: "/") }
         if isPlain, text.count > 2 { return EncodedKey(bytes: text) }
         var bytes: [UInt8] = []

@@ -1,3 +1,5 @@
+internal import CoreTypes
+
 /// A secondary index of a ``RecordCollection``.
 ///
 /// The name identifies the stored index. When its key changes, raise its `version`.
@@ -65,10 +67,14 @@ struct IndexDefinition: Equatable {
     }
 
     /// Like a comparison with the result of `entries`, without an allocation.
-    func isEntry(_ entry: EncodedKey, for key: EncodedKey, of record: EncodedKey) -> Bool {
-        guard !isUnique else { return entry == key }
+    ///
+    /// - Parameter record: nil in a unique index.
+    static func isEntry(_ entry: EncodedKey, for key: EncodedKey, of record: EncodedKey?) -> Bool {
+        guard let record else { return entry == key }
+        let name = entry.bytes.span.bytes
         let length = key.bytes.count
-        return entry.bytes.count == length + 1 + record.bytes.count && entry.bytes[length] == EncodedKey.separator
-            && entry.bytes.starts(with: key.bytes) && entry.bytes[(length + 1)...].elementsEqual(record.bytes)
+        return name.byteCount == length + 1 + record.bytes.count && entry.bytes[length] == EncodedKey.separator
+            && name.begins(with: key.bytes.span.bytes)
+            && name.extracting(droppingFirst: length + 1).equals(record.bytes.span.bytes)
     }
 }

@@ -4,29 +4,43 @@ internal import FoundationEssentials
 ///
 /// It converts only the usual spellings of numbers and strings. Foundation converts all others, or gives the error.
 final class JSONDocument {
-    let text: [UInt8]
-    let tokens: [JSONToken]
+    // No access lasts across a call of the decoded type.
+    @exclusivity(unchecked) private var scanner = JSONScanner()
+    /// The members of the objects that a linear search does not suit, by the object's index.
+    @exclusivity(unchecked) private var memberTables: [Int: [String: Int]] = [:]
     private let rootPath: [any CodingKey]
     /// Set to find out which members a type decodes.
     let lookups: MemberLookups?
 
+    /// Both are valid until the document scans another text.
+    var text: UnsafeMutableBufferPointer<UInt8> { scanner.text }
+    var tokens: UnsafeMutablePointer<JSONToken> { scanner.tokens }
+
     private static let foundation = JSONDecoder()
+    private static let searchedCountMax = 64
+
+    /// It has no text yet.
+    init(rootPath: [any CodingKey] = [], lookups: MemberLookups? = nil) {
+        self.rootPath = rootPath
+        self.lookups = lookups
+    }
 
     /// Stands for a missing member.
-    init(nullAt path: [any CodingKey]) {
-        text = Array("null".utf8)
-        tokens = [JSONToken(kind: .null, range: 0..<4, next: 1)]
-        rootPath = path
-        lookups = nil
+    convenience init(nullAt path: [any CodingKey]) {
+        self.init(rootPath: path)
+        _ = Array("null".utf8).withUnsafeBufferPointer { scan($0) }
     }
 
     /// Returns nil if the text is malformed, or is not UTF-8.
-    init?(_ text: [UInt8], lookups: MemberLookups? = nil) {
-        guard let tokens = JSONToken.all(in: text) else { return nil }
-        self.text = text
-        self.tokens = tokens
-        rootPath = []
-        self.lookups = lookups
+    convenience init?(_ text: [UInt8], lookups: MemberLookups? = nil) {
+        self.init(lookups: lookups)
+        guard text.withUnsafeBufferPointer({ scan($0) }) else { return nil }
+    }
+
+    /// Replaces the text, so nothing else may refer to the document. See `JSONScanner.scan`.
+    func scan(_ text: UnsafeBufferPointer<UInt8>, opensObject: Bool = false) -> Bool {
+        if !memberTables.isEmpty { memberTables = [:] }
+        return scanner.scan(text, opensObject: opensObject)
     }
 
     /// Gives the same result as a `JSONDecoder` with default settings.
@@ -38,6 +52,9 @@ final class JSONDocument {
     // MARK: Values
 
     func value<Value: Decodable>(_ type: Value.Type, at index: Int) throws -> Value {
+        if type == Date.self {
+            return unsafeBitCast(Date(timeIntervalSinceReferenceDate: try real(at: index)), to: type)
+        }
         if type == Data.self, let data = usualString(at: index).flatMap({ Data(base64Encoded: $0) }) as? Value {
             return data
         }
@@ -78,11 +95,19 @@ final class JSONDocument {
     private func usualString(at index: Int) -> String? {
         let token = tokens[index]
         guard token.kind == .string else { return nil }
-        return text.withUnsafeBufferPointer { text in
-            let bytes = UnsafeBufferPointer(rebasing: text[token.range.dropFirst().dropLast()])
-            if token.isPlain { return String(decoding: bytes, as: UTF8.self) }
-            return Self.unescaped(bytes).flatMap { String(validating: $0, as: UTF8.self) }
+        let bytes = contents(of: token)
+        if token.isPlain { return String(decoding: bytes, as: UTF8.self) }
+        if !bytes.contains(where: { $0 == UInt8(ascii: "\\") || $0 < 0x20 }) {
+            return String(validating: bytes, as: UTF8.self)
         }
+        return Self.unescaped(bytes).flatMap { String(validating: $0, as: UTF8.self) }
+    }
+
+    /// A string without its quotes.
+    @inline(__always)
+    private func contents(of token: JSONToken) -> UnsafeBufferPointer<UInt8> {
+        UnsafeBufferPointer(
+            start: text.baseAddress.map { $0 + token.range.lowerBound + 1 }, count: token.range.count &- 2)
     }
 
     private static func unescaped(_ bytes: UnsafeBufferPointer<UInt8>) -> [UInt8]? {
@@ -110,7 +135,7 @@ final class JSONDocument {
         let token = tokens[index]
         guard token.kind == .number else { return nil }
         let isNegative = text[token.range.lowerBound] == UInt8(ascii: "-")
-        let digits = token.range.dropFirst(isNegative ? 1 : 0)
+        let digits = token.range.lowerBound + (isNegative ? 1 : 0)..<token.range.upperBound
         // Nineteen digits cannot overflow.
         guard (1...19).contains(digits.count), text[digits.lowerBound] != UInt8(ascii: "0") || token.range.count == 1
         else { return nil }
@@ -127,7 +152,7 @@ final class JSONDocument {
     private func usualNumber(at index: Int) -> String? {
         let token = tokens[index]
         guard token.kind == .number else { return nil }
-        let number = text[token.range]
+        let number = UnsafeBufferPointer(rebasing: text[token.range])
         let digits = number.dropFirst(number.first == UInt8(ascii: "-") ? 1 : 0)
         let whole = digits.prefix(while: \.isDigit)
         guard whole.count == 1 || whole.count > 1 && whole.first != UInt8(ascii: "0") else { return nil }
@@ -169,23 +194,55 @@ final class JSONDocument {
         Dictionary(try items(of: index).map { (try string(at: $0 - 1), $0) }) { first, _ in first }
     }
 
-    /// The first member with a name, in an object whose names are plain.
-    func member(named name: String, of index: Int) -> Int? {
-        var name = name
-        return name.withUTF8 { name in
-            var next = index + 1
-            let end = tokens[index].next
-            while next < end {
-                let range = tokens[next].range
-                if range.count == name.count + 2 {
-                    var offset = 0
-                    while offset < name.count, text[range.lowerBound &+ 1 &+ offset] == name[offset] { offset &+= 1 }
-                    if offset == name.count { return next + 1 }
-                }
-                next = tokens[next + 1].next
+    /// Must precede `member(named:of:)`.
+    ///
+    /// - Throws: if a name is malformed.
+    @inline(__always)
+    func prepareMembers(of index: Int) throws {
+        guard !isSearched(index), memberTables[index] == nil else { return }
+        let table = try members(of: index)
+        memberTables[index] = table
+    }
+
+    @inline(__always)
+    private func isSearched(_ index: Int) -> Bool {
+        tokens[index].isPlain && tokens[index].count <= Self.searchedCountMax
+    }
+
+    /// The first member with a name.
+    func member(named name: consuming String, of index: Int) -> Int? {
+        let member = isSearched(index) ? name.withUTF8 { search(index, for: $0) } : memberTables[index]?[name]
+        if let lookups, let member { lookups.members.insert(member) }
+        return member
+    }
+
+    @inline(__always)
+    private func search(_ index: Int, for name: UnsafeBufferPointer<UInt8>) -> Int? {
+        let tokens = tokens
+        var next = index &+ 1
+        let end = tokens[index].next
+        while next < end {
+            if tokens[next].range.count == name.count &+ 2 {
+                let found = contents(of: tokens[next])
+                var offset = 0
+                while offset < name.count, found[offset] == name[offset] { offset &+= 1 }
+                if offset == name.count { return next &+ 1 }
             }
-            return nil
+            next = tokens[next &+ 1].next
         }
+        return nil
+    }
+
+    /// Whether the text is an object, and the name of one of its members begins with an ASCII byte or with an escape.
+    func mayHaveMember(beginningWith byte: UInt8) -> Bool {
+        guard tokens[0].kind == .object else { return false }
+        var next = 1
+        while next < tokens[0].next {
+            let first = text[tokens[next].range.lowerBound &+ 1]
+            if first == byte || first == UInt8(ascii: "\\") { return true }
+            next = tokens[next &+ 1].next
+        }
+        return false
     }
 
     func codingPath(of index: Int) -> [any CodingKey] {

@@ -19,26 +19,59 @@ struct JSONToken {
 
     /// The nesting limit of Foundation's coders.
     static let depthMax = 512
-
-    /// Checks the structure of a UTF-8 text, and returns nil if it is malformed. As in Foundation, a comma may follow the last
-    /// item, and a number or string is checked only when it is decoded.
-    static func all(in text: [UInt8]) -> [JSONToken]? {
-        text.withUnsafeBufferPointer { text in
-            var scanner = Scanner(text: text)
-            scanner.tokens.reserveCapacity(16)
-            return scanner.value(depth: 0) && scanner.peek() == nil ? scanner.tokens : nil
-        }
-    }
 }
 
-private struct Scanner {
-    let text: UnsafeBufferPointer<UInt8>
-    var position = 0
-    var tokens: [JSONToken] = []
+/// Lists the tokens of a text, in memory that its owner can use again for the next one.
+struct JSONScanner: ~Copyable {
+    /// A copy of the text.
+    private(set) var text = UnsafeMutableBufferPointer<UInt8>(start: nil, count: 0)
+    private var textCapacity = 0
+    private(set) var tokens = UnsafeMutablePointer<JSONToken>.allocate(capacity: 32)
+    private var tokenCapacity = 32
+    private var tokenCount = 0
+    private var position = 0
+
+    deinit {
+        text.deallocate()
+        tokens.deallocate()
+    }
+
+    /// Checks the structure of a UTF-8 text, and returns false if it is malformed. As in Foundation, a comma may follow the last
+    /// item, and a number or string is checked only when it is decoded.
+    ///
+    /// - Parameter opensObject: reads the first byte as a brace.
+    mutating func scan(_ source: UnsafeBufferPointer<UInt8>, opensObject: Bool = false) -> Bool {
+        if source.count > textCapacity {
+            text.deallocate()
+            textCapacity = source.count + source.count / 4
+            text = .allocate(capacity: textCapacity)
+        }
+        text = UnsafeMutableBufferPointer(start: text.baseAddress, count: source.count)
+        _ = text.initialize(fromContentsOf: source)
+        if opensObject { text[0] = UInt8(ascii: "{") }
+        tokenCount = 0
+        position = 0
+        return value(depth: 0) && peek() == nil
+    }
+
+    @inline(__always)
+    private mutating func append(_ token: JSONToken) {
+        if tokenCount == tokenCapacity { growTokens() }
+        (tokens + tokenCount).initialize(to: token)
+        tokenCount &+= 1
+    }
+
+    private mutating func growTokens() {
+        tokenCapacity *= 4
+        let larger = UnsafeMutablePointer<JSONToken>.allocate(capacity: tokenCapacity)
+        larger.moveInitialize(from: tokens, count: tokenCount)
+        tokens.deallocate()
+        tokens = larger
+    }
 
     /// Skips white space.
     @inline(__always)
-    mutating func peek() -> UInt8? {
+    private mutating func peek() -> UInt8? {
         while position < text.count {
             let byte = text[position]
             guard byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 else { return byte }
@@ -47,7 +80,8 @@ private struct Scanner {
         return nil
     }
 
-    mutating func value(depth: Int) -> Bool {
+    @inline(__always)
+    private mutating func value(depth: Int) -> Bool {
         switch peek() {
         case UInt8(ascii: "\""): string()
         case UInt8(ascii: "{"): items(of: .object, before: "}", depth: depth)
@@ -60,25 +94,26 @@ private struct Scanner {
         }
     }
 
+    @inline(never)
     private mutating func items(of kind: JSONToken.Kind, before end: Unicode.Scalar, depth: Int) -> Bool {
         guard depth < JSONToken.depthMax else { return false }
-        let index = tokens.count
+        let index = tokenCount
         var token = JSONToken(kind: kind, range: position..<position, next: index)
-        tokens.append(token)
+        append(token)
         position += 1
         while !take(end) {
             if kind == .object {
                 guard peek() == UInt8(ascii: "\""), string(), take(":") else { return false }
-                token.isPlain = token.isPlain && tokens[tokens.count - 1].isPlain
+                token.isPlain = token.isPlain && tokens[tokenCount - 1].isPlain
             }
-            let item = tokens.count
+            let item = tokenCount
             guard value(depth: depth + 1), take(",") || peek() == UInt8(ascii: end) else { return false }
             tokens[item].parent = index
             tokens[item].position = token.count
             token.count += 1
         }
         token.range = token.range.lowerBound..<position
-        token.next = tokens.count
+        token.next = tokenCount
         tokens[index] = token
         return true
     }
@@ -90,6 +125,7 @@ private struct Scanner {
         return true
     }
 
+    @inline(__always)
     private mutating func string() -> Bool {
         var end = position + 1
         var isPlain = true
@@ -134,13 +170,13 @@ private struct Scanner {
     }
 
     private mutating func word(_ word: StaticString, _ kind: JSONToken.Kind) -> Bool {
-        word.withUTF8Buffer { text[position...].starts(with: $0) }
-            && add(kind, through: position + word.utf8CodeUnitCount)
+        let rest = text[position...]
+        return word.withUTF8Buffer { rest.starts(with: $0) } && add(kind, through: position + word.utf8CodeUnitCount)
     }
 
     @inline(__always)
     private mutating func add(_ kind: JSONToken.Kind, through end: Int, isPlain: Bool = true) -> Bool {
-        tokens.append(JSONToken(kind: kind, isPlain: isPlain, range: position..<end, next: tokens.count + 1))
+        append(JSONToken(kind: kind, isPlain: isPlain, range: position..<end, next: tokenCount + 1))
         position = end
         return true
     }

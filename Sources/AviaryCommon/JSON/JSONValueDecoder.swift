@@ -8,7 +8,8 @@ struct JSONValueDecoder: Decoder, SingleValueDecodingContainer {
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
         guard document.tokens[index].kind == .object else { throw document.mismatch([String: Any].self, at: index) }
-        return KeyedDecodingContainer(try Members(document, index))
+        try document.prepareMembers(of: index)
+        return KeyedDecodingContainer(Members(document: document, index: index))
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
@@ -39,39 +40,26 @@ struct JSONValueDecoder: Decoder, SingleValueDecodingContainer {
 }
 
 private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
-    private let document: JSONDocument
-    private let index: Int
-    /// Nil if a linear search of the bytes finds a name.
-    private let indexes: [String: Int]?
-
-    private static var searchedCountMax: Int { 64 }
-
-    init(_ document: JSONDocument, _ index: Int) throws {
-        self.document = document
-        self.index = index
-        let token = document.tokens[index]
-        indexes = token.isPlain && token.count <= Self.searchedCountMax ? nil : try document.members(of: index)
-    }
+    let document: JSONDocument
+    let index: Int
 
     var codingPath: [any CodingKey] { document.codingPath(of: index) }
 
-    var allKeys: [Key] { (indexes ?? (try? document.members(of: index)))?.keys.compactMap(Key.init) ?? [] }
+    var allKeys: [Key] { (try? document.members(of: index))?.keys.compactMap(Key.init) ?? [] }
 
     func contains(_ key: Key) -> Bool { find(key.stringValue) != nil }
 
-    private func find(_ name: String) -> Int? {
-        let member = if let indexes { indexes[name] } else { document.member(named: name, of: index) }
-        if let lookups = document.lookups, let member { lookups.members.insert(member) }
+    private func find(_ name: consuming String) -> Int? { document.member(named: name, of: index) }
+
+    @inline(__always)
+    private func member(_ key: Key) throws -> Int {
+        guard let member = find(key.stringValue) else { throw missing(key) }
         return member
     }
 
-    private func member(_ key: Key) throws -> Int {
-        if let member = find(key.stringValue) { return member }
-        throw DecodingError.keyNotFound(
-            key,
-            DecodingError.Context(
-                codingPath: codingPath,
-                debugDescription: "No value associated with key \(key) (\"\(key.stringValue)\")."))
+    private func missing(_ key: Key) -> DecodingError {
+        let message = "No value associated with key \(key) (\"\(key.stringValue)\")."
+        return .keyNotFound(key, DecodingError.Context(codingPath: codingPath, debugDescription: message))
     }
 
     func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type, forKey key: Key) throws

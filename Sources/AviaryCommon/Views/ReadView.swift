@@ -72,23 +72,21 @@ public struct ReadView: ZnodeReader {
         return values
     }
 
-    /// Returns the data of the children with some valid names, or nil for each that does not exist.
-    nonisolated(nonsending) func data(ofChildren names: [[UInt8]], of parent: String) async throws(AviaryError)
-        -> [[UInt8]??]
+    /// Returns a row without a name for each of some valid names. It has no details if the child does not exist.
+    nonisolated(nonsending) func children(named names: [[UInt8]], of parent: String) async throws(AviaryError)
+        -> ViewedPage
     {
-        var values: [[UInt8]??] = []
-        values.reserveCapacity(names.count)
-        while values.count < names.count {
-            for znode in try await backend.values(of: parent, named: names[values.count...]) {
-                if region != nil || attempt != nil {
-                    let path = parent.appendingName(String(utf8: names[values.count]))
-                    region?.add(.data, of: path)
-                    attempt?.noteRead(of: path, znode.map { NodeStat($0.stat) }, writeCount: writeCount)
-                }
-                values.append(znode.map { $0.data })
-            }
+        var page = ViewedPage()
+        while page.rows.count < names.count {
+            page.append(rowsOf: try await backend.values(of: parent, named: names[page.rows.count...]))
         }
-        return values
+        guard region != nil || attempt != nil else { return page }
+        for (name, row) in zip(names, page.rows) {
+            let path = parent.appendingName(String(utf8: name))
+            region?.add(.data, of: path)
+            attempt?.noteRead(of: path, row.details.map { NodeStat($0.stat) }, writeCount: writeCount)
+        }
+        return page
     }
 
     /// The same as `exists`, under the name that transactions share.
@@ -103,9 +101,8 @@ public struct ReadView: ZnodeReader {
     public nonisolated(nonsending) func childNames(
         of path: String, after: String? = nil, before: String? = nil, limit: Int = .max, descending: Bool = false
     ) async throws(AviaryError) -> [String] {
-        try await all(of: path, ChildRange(after, before, limit, descending, .names)).children.map {
-            String(utf8: $0.name)
-        }
+        let page = try await all(of: path, ChildRange(after, before, limit, descending, .names))
+        return page.rows.map(page.nameText)
     }
 
     /// Like `childNames`, with each child's Stat and data. Children that a client may not read are omitted.
@@ -134,7 +131,7 @@ public struct ReadView: ZnodeReader {
 
     /// Counts the children in a range without a limit.
     nonisolated(nonsending) func childCount(of path: String, in range: ChildRange) async throws(AviaryError) -> Int {
-        if range.hasTiedBound { return try await all(of: path, range).children.count }
+        if range.hasTiedBound { return try await all(of: path, range).rows.count }
         region?.add(range, of: path)
         try await noteListing(of: path)
         var rest = range
@@ -178,15 +175,15 @@ public struct ReadView: ZnodeReader {
     nonisolated(nonsending) func page(of path: String, _ range: ChildRange) async throws(AviaryError) -> ViewedPage {
         region?.add(ChildRange(detail: range.detail), of: path)
         var page = try await keyPage(of: path, range)
-        while let key = page.resumeKey, page.children.last?.name.ties(with: key) == true {
+        while let key = page.resumeKey, page.lastName?.ties(with: key) == true {
             var rest = ChildRange(before: key.orderedPrefix + [.max], detail: range.detail)
             rest.advance(past: key)
             let tied = try await keyPage(of: path, rest)
-            page.children += tied.children
+            page.append(rowsOf: tied)
             page.resumeKey = tied.resumeKey ?? rest.before
             if tied.resumeKey == nil { break }
         }
-        page.children.sort { $0.name.precedes($1.name) }
+        page.sortByName()
         return page
     }
 
@@ -221,10 +218,10 @@ public struct ReadView: ZnodeReader {
             scan.add(try await keyPage(of: path, next, omitsUnreadable: omitsUnreadable))
             if scan.next != nil { await Task.yield() }
         }
-        let all = ViewedPage(children: scan.children)
+        let all = scan.found
         if let region {
             var covered = range
-            if all.children.count == range.limit, let last = all.children.last { covered.end(with: last.name) }
+            if all.rows.count == range.limit, let last = all.lastName { covered.end(with: last) }
             region.add(covered, of: path, withStats: omitsUnreadable)
         }
         return all

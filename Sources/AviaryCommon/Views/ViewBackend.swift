@@ -12,9 +12,9 @@ package protocol ViewBackend: Sendable {
     nonisolated(nonsending) func children(of path: String, in range: ChildRange) async throws(AviaryError) -> ViewedPage
     /// Like `children`, but throws if the client may not read a child.
     nonisolated(nonsending) func values(of path: String, in range: ChildRange) async throws(AviaryError) -> ViewedPage
-    /// Returns the children with the first of some valid names, and at least one.
+    /// Returns the children with the first of some valid names, and at least one. The rows have no names.
     nonisolated(nonsending) func values(of path: String, named names: ArraySlice<[UInt8]>) async throws(AviaryError)
-        -> [ViewedZnode?]
+        -> ViewedPage
     /// Counts the start of a range.
     nonisolated(nonsending) func count(of path: String, in range: ChildRange) async throws(AviaryError)
         -> (count: Int, resumeKey: [UInt8]?)
@@ -28,26 +28,27 @@ extension ViewBackend {
     {
         let names = ChildRange(
             after: range.after, before: range.before, limit: range.limit, isDescending: range.isDescending)
-        var page = try await children(of: path, in: names)
-        let znodes = try await separateValues(of: path, named: page.children.map(\.name)[...])
-        for index in znodes.indices { page.children[index].znode = znodes[index] }
-        return page
+        let page = try await children(of: path, in: names)
+        let found = page.rows.map(page.name)
+        let values = try await separateValues(of: path, named: found[...])
+        return ViewedPage(children: zip(found, values.children).map { ($0, $1.znode) }, resumeKey: page.resumeKey)
     }
 
     /// Reads all of them.
     package nonisolated(nonsending) func separateValues(of path: String, named names: ArraySlice<[UInt8]>)
-        async throws(AviaryError) -> [ViewedZnode?]
+        async throws(AviaryError) -> ViewedPage
     {
-        try await Array(names).readInParallel { name throws(AviaryError) in
+        let znodes = try await Array(names).readInParallel { name throws(AviaryError) in
             try await znode(at: path.appendingName(String(utf8: name)), wantsData: true)
         }
+        return ViewedPage(children: znodes.map { ([], $0) })
     }
 
     package nonisolated(nonsending) func count(of path: String, in range: ChildRange) async throws(AviaryError)
         -> (count: Int, resumeKey: [UInt8]?)
     {
         let page = try await children(of: path, in: range)
-        return (page.children.count, page.resumeKey)
+        return (page.rows.count, page.resumeKey)
     }
 }
 

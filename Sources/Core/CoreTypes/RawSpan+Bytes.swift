@@ -79,6 +79,11 @@ extension RawSpan {
             if left != right { return left.bigEndian < right.bigEndian }
             offset += 8
         }
+        if count >= 8 {
+            // The last word overlaps bytes that are equal.
+            let (left, right) = unsafe (uncheckedWord(at: count &- 8), other.uncheckedWord(at: count &- 8))
+            return left == right ? byteCount < other.byteCount : left.bigEndian < right.bigEndian
+        }
         while offset < count {
             let left = unsafe unsafeLoad(fromUncheckedByteOffset: offset, as: UInt8.self)
             let right = unsafe other.unsafeLoad(fromUncheckedByteOffset: offset, as: UInt8.self)

@@ -210,11 +210,11 @@ package struct TransactionDraft {
         while count < range.limit {
             var scan = ChildScan(rest)
             while let next = scan.next { scan.add(try source.children(of: path, in: next)) }
-            let found = scan.children.map { $0.name }.filter(existed)
+            let found = scan.found.rows.map(scan.found.name).filter(existed)
             names += found
             count += found.count(where: remains)
-            guard scan.children.count == rest.limit, let last = scan.children.last else { break }
-            rest.advance(past: last.name)
+            guard scan.found.rows.count == rest.limit, let last = scan.found.lastName else { break }
+            rest.advance(past: last)
             rest.limit *= 2
         }
         return names
@@ -237,7 +237,7 @@ package struct TransactionDraft {
             while let next = scan.next { scan.add(try source.children(of: path, in: next)) }
         }
         var names = SortedNames()
-        for child in scan.children where child.znode?.data == data { names.insert(child.name) }
+        for child in scan.found.children where child.znode?.data == data { names.insert(child.name) }
         for entry in predecessors.entries + own.entries where entry.state.data == data {
             let (parent, name) = Self.split(entry.path)
             if parent == path { names.insert(name) }

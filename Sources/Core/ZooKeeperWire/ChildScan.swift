@@ -7,12 +7,14 @@ internal import CoreTypes
 /// them all and sorts them.
 package struct ChildScan: Sendable {
     private let range: ChildRange
-    /// The page to read next, or nil if `children` is complete.
+    /// The page to read next, or nil if `found` is complete.
     package private(set) var next: ChildRange?
-    package private(set) var children: [(name: [UInt8], znode: ViewedZnode?)] = []
+    package private(set) var found = ViewedPage()
     /// The answers to `next.tie` so far.
-    private var tied: [(name: [UInt8], znode: ViewedZnode?)] = []
+    private var tied = ViewedPage()
     private var lastTiedPrefix: [UInt8]?
+
+    private var count: Int { found.rows.count }
 
     /// - Parameter range: its bounds are names.
     package init(_ range: ChildRange) {
@@ -28,29 +30,27 @@ package struct ChildScan: Sendable {
         if page.isOfTie, let tie = next?.tie { return add(page, of: tie) }
         next?.tie = nil
         let range = range
-        if range.hasTiedBound {
-            children += page.children.lazy.filter { range.contains(key: $0.name) }
-        } else if children.isEmpty {
-            children = page.children
-        } else {
-            children += page.children
+        var page = page
+        if range.hasTiedBound { page.keepRows(where: range.contains) }
+        found.append(rowsOf: page)
+        if count >= range.limit || page.resumeKey == nil {
+            if found.rows.contains(where: { $0.name.count > ChildPage.orderedByteCount }) {
+                found.sortByName(descending: range.isDescending)
+            }
+            if count > range.limit { found.rows.removeLast(count - range.limit) }
         }
-        if children.count >= range.limit || page.resumeKey == nil {
-            if children.contains(where: { $0.name.mayTie }) { children.sort { range.isOrdered($0.name, $1.name) } }
-            if children.count > range.limit { children.removeLast(children.count - range.limit) }
-        }
-        guard let key = page.resumeKey, children.count < range.limit || children.last?.name.ties(with: key) == true
+        guard let key = page.resumeKey, count < range.limit || key.mayTie && found.lastName?.ties(with: key) == true
         else { return next = nil }
-        let limit = key.mayTie ? Int.max : range.limit - children.count
+        let limit = key.mayTie ? Int.max : range.limit - count
         next?.advance(past: key)
         next?.limit = limit
         if key.mayTie, key.orderedPrefix != lastTiedPrefix { askForNames(tiedWith: key) }
     }
 
     private mutating func askForNames(tiedWith name: [UInt8]) {
-        let limit = range.limit - children.count { !$0.name.ties(with: name) }
+        let limit = range.limit - found.rows.count { !found.name(of: $0).ties(with: name) }
         guard limit > 0 else { return }
-        tied = []
+        tied = ViewedPage()
         lastTiedPrefix = name.orderedPrefix
         next?.tie = TiedRange(
             prefix: name.orderedPrefix, start: range.start, end: range.isDescending ? range.after : range.before,
@@ -58,19 +58,20 @@ package struct ChildScan: Sendable {
     }
 
     private mutating func add(_ page: ViewedPage, of tie: TiedRange) {
-        tied += page.children
-        if let name = page.resumeKey, page.children.count < tie.limit {
+        tied.append(rowsOf: page)
+        if let name = page.resumeKey, page.rows.count < tie.limit {
             next?.tie?.start = name
-            next?.tie?.limit -= page.children.count
+            next?.tie?.limit -= page.rows.count
             return
         }
         // The names of this tie that were read in key order are an arbitrary part of it.
-        children.removeAll { $0.name.ties(with: tie.prefix + [0]) }
-        children += tied
+        found.keepRows { !$0.ties(with: tie.prefix + [0]) }
+        found.append(rowsOf: tied)
         next?.tie = nil
         next?.advance(past: tie.prefix + [range.isDescending ? 0 : .max])
-        next?.limit = range.limit - children.count
-        if next?.limit == 0 { add(ViewedPage()) }
+        let limit = range.limit - count
+        next?.limit = limit
+        if limit == 0 { add(ViewedPage()) }
     }
 }
 

@@ -192,35 +192,3 @@ package enum ChildSelection: Equatable, Sendable {
         }
     }
 }
-
-package struct ViewedPage: Sendable {
-    /// `znode` is nil if only names were requested.
-    package var children: [(name: [UInt8], znode: ViewedZnode?)] = []
-    /// The last key that was examined, or nil if the range has ended.
-    package var resumeKey: [UInt8]?
-    /// Whether the page answers `ChildRange.tie`. `resumeKey` is then a name.
-    package var isOfTie = false
-
-    package init(children: [(name: [UInt8], znode: ViewedZnode?)] = [], resumeKey: [UInt8]? = nil) {
-        self.children = children
-        self.resumeKey = resumeKey
-    }
-
-    package init(from reader: inout JuteReader) throws(JuteError) {
-        for _ in 0..<(try reader.vectorCount(elementByteCountMin: 5) ?? 0) {
-            let name = try reader.copiedBuffer() ?? []
-            children.append((name, try reader.boolean() ? try ViewedZnode(from: &reader) : nil))
-        }
-        resumeKey = try reader.copiedBuffer()
-    }
-
-    package func encode(into builder: ByteBuilder) {
-        builder.append(juteVectorCount: children.count)
-        for (name, znode) in children {
-            builder.append(juteBytes: name)
-            builder.append(juteBoolean: znode != nil)
-            znode?.encode(into: builder)
-        }
-        builder.append(juteBytes: resumeKey)
-    }
-}

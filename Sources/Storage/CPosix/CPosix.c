@@ -392,6 +392,12 @@ uint64_t aviary_thread_self(void) { return (uint64_t)pthread_self(); }
 
 void aviary_thread_yield(void) { sched_yield(); }
 
+static _Thread_local int64_t thread_hint;
+
+int64_t aviary_thread_hint(void) { return thread_hint; }
+
+void aviary_thread_set_hint(int64_t hint) { thread_hint = hint; }
+
 void aviary_futex_wait(uint32_t *word, uint32_t expected, uint64_t timeout_nanoseconds) {
     struct timespec timeout = {
         .tv_sec = (time_t)(timeout_nanoseconds / 1000000000u), .tv_nsec = (long)(timeout_nanoseconds % 1000000000u)};

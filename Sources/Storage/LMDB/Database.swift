@@ -36,6 +36,7 @@ internal import CLMDBPages
 
     package var byteCount: Int { unsafe row.value_size }
 
+    @inline(__always)
     @_lifetime(immortal)
     package func verified() throws(LMDBError) -> RawSpan {
         var row = unsafe row

@@ -41,6 +41,12 @@ package final class DedicatedThread: Sendable {
     /// Yields the CPU to other runnable threads.
     package static func yield() { aviary_thread_yield() }
 
+    /// Where the calling thread starts its search for a free resource, so that threads tend to keep separate ones.
+    package static var hint: Int {
+        get { Int(aviary_thread_hint()) }
+        set { aviary_thread_set_hint(Int64(newValue)) }
+    }
+
     /// Waits for the closure to return. Later calls return immediately. The thread must not join itself.
     package func join() {
         let wasJoined = isJoined.exchange(true, ordering: .acquiringAndReleasing)

@@ -57,14 +57,9 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
 
     func decode(_ value: ZnodeValue) throws -> Record { try decode(currentJSON(of: value), at: value.path) }
 
-    /// Returns nil unless a row has the declared version, can be decoded, and is named after its primary key. That is the usual
-    /// case, which needs no path for an error.
-    @inline(__always)
-    func usualRecord(_ row: CollectionDirectory.Row) -> Record? {
-        let stored = VersionedJSON(stored: row.data ?? [])
-        guard stored.version == layout.version, let record = try? JSONDocument.decode(Record.self, from: stored.json),
-            key(record) == row.name
-        else { return nil }
+    /// Returns nil unless a value can be decoded, and has this primary key.
+    func record(_ value: ZnodeValue, ifNamed name: EncodedKey) -> Record? {
+        guard let record = try? decode(value), key(record) == name else { return nil }
         return record
     }
 
@@ -73,7 +68,8 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     func isOnlyEntry(_ entry: EncodedKey, of record: Record, named name: EncodedKey, in number: Int) -> Bool {
         let declared = layout.declared(number)
         let keys = indexKeys[declared](record)
-        return keys.count == 1 && layout.indexes[declared].isEntry(entry, for: keys[0], of: name)
+        return keys.count == 1
+            && IndexDefinition.isEntry(entry, for: keys[0], of: layout.indexes[declared].isUnique ? nil : name)
     }
 
     func decode(_ json: [UInt8], at path: String) throws -> Record {

@@ -33,6 +33,9 @@ package struct VersionedJSON {
         }
     }
 
+    /// What precedes the members of the usual record of a version, in place of its brace.
+    static func prefix(version: Int) -> [UInt8] { version > 1 ? start + "\(version),".utf8 : [] }
+
     var data: [UInt8] {
         let names = Self.mayHaveVersion(json[...]) ? JSONTree(json)?.members?.keys.map(String.init(utf8:)) ?? [] : []
         let usesReservedName = names.contains(Self.versionName) || names.contains(Self.valueName)
@@ -40,7 +43,7 @@ package struct VersionedJSON {
         guard json.starts(with: #"{""#.utf8), !usesReservedName else {
             return Self.start + "\(version),\(Self.valueName):".utf8 + json + "}".utf8
         }
-        return Self.start + "\(version),".utf8 + json.dropFirst()
+        return Self.prefix(version: version) + json.dropFirst()
     }
 
     private static func mayHaveVersion(_ data: ArraySlice<UInt8>) -> Bool {

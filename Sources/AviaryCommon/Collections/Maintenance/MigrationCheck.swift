@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import ZooKeeperWire
 
 /// Tries a migration on all records, and changes nothing.
 struct MigrationCheck<Record: Codable & Sendable> {
@@ -106,8 +107,8 @@ struct MigrationCheck<Record: Codable & Sendable> {
             let expected = records.flatMap { record in
                 entries(of: record, in: number).map { (record.value, record.name, $0) }
             }
-            let stored = try await layout.entries[number].rows(named: expected.map { $0.2 }, in: view)
-            for ((value, name, _), row) in zip(expected, stored) where row?.data != name.bytes {
+            let stored = try await layout.entries[number].rows(named: expected.map { $0.2.bytes }, in: view)
+            for ((value, name, _), row) in zip(expected, stored.rows) where stored.data(of: row) != name.bytes {
                 note(
                     .missingEntry, value.path,
                     "\(value.path.short): the index \(index.name) lacks the key of the converted record; raise the index's version"

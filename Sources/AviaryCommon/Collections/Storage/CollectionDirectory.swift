@@ -2,12 +2,6 @@ internal import ZooKeeperWire
 
 /// The parent of a collection's records, or of the entries of an index. A missing parent has no children.
 struct CollectionDirectory {
-    /// A child without its path, which only errors need.
-    struct Row {
-        let name: EncodedKey
-        let data: [UInt8]?
-    }
-
     let path: String
     let bytes: [UInt8]
     /// The path and a slash.
@@ -27,7 +21,9 @@ struct CollectionDirectory {
 
     func path(of child: EncodedKey) -> String { String(utf8: prefix, child.bytes) }
 
-    func value(of row: Row) -> ZnodeValue { ZnodeValue(path: path(of: row.name), data: row.data) }
+    func value(of row: ViewedPage.Row, in page: ViewedPage) -> ZnodeValue {
+        ZnodeValue(path: path(of: EncodedKey(bytes: page.name(of: row))), data: page.data(of: row))
+    }
 
     nonisolated(nonsending) func names(
         _ bounds: NameBounds = NameBounds(), limit: Int, descending: Bool = false, in reader: any ZnodeReader
@@ -44,44 +40,41 @@ struct CollectionDirectory {
     nonisolated(nonsending) func values(
         _ bounds: NameBounds = NameBounds(), limit: Int, descending: Bool = false, in reader: any ZnodeReader
     ) async throws -> [ZnodeValue] {
-        try await rows(bounds, limit: limit, descending: descending, in: reader).rows.map(value)
+        let page = try await rows(bounds, limit: limit, descending: descending, in: reader).page
+        return page.rows.map { value(of: $0, in: page) }
     }
 
-    /// `end` is the last name, unless the range has ended before the limit.
+    /// The names and data of some children. `end` is the last name, unless the range has ended before the limit.
     nonisolated(nonsending) func rows(_ bounds: NameBounds, limit: Int, descending: Bool, in reader: any ZnodeReader)
-        async throws -> (rows: [Row], end: EncodedKey?)
+        async throws -> (page: ViewedPage, end: EncodedKey?)
     {
         // The reader reports an invalid limit.
-        guard let view = reader as? ReadView, limit > 0 else {
+        guard let view = reader.view, limit > 0 else {
             let names = try await names(bounds, limit: limit, descending: descending, in: reader)
                 .map(EncodedKey.init(name:))
-            return (try await rows(named: names, in: reader).compactMap { $0 }, names.count == limit ? names.last : nil)
+            let found = zip(names, try await reader.find(names.map(path(of:)))).filter { $1 != nil }
+            let page = ViewedPage(children: found.map { ($0.bytes, $1.map(ViewedZnode.init)) })
+            return (page, names.count == limit ? names.last : nil)
         }
         let range = ChildRange(
             after: bounds.after, before: bounds.before, limit: limit, isDescending: descending, detail: .data)
         do throws(any Error) {
-            let rows = try await view.all(of: path, range, omitsUnreadable: false).children.map { name, znode in
-                Row(name: EncodedKey(bytes: name), data: znode?.data)
-            }
-            return (rows, rows.count == limit ? rows.last?.name : nil)
+            let page = try await view.all(of: path, range, omitsUnreadable: false)
+            return (page, page.rows.count == limit ? page.lastName.map(EncodedKey.init(bytes:)) : nil)
         } catch AviaryError.Code.noNode {
-            return ([], nil)
+            return (ViewedPage(), nil)
         }
     }
 
-    /// Has nil for each child that does not exist.
-    nonisolated(nonsending) func rows(named names: [EncodedKey], in reader: any ZnodeReader) async throws -> [Row?] {
-        let data =
-            if let view = reader as? ReadView {
-                try await view.data(ofChildren: names.map { $0.bytes }, of: path)
-            } else {
-                try await reader.find(names.map(path(of:))).map { $0.map { $0.data } }
-            }
-        return zip(names, data).map { name, data in data.map { Row(name: name, data: $0) } }
+    /// Has a row without a name for each name. The row of a child that does not exist has no details.
+    nonisolated(nonsending) func rows(named names: [[UInt8]], in reader: any ZnodeReader) async throws -> ViewedPage {
+        if let view = reader.view { return try await view.children(named: names, of: path) }
+        let values = try await reader.find(names.map { path(of: EncodedKey(bytes: $0)) })
+        return ViewedPage(children: values.map { ([], $0.map(ViewedZnode.init)) })
     }
 
     nonisolated(nonsending) func count(_ bounds: NameBounds, in reader: any ZnodeReader) async throws -> Int {
-        guard let view = reader as? ReadView else { return try await countNames(bounds, in: reader) }
+        guard let view = reader.view else { return try await countNames(bounds, in: reader) }
         if bounds.after == nil, bounds.before == nil { return try await view.stat(path)?.childCount ?? 0 }
         do throws(any Error) {
             return try await view.childCount(of: path, in: ChildRange(after: bounds.after, before: bounds.before))
@@ -103,6 +96,18 @@ struct CollectionDirectory {
             rest = rest.following(names.last.map(EncodedKey.init(name:)), descending: false)
         }
     }
+}
+
+extension ViewedZnode {
+    /// Only its data is valid.
+    fileprivate init(_ value: ZnodeValue) {
+        self.init(data: value.data, children: ChildSet(createCount: 0, count: 0, digest: 0), stat: Stat())
+    }
+}
+
+extension ZnodeReader {
+    /// Like a cast, without its search.
+    fileprivate var view: ReadView? { Self.self == ReadView.self ? unsafeBitCast(self, to: ReadView.self) : nil }
 }
 
 extension EncodedKey {

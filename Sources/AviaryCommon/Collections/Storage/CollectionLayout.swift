@@ -25,6 +25,8 @@ final class CollectionLayout: Sendable {
     let version: Int
     /// The version that introduced the primary key.
     let keyVersion: Int
+    /// See `VersionedJSON.prefix`.
+    let recordPrefix: [UInt8]
     let isEphemeral: Bool
     let acl: ACL
     let records: CollectionDirectory
@@ -51,6 +53,7 @@ final class CollectionLayout: Sendable {
         self.isEphemeral = isEphemeral
         self.acl = acl
         version = migrations.last?.version ?? 1
+        recordPrefix = VersionedJSON.prefix(version: version)
         keyVersion = migrations.last { $0.keyIndex != nil }?.version ?? 1
         records = CollectionDirectory(paths.records)
         catalog = CollectionDirectory(paths.catalog)
@@ -91,18 +94,6 @@ final class CollectionLayout: Sendable {
 
     func creation(_ data: [UInt8], isEphemeral: Bool = false) -> CommitRequest.Write {
         .create(data, isEphemeral ? .ephemeral : .persistent, ttlMilliseconds: nil, acl)
-    }
-
-    /// Reads the records that the data of some index entries names.
-    nonisolated(nonsending) func recordRows(namedBy entries: [[UInt8]?], in reader: any ZnodeReader) async throws
-        -> [CollectionDirectory.Row?]
-    {
-        let names = entries.map(EncodedKey.init(entryData:))
-        let valid = names.compactMap { $0 }
-        let rows = try await records.rows(named: valid, in: reader)
-        guard valid.count < names.count else { return rows }
-        var rest = rows[...]
-        return names.map { $0 == nil ? nil : rest.removeFirst() }
     }
 
     // MARK: The catalog

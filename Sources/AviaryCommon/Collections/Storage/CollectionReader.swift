@@ -47,8 +47,6 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         let namesAreKeys: Bool
     }
 
-    private typealias Row = CollectionDirectory.Row
-
     /// Only reading needs the decoded record.
     private enum Purpose { case reading, counting, deleting }
 
@@ -73,24 +71,27 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         try layout.check()
         var page = Page(capacity: 0)
         let value = index == nil ? try await reader.find(layout.records.path(of: key)) : nil
-        if let value, let record = try? schema.decode(value), schema.key(record) == key {
+        var decoder = RecordDecoder(schema)
+        if let value, let record = decoder.record(value, named: key) ?? schema.record(value, ifNamed: key) {
             page.add(record, named: key, at: key)
             return page
         }
         let source = try await open(index, in: reader)
         guard let number = source.index else {
-            if let value { try add(Row(name: key, data: value.data), to: &page) }
+            if let value { try add(value, named: key, to: &page) }
             return page
         }
         guard let stored = try await reader.find(layout.entries[number].path(of: key)),
             let name = EncodedKey(entryData: stored.data),
             let found = try await reader.find(layout.records.path(of: name))
         else { return page }
-        let entry = Row(name: key, data: stored.data)
-        let row = Row(name: name, data: found.data)
-        if !addUsual(row, at: entry, in: number, to: &page) {
-            try await add(examine(row, at: entry, in: number), source, for: .reading, to: &page, in: reader)
+        if let record = decoder.record(found, named: name),
+            addUsual(record, named: name, at: key, in: number, to: &page)
+        {
+            return page
         }
+        let entry = IndexEntry(stored, named: key, record: found, in: number, schema)
+        try await add(entry, source, for: .reading, to: &page, in: reader)
         return page
     }
 
@@ -234,19 +235,29 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
             page.end = names.count == count ? page.places.last?.name : nil
             return page
         }
-        let (rows, end) = try await parent.rows(bounds, limit: count, descending: query.isDescending, in: reader)
-        var page = Page(capacity: rows.count)
+        let (children, end) = try await parent.rows(bounds, limit: count, descending: query.isDescending, in: reader)
+        var page = Page(capacity: children.rows.count)
         page.end = end
         guard let number = source.index else {
-            for row in rows { try add(row, to: &page) }
+            try add(children, to: &page)
             return page
         }
-        let records = try await layout.recordRows(namedBy: rows.map { $0.data }, in: reader)
-        for place in rows.indices {
-            guard let row = records[place], !addUsual(row, at: rows[place], in: number, for: query, to: &page) else {
+        let names = children.rows.map { EncodedKey(entryData: children.data(of: $0)) }
+        let records = try await layout.records.rows(named: names.compactMap { $0?.bytes }, in: reader)
+        var rows = records.rows[...]
+        var decoder = RecordDecoder(schema)
+        for case (let child, let name?) in zip(children.rows, names) {
+            let row = rows.removeFirst()
+            guard row.details != nil else { continue }
+            let position = EncodedKey(bytes: children.name(of: child))
+            if let (record, _) = decoder.record(row.data, in: records.bytes, named: name.bytes.span.bytes),
+                addUsual(record, named: name, at: position, in: number, for: query, to: &page)
+            {
                 continue
             }
-            let entry = examine(row, at: rows[place], in: number)
+            let value = ZnodeValue(path: layout.records.path(of: name), data: records.data(of: row))
+            let entry = IndexEntry(
+                parent.value(of: child, in: children), named: position, record: value, in: number, schema)
             // A record with several keys in the range appears at the first.
             if case .current(_, let entries) = entry.verdict, entries.count > 1, query.first(of: entries) != entry.name
             {
@@ -257,41 +268,46 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         return page
     }
 
-    /// Adds a record that was found by its name.
-    private func add(_ row: Row, to page: inout Page) throws {
-        if let record = schema.usualRecord(row) { return page.add(record, named: row.name, at: row.name) }
-        let value = layout.records.value(of: row)
+    /// Adds records that were found by their names.
+    private func add(_ records: ViewedPage, to page: inout Page) throws {
+        var decoder = RecordDecoder(schema)
+        let bytes = records.bytes
+        for row in records.rows {
+            if let (record, key) = decoder.record(row.data, in: bytes, named: bytes.span.bytes.extracting(row.name)) {
+                page.add(record, named: key, at: key)
+            } else {
+                let name = EncodedKey(bytes: records.name(of: row))
+                try add(layout.records.value(of: row, in: records), named: name, to: &page)
+            }
+        }
+    }
+
+    private func add(_ value: ZnodeValue, named name: EncodedKey, to page: inout Page) throws {
         do {
             let record = try schema.decode(value)
             let key = schema.key(record)
             // A record that was restored under its former key appears once a repair has moved it.
-            if key != row.name, schema.awaitsMove(value) { return }
-            guard key == row.name else { throw AviaryError.changedPrimaryKey(at: value.path, key: key) }
+            if key != name, schema.awaitsMove(value) { return }
+            guard key == name else { throw AviaryError.changedPrimaryKey(at: value.path, key: key) }
             page.add(record, named: key, at: key)
         } catch {
             try skip(value.path, error)
         }
     }
 
-    /// Returns false if the record must be examined, because it is unusual or disagrees with the entry.
-    private func addUsual(_ row: Row, at entry: Row, in number: Int, for query: RecordQuery? = nil, to page: inout Page)
-        -> Bool
-    {
-        guard let record = schema.usualRecord(row) else { return false }
-        if !schema.isOnlyEntry(entry.name, of: record, named: row.name, in: number) {
-            let entries = schema.entries(of: record, named: row.name, in: number)
-            guard entries.contains(entry.name) else { return false }
-            guard query?.first(of: entries) ?? entry.name == entry.name else { return true }
+    /// Returns false if the record must be examined, because it disagrees with the entry.
+    @inline(__always)
+    private func addUsual(
+        _ record: Record, named name: EncodedKey, at entry: EncodedKey, in number: Int, for query: RecordQuery? = nil,
+        to page: inout Page
+    ) -> Bool {
+        if !schema.isOnlyEntry(entry, of: record, named: name, in: number) {
+            let entries = schema.entries(of: record, named: name, in: number)
+            guard entries.contains(entry) else { return false }
+            guard query?.first(of: entries) ?? entry == entry else { return true }
         }
-        page.add(record, named: row.name, at: entry.name)
+        page.add(record, named: name, at: entry)
         return true
-    }
-
-    private func examine(_ row: Row, at entry: Row, in number: Int) -> IndexEntry<Record> {
-        IndexEntry(
-            layout.entries[number].value(of: entry), named: entry.name, record: layout.records.value(of: row),
-            in: number,
-            schema)
     }
 
     private nonisolated(nonsending) func add(

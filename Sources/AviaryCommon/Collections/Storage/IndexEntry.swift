@@ -1,3 +1,5 @@
+internal import ZooKeeperWire
+
 /// An entry of an index, compared with the record that it names.
 struct IndexEntry<Record: Codable & Sendable> {
     enum Verdict {
@@ -52,10 +54,16 @@ struct IndexEntry<Record: Codable & Sendable> {
         _ entries: [ZnodeValue], in number: Int, _ schema: RecordSchema<Record>, _ reader: any ZnodeReader
     ) async throws -> [IndexEntry] {
         let layout = schema.layout
-        let records = try await layout.recordRows(namedBy: entries.map { $0.data }, in: reader)
-        return zip(entries, records).map { entry, row in
-            IndexEntry(
-                entry, named: EncodedKey(name: entry.name), record: row.map(layout.records.value), in: number, schema)
+        let names = entries.map { EncodedKey(entryData: $0.data) }
+        let records = try await layout.records.rows(named: names.compactMap { $0?.bytes }, in: reader)
+        var rows = records.rows[...]
+        return zip(entries, names).map { entry, name in
+            let record = name.flatMap { name in
+                records.znode(of: rows.removeFirst()).map {
+                    ZnodeValue(path: layout.records.path(of: name), data: $0.data)
+                }
+            }
+            return IndexEntry(entry, named: EncodedKey(name: entry.name), record: record, in: number, schema)
         }
     }
 

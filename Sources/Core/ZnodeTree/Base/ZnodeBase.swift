@@ -67,6 +67,9 @@ package protocol ZnodeBaseReader: AnyObject {
     /// Moves this reader to the newest committed state.
     func renew() throws(StorageFault)
 
+    /// Copies the small objects that this reader shares with others. Their reference counts would serialize parallel reads.
+    func stopSharing()
+
     /// Sets `coldPage` of the lookups that would wait for the disk. Does not wait itself.
     func probe(_ list: inout LookupList)
 
@@ -88,6 +91,7 @@ extension ZnodeBaseReader {
     package func tombstoneCount(below parent: NodeID, after: RawSpan, countMax: Int, continues: (RawSpan) -> Bool)
         -> Int
     { 0 }
+    package func stopSharing() {}
     package func probe(_ list: inout LookupList) {}
     package func loadPages(of list: inout LookupList) {}
 }

@@ -20,7 +20,18 @@ package enum Identities {
 
     /// The superuser identity of the data directory's owner, such as an embedding program or an offline tool. ACLs do
     /// not apply to it.
-    package static let owner: [UInt8] = [0, 1, 5] + Array("super".utf8) + [0, 0]
+    package static let owner = [UInt8](copying: ownerBytes)
+
+    /// `owner` without a reference count, which parallel readers would contend for.
+    package static var ownerBytes: RawSpan {
+        @_lifetime(immortal)
+        get {
+            let text: StaticString = "\0\u{1}\u{5}super\0\0"
+            let bytes = unsafe RawSpan(
+                _unsafeStart: UnsafeRawPointer(text.utf8Start), byteCount: text.utf8CodeUnitCount)
+            return unsafe _overrideLifetime(bytes, borrowing: ())
+        }
+    }
 
     /// Starts a new encoding with an address of 0, 4 or 16 bytes and no identities.
     package static func begin(address: [UInt8], into bytes: ByteBuilder) {

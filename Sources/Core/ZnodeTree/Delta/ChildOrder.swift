@@ -15,9 +15,6 @@ struct ChildOrder {
         runs = stride(from: 0, to: sorted.count, by: count).map { Array(sorted[$0...].prefix(count)) }
     }
 
-    /// Whether there are enough children that this sorted list is worth caching instead of sorting them again.
-    var isLong: Bool { runs.count > 1 }
-
     /// The position of an entry, or its insertion point. Past the last entry, `run` equals the number of runs.
     private struct Place {
         var run: Int
@@ -83,6 +80,14 @@ struct ChildOrder {
 
         /// The current entry, or nil after the last one.
         var current: DeltaIndex? { place.run < order.runs.count ? order.runs[place.run][place.offset] : nil }
+
+        /// A later entry, if it is near enough to be found cheaply.
+        func ahead(_ distance: Int) -> DeltaIndex? {
+            guard place.run < order.runs.count, place.offset + distance < order.runs[place.run].count else {
+                return nil
+            }
+            return order.runs[place.run][place.offset + distance]
+        }
 
         mutating func advance() {
             place.offset += 1

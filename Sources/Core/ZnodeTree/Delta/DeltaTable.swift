@@ -83,6 +83,9 @@ struct DeltaTable: ~Copyable {
         unsafeMutableAddress { unsafe pointer(index) }
     }
 
+    /// Valid until the table changes.
+    func address(of index: DeltaIndex) -> UnsafePointer<DeltaEntry> { unsafe UnsafePointer(pointer(index)) }
+
     /// Prefetches an entry into the CPU cache.
     @inline(__always)
     func prefetch(_ index: DeltaIndex) {
@@ -297,10 +300,15 @@ struct DeltaTable: ~Copyable {
     /// This table's entries for the children of `parent`, in key order. If there are many, the sorted list is cached
     /// and kept up to date.
     mutating func order(of parent: NodeID) -> ChildOrder {
-        if let order = orders[parent] { return order }
+        if let order = cheapOrder(of: parent) { return order }
         let order = makeOrder(of: parent)
-        if children(of: parent).count >= DeltaTable.orderedCountMin { orders[parent] = order }
+        orders[parent] = order
         return order
+    }
+
+    /// Like `order`, but returns nil if that would sort many entries.
+    func cheapOrder(of parent: NodeID) -> ChildOrder? {
+        orders[parent] ?? (children(of: parent).count < DeltaTable.orderedCountMin ? makeOrder(of: parent) : nil)
     }
 
     /// The entries of a parent in key order.

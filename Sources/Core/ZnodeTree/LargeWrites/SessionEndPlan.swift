@@ -143,6 +143,7 @@ struct SessionEndPlan {
         tree.meta.nodeCount &-= UInt64(parentIDs.count)
         tree.meta.approximateByteCount &-= UInt64(pathByteCount)
         tree.paths.removeAll()
+        tree.removals.noteAll()
         let list = tree.sessions.detachEphemerals(of: session)
         tree.large.cleanup.add(session, list, parents: parentIDs, parentSet: parentPositions)
     }

@@ -34,7 +34,7 @@ package enum CachedLists {
     }
 
     @discardableResult
-    private static func insert(_ names: ChildList.Names, of parent: Znode, _ tree: inout ZnodeTree) throws(TreeFailure)
+    static func insert(_ names: ChildList.Names, of parent: Znode, _ tree: inout ZnodeTree) throws(TreeFailure)
         -> ChildList
     {
         let list = ChildList(names, of: parent)
@@ -82,7 +82,7 @@ package enum CachedLists {
         }
         guard let list = forPage(of: parent, &tree) else {
             // A page that has all children fills the cache at no further cost.
-            let mayFill = after.isEmpty && bounds.readsRows && parent.childCount <= ScanCost.smallMax
+            let mayFill = after.isEmpty && parent.childCount <= ScanCost.smallMax
             var names = mayFill ? ChildList.Names() : nil
             try tree.forEachChild(of: parent, after: after, within: &bounds) { child in
                 if child.name.byteCount > ZnodeKey.hashedPrefixByteCount { names = nil }

@@ -3,7 +3,7 @@ internal import ZooKeeperWire
 
 /// The names of a znode's children at one `cversion`, sorted by their bytes and encoded as in a reply.
 ///
-/// The names never change. Only the holder of the tree's lock may use a list.
+/// The names never change. Only the holder of the tree's lock may use `sharedCopy`.
 package final class ChildList {
     /// The creation or deletion of a child.
     struct Change {

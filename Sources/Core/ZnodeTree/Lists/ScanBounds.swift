@@ -5,8 +5,6 @@ struct ScanBounds {
     /// The scan reads no row from this key on.
     private let end: [UInt8]?
     private var skippableCount: Int
-    /// If false, only the keys of the children are valid.
-    var readsRows = true
     private(set) var visitedCount = 0
     /// Set if the scan has stopped at this key, because it has skipped too many deleted children.
     private(set) var resumeKey: [UInt8]?

@@ -148,33 +148,53 @@ extension ZnodeRow {
     ) throws(RowError) {
         buffer.removeAll()
         if verifying, !verify(key: key, value: value) { throw RowError(.checksum) }
-        var reader = RowReader(value)
-        let checksum = try reader.fixed()
-        let flags = try decodeFields(from: &reader, into: &buffer.node)
-        if flags.contains(.longName) {
-            let count = try reader.count("name", max: Limits.pathByteCountMax)
-            buffer.setLongName(try reader.bytes(count))
+        let parts = try Parts(value)
+        buffer.node = parts.node
+        if parts.longName.count > 0 { unsafe buffer.setLongName(RawSpan(parts.longName)) }
+        if parts.acl.count > 0 { unsafe buffer.setACL(RawSpan(parts.acl)) }
+        unsafe buffer.setData(RawSpan(parts.data))
+        buffer.dataHash = parts.dataHash ?? 0
+        buffer.isDataLeftOut = parts.dataHash != nil
+        buffer.rowChecksum = parts.checksum
+    }
+
+    /// The fields of a row, whose bytes stay in the row.
+    struct Parts {
+        let checksum: UInt64
+        private(set) var node = Znode.empty
+        private(set) var longName = ByteRun.empty
+        private(set) var acl = ByteRun.empty
+        private(set) var data = ByteRun.empty
+        /// Nil unless the data is stored outside the row.
+        private(set) var dataHash: UInt64?
+
+        /// Does not verify the checksum.
+        @inline(__always)
+        init(_ value: RawSpan) throws(RowError) {
+            var reader = RowReader(value)
+            checksum = try reader.fixed()
+            let flags = try decodeFields(from: &reader, into: &node)
+            if flags.contains(.longName) {
+                let count = try reader.count("name", max: Limits.pathByteCountMax)
+                longName = unsafe ByteRun(try reader.bytes(count))
+            }
+            if flags.contains(.acl) {
+                let count = try reader.count("ACL", max: Int(Int32.max))
+                if count == 0 { throw RowError(.field("ACL")) }
+                acl = unsafe ByteRun(try reader.bytes(count))
+            }
+            if flags.contains(.largeData) {
+                let count = try reader.count("data", max: Int(Int32.max))
+                guard isLarge(dataByteCount: count) else { throw RowError(.field("data")) }
+                node.dataByteCount = Int32(count)
+                dataHash = try reader.fixed()
+            } else if !flags.contains(.nullData) {
+                guard !isLarge(dataByteCount: reader.remaining) else { throw RowError(.field("data")) }
+                node.dataByteCount = Int32(reader.remaining)
+                data = unsafe ByteRun(try reader.bytes(reader.remaining))
+            }
+            guard reader.remaining == 0 else { throw RowError(.byteCount) }
         }
-        if flags.contains(.acl) {
-            let count = try reader.count("ACL", max: Int(Int32.max))
-            if count == 0 { throw RowError(.field("ACL")) }
-            buffer.setACL(try reader.bytes(count))
-        }
-        if flags.contains(.nullData) {
-            buffer.node.dataByteCount = -1
-        } else if flags.contains(.largeData) {
-            let count = try reader.count("data", max: Int(Int32.max))
-            guard isLarge(dataByteCount: count) else { throw RowError(.field("data")) }
-            buffer.node.dataByteCount = Int32(count)
-            buffer.dataHash = try reader.fixed()
-            buffer.isDataLeftOut = true
-        } else {
-            guard !isLarge(dataByteCount: reader.remaining) else { throw RowError(.field("data")) }
-            buffer.node.dataByteCount = Int32(reader.remaining)
-            buffer.setData(try reader.bytes(reader.remaining))
-        }
-        guard reader.remaining == 0 else { throw RowError(.byteCount) }
-        buffer.rowChecksum = checksum
     }
 
     /// Returns a row's node ID and its large data reference, which a store needs before it replaces the row. Does not

@@ -85,9 +85,8 @@ struct PathCache: ~Copyable {
         unsafe entries[first] = Entry(hash: hash, node: node, path: copy)
     }
 
-    /// Called when the znode at `path` is deleted.
-    mutating func remove(_ path: RawSpan) {
-        let hash = hash64(path)
+    /// Called when the znode at a path with this hash is deleted.
+    mutating func remove(hash: UInt64) {
         for slot in pair(hash) where unsafe entries[slot].hash == hash { unsafe entries[slot].node = .none }
     }
 

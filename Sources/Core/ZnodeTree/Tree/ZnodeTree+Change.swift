@@ -97,7 +97,9 @@ extension ZnodeTree {
         active[parent].node.childCount &-= 1
         active[parent].node.childNamesDigest &-= unsafe hash64(RawSpan(entry.fullName))
         removeRow(index)
-        paths.remove(path)
+        let pathHash = hash64(path)
+        paths.remove(hash: pathHash)
+        removals.note(hash: pathHash)
         meta.nodeCount &-= 1
         meta.approximateByteCount &-= UInt64(path.byteCount + Int(max(entry.node.dataByteCount, 0)))
         if entry.node.owner != .none { noteOwner(entry.node.id, entry.node.owner, path: path, isAdded: false) }

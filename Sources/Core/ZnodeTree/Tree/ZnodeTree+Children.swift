@@ -133,14 +133,19 @@ extension ZnodeTree {
     private mutating func makeOverlay(of parent: NodeID, behind keyName: RawSpan) -> Overlay {
         let order = active.order(of: parent)
         var overlay = Overlay(active: ChildOrder.Cursor(order, behind: keyName, in: active))
-        if let frozen {
-            let known = frozenOrders[parent]
-            let order = known ?? frozen.table.makeOrder(of: parent)
-            if known == nil, order.isLong { frozenOrders[parent] = order }
+        if let frozen, let order = frozenOrder(of: parent) {
             overlay.frozen = ChildOrder.Cursor(order, behind: keyName, in: frozen.table)
         }
         advance(&overlay)
         return overlay
+    }
+
+    /// Like `DeltaTable.order`, for the frozen delta, which other threads read.
+    mutating func frozenOrder(of parent: NodeID) -> ChildOrder? {
+        guard let frozen else { return nil }
+        if let order = frozenOrders[parent] ?? frozen.table.cheapOrder(of: parent) { return order }
+        frozenOrders[parent] = frozen.table.makeOrder(of: parent)
+        return frozenOrders[parent]
     }
 
     /// Moves to the next entry. An entry in the active delta hides an entry with the same key in the frozen delta.
@@ -166,8 +171,7 @@ extension ZnodeTree {
         _ overlay: inout Overlay, with parent: NodeID, behind start: RawSpan, within bounds: inout ScanBounds,
         _ body: (borrowing ChildView) -> Bool
     ) throws(StorageFault) {
-        let readsRows = bounds.readsRows || !large.cleanup.hidden.isEmpty
-        try scanBase(parent, behind: start, readsRows: readsRows) { keyName, isTombstone in
+        try scanBase(parent, behind: start) { keyName, isTombstone in
             while let key = overlay.key, unsafe !keyName.precedes(RawSpan(key)) {
                 if unsafe keyName.equals(RawSpan(key)) { return .passed }
                 guard emit(&overlay, within: &bounds, body) else { return .last }
@@ -214,44 +218,23 @@ extension ZnodeTree {
     /// Calls `body` with the children of `parent` that are in the store, in key order, until it returns false.
     ///
     /// - Parameter choose: decides for each key whether to skip the row, read it, or stop.
-    /// - Parameter readsRows: if false and the store verifies its pages, a child has only its key.
     @inline(__always)
     private func scanBase(
-        _ parent: NodeID, behind start: RawSpan, readsRows: Bool = true,
+        _ parent: NodeID, behind start: RawSpan,
         _ choose: (_ keyName: RawSpan, _ isTombstone: Bool) -> BaseChoice,
         body: (borrowing ChildView) -> Bool
     ) throws(StorageFault) {
         guard parent < firstNodeNotInBase else { return }
         let key = ByteBuilder(capacity: ZnodeKey.byteCountMax)
-        let buffer = ZnodeBuffer()
         let reader = reader
-        let needsOnlyKeys = !readsRows && reader.verifiesPages
         try reader.forEachRow(below: parent, after: start) { keyName, value throws(StorageFault) in
             switch choose(keyName, value.isEmpty) {
             case .passed: return true
             case .last: return false
             case .wanted: break
             }
-            if needsOnlyKeys {
-                let none = keyName.extracting(first: 0)
-                return body(
-                    ChildView(name: none, keyName: keyName, node: .empty, acl: none, data: none, isDataLeftOut: true))
-            }
-            key.removeAll()
-            ZnodeKey.append(parent: parent, keyName: keyName, to: key)
-            do throws(RowError) {
-                try ZnodeRow.decode(key: key.bytes, value: value, into: buffer)
-            } catch {
-                throw StorageFault(
-                    error.description, at: "the store's row of a child of \(parent.rawValue)",
-                    remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
-            }
-            if isHidden(buffer.node) { return true }
-            let name = buffer.longName.byteCount > 0 ? buffer.longName : keyName
-            return body(
-                ChildView(
-                    name: name, keyName: keyName, node: buffer.node, acl: buffer.acl, data: buffer.data,
-                    isDataLeftOut: buffer.isDataLeftOut))
+            let found = try FoundNode(decoding: value, below: parent, keyName: keyName, key)
+            return isHidden(found.node) || body(found.view)
         }
     }
 }

@@ -105,13 +105,32 @@ extension ZnodeTree {
     private func lookBelow(
         _ index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
     ) throws(StorageFault) -> FoundNode? {
+        var found: FoundNode?
+        switch lookInDeltas(from: index, parent, keyName: keyName, nameHash: nameHash, wantsData) {
+        case .settled(let settled): found = settled
+        case .inStore(let above):
+            if let above, isHidden(above.node) { return nil }
+            found = try FoundNode.read(parent, keyName: keyName, above: above, wantsData, from: reader, into: buffer)
+        }
+        guard let found, !isHidden(found.node) else { return nil }
+        return found
+    }
+
+    /// The result may be a hidden row.
+    ///
+    /// - Parameter index: the active delta's entry for the key, or `none`.
+    @inline(__always)
+    func lookInDeltas(from index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool)
+        -> MemoryLookup
+    {
+        if !index.isNone, active[index].isRemoved { return .settled(nil) }
         var found = index.isNone ? nil : ZnodeTree.found(active[index])
         if found == nil || found?.isDataBelow == true && wantsData, let frozen {
             let index = frozen.table.find(parent: parent, keyName: keyName, nameHash: nameHash)
             if !index.isNone {
                 let below = ZnodeTree.found(frozen.table[index])
                 if found == nil {
-                    if isDeleted(frozen.table[index]) { return nil }
+                    if frozen.table[index].isRemoved { return .settled(nil) }
                     found = below
                 } else if !below.isDataBelow {
                     found?.data = below.data
@@ -119,94 +138,14 @@ extension ZnodeTree {
                 }
             }
         }
-        if let found, !(found.isDataBelow && wantsData) { return found }
-        return try lookInBase(parent, keyName: keyName, above: found, wantsData)
-    }
-
-    private func lookInBase(
-        _ parent: NodeID, keyName: RawSpan, above: FoundNode?, _ wantsData: Bool
-    ) throws(StorageFault) -> FoundNode? {
-        if above == nil, parent >= firstNodeNotInBase { return nil }
-        let buffer = buffer
-        guard try reader.read(parent: parent, keyName: keyName, includingLargeData: wantsData, into: buffer) else {
-            if above == nil { return nil }
-            throw StorageFault("large data is missing", at: "the store's row of a child of \(parent.rawValue)")
-        }
-        if isHidden(buffer.node) { return nil }
-        let data = unsafe ByteRun(buffer.data)
-        if var above {
-            above.data = data
-            above.isDataBelow = false
-            return above
-        }
-        let name = unsafe buffer.longName.byteCount > 0 ? ByteRun(buffer.longName) : ByteRun(keyName)
-        return unsafe FoundNode(
-            node: buffer.node, acl: ByteRun(buffer.acl), data: data, isDataBelow: buffer.isDataLeftOut,
-            keyName: ByteRun(keyName), name: name)
+        guard let found else { return parent < firstNodeNotInBase ? .inStore(above: nil) : .settled(nil) }
+        return found.isDataBelow && wantsData ? .inStore(above: found) : .settled(found)
     }
 
     static func found(_ entry: DeltaEntry) -> FoundNode {
         FoundNode(
             node: entry.node, acl: entry.acl, data: entry.data,
             isDataBelow: entry.flags.contains(.dataBelow), keyName: entry.keyName, name: entry.fullName)
-    }
-}
-
-extension ByteRun {
-    /// Refers to the bytes of a span. The run is valid only while the span's owner keeps them.
-    @unsafe
-    init(_ span: RawSpan) {
-        let start = unsafe span.withUnsafeBytes { $0.baseAddress }
-        unsafe self.init(start: UnsafeMutableRawPointer(mutating: start), count: span.byteCount)
-    }
-}
-
-/// A znode that a read found in a delta or in the buffer for rows read from the store. It is a trivial type whose bytes
-/// are valid until the next change or lookup in the tree.
-struct FoundNode {
-    var node: Znode
-    var acl: ByteRun
-    var data: ByteRun
-    /// The data is too large to be stored in the znode's row and has not been read, so `data` does not hold it. It is
-    /// in the frozen delta or the store.
-    var isDataBelow: Bool
-    /// The name as it appears in the row's key (see `ZnodeKey`). Siblings are sorted by it.
-    var keyName: ByteRun
-    /// The full name.
-    var name: ByteRun
-}
-
-/// One child in a listing.
-package struct ChildView: ~Escapable {
-    package let name: RawSpan
-    /// See `FoundNode.keyName`.
-    let keyName: RawSpan
-    package let node: Znode
-    let acl: RawSpan
-    package let data: RawSpan
-    /// Whether the data is large and was not read. Read the znode itself to get its data.
-    package let isDataLeftOut: Bool
-
-    @_lifetime(copy name, copy keyName, copy acl, copy data)
-    init(name: RawSpan, keyName: RawSpan, node: Znode, acl: RawSpan, data: RawSpan, isDataLeftOut: Bool) {
-        self.name = name
-        self.keyName = keyName
-        self.node = node
-        self.acl = acl
-        self.data = data
-        self.isDataLeftOut = isDataLeftOut
-    }
-}
-
-extension FoundNode {
-    /// A view that is valid until the next change or lookup in the tree.
-    var view: ChildView {
-        @_lifetime(immortal)
-        get {
-            unsafe ChildView(
-                name: RawSpan(name), keyName: RawSpan(keyName), node: node, acl: RawSpan(acl), data: RawSpan(data),
-                isDataLeftOut: isDataBelow)
-        }
     }
 }
 

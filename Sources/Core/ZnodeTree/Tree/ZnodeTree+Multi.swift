@@ -56,9 +56,11 @@ extension ZnodeTree {
     private mutating func beginCommit(ofCount count: Int, _ output: ApplyOutput) -> MultiCommit {
         var commit = MultiCommit(exceededQuota: output.exceededQuota)
         if count / MultiCommit.stepCountMin >= large.stepSize, let byteCount = large.trial.multi?.imageByteCount,
-            large.trial.isRunning, mayPause
+            large.trial.isRunning, mayPause, views.hasRoom(for: byteCount)
         {
-            commit.view = views.open(at: meta.lastZxid, ifFitting: byteCount, large)
+            let view = TreeView(of: self, until: Tick(rawValue: .max), byteCountMax: nil)
+            views.register(view)
+            commit.view = view
         }
         beginUndo(output)
         return commit

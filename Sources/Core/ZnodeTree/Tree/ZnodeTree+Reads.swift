@@ -94,21 +94,7 @@ extension ZnodeTree {
     /// Appends `{acl, stat}`. As in ZooKeeper 3.9, password digests are masked unless the client has admin permission.
     package mutating func getACL(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) {
         guard let found = try find(path) else { throw .refused(.noNode) }
-        let list = found.acl
-        guard list.count > 0 else {
-            ACL.worldAnyoneAll.encode(into: bytes)
-            found.node.stat.encode(into: bytes)
-            return
-        }
-        let isAdmin = unsafe allows(.admin, RawSpan(list), identities)
-        let mayRead = unsafe allows(.read, RawSpan(list), identities)
-        guard isAdmin || mayRead else { throw .refused(.noAuth) }
-        if isAdmin {
-            unsafe bytes.append(RawSpan(list))
-        } else {
-            try unsafe appendMasked(RawSpan(list), to: bytes)
-        }
-        found.node.stat.encode(into: bytes)
+        try found.appendACL(to: bytes) { unsafe allows($0, RawSpan(found.acl), identities) }
     }
 
     /// Appends `{children}`, or `{children, stat}`.
@@ -181,16 +167,6 @@ extension ZnodeTree {
         return found
     }
 
-    private func appendMasked(_ list: RawSpan, to bytes: ByteBuilder) throws(TreeFailure) {
-        var reader = JuteReader(list)
-        guard var entries = try? ACL(from: &reader).entries else { throw .refused(.systemError) }
-        for index in entries.indices where entries[index].scheme == Array("digest".utf8) {
-            let user = entries[index].id.prefix { $0 != UInt8(ascii: ":") }
-            entries[index].id = Array(user) + Array(":x".utf8)
-        }
-        ACL(entries).encode(into: bytes)
-    }
-
     /// Calls `body` with all children of a znode in unspecified order. Afterwards, throws a storage fault if the
     /// children found do not match the parent's child count and digest of child names.
     ///
@@ -229,5 +205,26 @@ extension ZnodeTree {
             "the children do not match their parent's record (found \(count), expected \(node.childCount))",
             at: "the store's rows of parent \(node.id.rawValue)",
             remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
+    }
+}
+
+extension FoundNode {
+    /// Appends the reply of `getACL`.
+    func appendACL(to bytes: ByteBuilder, allows: (Permissions) -> Bool) throws(TreeFailure) {
+        if acl.count == 0 {
+            ACL.worldAnyoneAll.encode(into: bytes)
+        } else if allows(.admin) {
+            unsafe bytes.append(RawSpan(acl))
+        } else {
+            guard allows(.read) else { throw .refused(.noAuth) }
+            var reader = unsafe JuteReader(RawSpan(acl))
+            guard var entries = try? ACL(from: &reader).entries else { throw .refused(.systemError) }
+            for index in entries.indices where entries[index].scheme == Array("digest".utf8) {
+                let user = entries[index].id.prefix { $0 != UInt8(ascii: ":") }
+                entries[index].id = Array(user) + Array(":x".utf8)
+            }
+            ACL(entries).encode(into: bytes)
+        }
+        node.stat.encode(into: bytes)
     }
 }

@@ -15,7 +15,7 @@ internal import ZooKeeperWire
 /// - A `StorageFault` is thrown before the current command has changed anything.
 ///
 /// The tree is noncopyable. Its owner synchronises access to it as a whole, and there are no run-time exclusivity
-/// checks. Reads update the path cache, so they also need exclusive access.
+/// checks. Its own reads update the path cache, so they also need exclusive access. A `ViewCursor` needs less.
 package struct ZnodeTree: ~Copyable {
     let base: any ZnodeBase
     /// The changes since the last freeze.
@@ -60,6 +60,11 @@ package struct ZnodeTree: ~Copyable {
     /// whenever a quota may have been created.
     var mayHaveQuotas = true
     var paths = PathCache()
+    var removals = PathRemovals()
+    /// Reads views on the tree's own thread. Nil until the first such read.
+    var openGate: OpenGate?
+    /// How often `reader` has left a state of the store. Other readers must then leave theirs.
+    package private(set) var renewalCount = 0
     var rowScratch = RowScratch()
     /// If true, a session's command executes even if earlier commands of that session are missing. Tools that salvage a
     /// corrupt log set this. A replica never does, because its clients resend missing commands.
@@ -169,6 +174,7 @@ package struct ZnodeTree: ~Copyable {
         lists = ChildListCache()
         tiedNames = TiedNames()
         reader = ClosedReader()
+        renewalCount += 1
     }
 
     /// Freezes the active delta for a checkpoint and starts a new, empty one.
@@ -194,7 +200,7 @@ package struct ZnodeTree: ~Copyable {
     /// - Throws: if the new state of the store cannot be read. The tree is then unchanged.
     package mutating func dropFrozen() throws(StorageFault) {
         guard let delta = frozen else { return }
-        try reader.renew()
+        try renewReader()
         firstNodeNotInBase = delta.meta.nextNodeID
         frozen = nil
         frozenOrders = ByParent()
@@ -202,7 +208,10 @@ package struct ZnodeTree: ~Copyable {
 
     /// Moves to the newest state of the base, so that the base can reuse the space of older states. The tree's contents
     /// do not change, because the base only ever gains the frozen delta.
-    package mutating func renewReader() throws(StorageFault) { try reader.renew() }
+    package mutating func renewReader() throws(StorageFault) {
+        try reader.renew()
+        renewalCount += 1
+    }
 
     private mutating func putMeta() {
         let payload = ByteBuilder()

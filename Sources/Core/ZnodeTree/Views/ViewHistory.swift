@@ -2,25 +2,46 @@ package import CoreTypes
 package import ZooKeeperWire
 
 /// A handle to the tree as it was at one zxid.
-// The lock of the tree guards `ending`.
+// The variables change only while one thread has the tree to itself.
 package final class TreeView: @unchecked Sendable {
     package let zxid: Zxid
     let deadline: Tick
+    /// The limit for the before-images of all views; nil to keep the present one.
+    fileprivate let byteCountMax: Int?
     /// The number of the view's generation in `ViewHistory`.
-    let generation: UInt64
+    @safe @exclusivity(unchecked) fileprivate var generation: UInt64
     /// The large writes that were applied but not cleaned up when the view opened.
     let hidden: HiddenOwners
     let quotaCount: QuotaCount?
-    package fileprivate(set) var ending: ViewEnding?
+    /// The `PathRemovals.clock` of the view's state.
+    let removalTime: UInt64
+    @safe @exclusivity(unchecked) package fileprivate(set) var ending: ViewEnding?
+
+    /// The generation of a view of the present tree, until it is registered.
+    fileprivate static let unregistered = UInt64.max
 
     package var isOpen: Bool { ending == nil }
 
-    fileprivate init(zxid: Zxid, deadline: Tick, generation: UInt64, hidden: HiddenOwners, quotaCount: QuotaCount?) {
-        self.hidden = hidden
-        self.quotaCount = quotaCount
-        self.zxid = zxid
+    init(of tree: borrowing ZnodeTree, until deadline: Tick, byteCountMax: Int?) {
+        zxid = tree.lastZxid
         self.deadline = deadline
-        self.generation = generation
+        self.byteCountMax = byteCountMax
+        generation = Self.unregistered
+        hidden = tree.large.cleanup.hidden
+        quotaCount = tree.large.count
+        removalTime = tree.removals.clock
+    }
+
+    /// Another view of the state that an open view of the newest generation sees.
+    init(like other: TreeView, until deadline: Tick) {
+        invariant(other.isOpen, "the view of a paused command has ended")
+        zxid = other.zxid
+        self.deadline = deadline
+        byteCountMax = nil
+        generation = other.generation
+        hidden = other.hidden
+        quotaCount = other.quotaCount
+        removalTime = other.removalTime
     }
 }
 
@@ -35,14 +56,14 @@ package struct ViewHistory {
         let number: UInt64
         @safe @exclusivity(unchecked) var views: [TreeView] = []
         /// Nil until the first change.
-        var images: Images?
+        @safe @exclusivity(unchecked) var images: Images?
 
         init(number: UInt64) { self.number = number }
     }
 
     /// Rows with their complete data. A tombstone is a row that did not exist.
     final class Images {
-        var table = DeltaTable(capacity: 64)
+        @safe @exclusivity(unchecked) var table = DeltaTable(capacity: 64)
 
         /// Includes the table's first blocks, so that the memory limit also bounds the number of generations.
         var byteCount: Int { table.byteCount + 64 * 1_024 }
@@ -65,38 +86,22 @@ package struct ViewHistory {
 
     package var openCount: Int { generations.reduce(0) { $0 + $1.views.count } }
 
-    mutating func open(at zxid: Zxid, until deadline: Tick, byteCountMax: Int, _ large: borrowing LargeWrites)
-        -> TreeView
-    {
-        self.byteCountMax = byteCountMax
-        if generations.isEmpty || generations.last?.images != nil {
-            generationCount += 1
-            generations.append(Generation(number: generationCount))
+    /// Keeps before-images for a view from now on. The tree must not have changed since the view was made.
+    package mutating func register(_ view: TreeView) {
+        byteCountMax = view.byteCountMax ?? byteCountMax
+        if view.generation == TreeView.unregistered {
+            if generations.isEmpty || generations.last?.images != nil {
+                generationCount += 1
+                generations.append(Generation(number: generationCount))
+            }
+            view.generation = generations[generations.count - 1].number
         }
-        let newest = generations[generations.count - 1]
-        let view = TreeView(
-            zxid: zxid, deadline: deadline, generation: newest.number, hidden: large.cleanup.hidden,
-            quotaCount: large.count)
-        newest.views.append(view)
-        return view
+        invariant(view.generation == generations.last?.number, "a view is not the newest")
+        generations.last?.views.append(view)
     }
 
-    /// Opens a view without a deadline, unless before-images of this size could make it expire.
-    mutating func open(at zxid: Zxid, ifFitting imageByteCount: Int, _ large: borrowing LargeWrites) -> TreeView? {
-        guard imageByteCount <= byteCountMax / 2 else { return nil }
-        return open(at: zxid, until: Tick(rawValue: .max), byteCountMax: byteCountMax, large)
-    }
-
-    /// Opens another view of the state that an open view of the newest generation sees.
-    mutating func open(like other: TreeView, until deadline: Tick) -> TreeView {
-        let newest = generations[generations.count - 1]
-        invariant(other.isOpen && other.generation == newest.number, "a view is not the newest")
-        let view = TreeView(
-            zxid: other.zxid, deadline: deadline, generation: other.generation, hidden: other.hidden,
-            quotaCount: other.quotaCount)
-        newest.views.append(view)
-        return view
-    }
+    /// Whether before-images of this size cannot make a view expire.
+    func hasRoom(for imageByteCount: Int) -> Bool { imageByteCount <= byteCountMax / 2 }
 
     /// Does nothing if the view has ended already.
     package mutating func close(_ view: TreeView, _ ending: ViewEnding = .closed) {
@@ -171,16 +176,19 @@ package struct ViewHistory {
 
     /// Whether no row has changed since the view opened.
     func isCurrent(_ view: TreeView) -> Bool {
-        generations.last?.number == view.generation && generations.last?.images == nil
+        view.generation == TreeView.unregistered
+            || generations.last?.number == view.generation && generations.last?.images == nil
     }
 
     /// The tables in which a view finds the rows that have changed since it opened, oldest first.
     func images(for view: TreeView) -> [Images] {
-        generations.compactMap { $0.number >= view.generation ? $0.images : nil }
+        guard view.generation != TreeView.unregistered else { return [] }
+        return generations.compactMap { $0.number >= view.generation ? $0.images : nil }
     }
 
     /// The row that a view sees, or nil if the row has not changed since the view opened.
     func image(for view: TreeView, parent: NodeID, keyName: RawSpan, nameHash: UInt64) -> DeltaEntry? {
+        guard view.generation != TreeView.unregistered else { return nil }
         for generation in generations where generation.number >= view.generation {
             guard let images = generation.images else { continue }
             let index = images.table.find(parent: parent, keyName: keyName, nameHash: nameHash)

@@ -1,12 +1,19 @@
 package import CoreTypes
-package import ZooKeeperWire
+internal import ZooKeeperWire
 
-/// Reads of the tree as it was when a view opened. `row(in:)` resolves every znode that may have changed since.
+/// Opens views, and finds the rows in memory that they see. `ViewCursor` reads them.
 extension ZnodeTree {
     /// - Parameter byteCountMax: the memory that the before-images of all views may use.
     package mutating func openView(until deadline: Tick, byteCountMax: Int) -> TreeView {
-        if let view = large.commit?.view { return views.open(like: view, until: deadline) }
-        return views.open(at: meta.lastZxid, until: deadline, byteCountMax: byteCountMax, large)
+        let view = makeView(until: deadline, byteCountMax: byteCountMax)
+        views.register(view)
+        return view
+    }
+
+    /// A view of the last complete command. The caller must register it before the tree next changes.
+    package func makeView(until deadline: Tick, byteCountMax: Int) -> TreeView {
+        if let committed = large.commit?.view { return TreeView(like: committed, until: deadline) }
+        return TreeView(of: self, until: deadline, byteCountMax: byteCountMax)
     }
 
     /// Saves an entry that is about to change for the open views.
@@ -30,95 +37,53 @@ extension ZnodeTree {
         views.save(entry)
     }
 
-    /// Returns nil if the znode did not exist.
-    package mutating func znode(
-        at path: RawSpan, in view: TreeView, identities: RawSpan, wantsData: Bool
-    ) throws(TreeFailure) -> ViewedZnode? {
-        let hidden = try enter(view, toRead: path)
-        defer { large.cleanup.hidden = hidden }
-        return try readable(path, in: view, identities, wantsData)?.view.copy(withData: wantsData)
-    }
-
-    /// Like `znode(at:in:identities:wantsData:)` for the last complete command, so it also works within a command.
-    package mutating func committedZnode(at path: RawSpan, identities: RawSpan, wantsData: Bool) throws(TreeFailure)
-        -> ViewedZnode
-    {
-        guard let view = large.commit?.view else {
-            return try readable(path, identities, wantsData: wantsData).view.copy(withData: wantsData)
-        }
-        guard (try? checkPath(path)) != nil,
-            let znode = try znode(at: path, in: view, identities: identities, wantsData: wantsData)
-        else {
-            throw .refused(.noNode)
-        }
-        return znode
-    }
-
-    /// Returns the start of a range of children. A listing with Stats omits the children that the identities may not
-    /// read.
-    package mutating func children(
-        of path: RawSpan, _ range: ChildRange, in view: TreeView, identities: RawSpan
-    ) throws(TreeFailure) -> ViewedPage {
-        try ViewCursor(view).page(of: path, range, identities: identities, omitsUnreadable: true, &self)
-    }
-
-    /// Hides the ephemerals that the view must not see, and no others. The caller restores the returned set.
-    mutating func enter(_ view: TreeView, toRead path: RawSpan) throws(TreeFailure) -> HiddenOwners {
-        // The quota's usage at the view's zxid was never computed. Once the count is complete, a new view can read it.
-        if view.isOpen, view.quotaCount?.isReached(through: path) == true {
-            views.close(view, .quotaCount)
-            try completeQuotaCount()
-        }
-        guard view.isOpen else { throw .refused(.viewExpired) }
-        return exchange(&large.cleanup.hidden, with: view.hidden)
-    }
-
-    mutating func find(_ path: RawSpan, in view: TreeView, _ wantsData: Bool) throws(TreeFailure) -> FoundNode? {
-        try checkPath(path)
-        return views.isCurrent(view) ? try find(path, wantsData: wantsData) : try walk(path, in: view, wantsData)
-    }
-
-    mutating func readable(
-        _ path: RawSpan, in view: TreeView, _ identities: RawSpan, _ wantsData: Bool
-    ) throws(TreeFailure) -> FoundNode? {
-        let found = try find(path, in: view, wantsData)
-        if let found, unsafe !allows(.read, RawSpan(found.acl), identities) { throw .refused(.noAuth) }
-        return found
-    }
-
-    private func walk(_ path: RawSpan, in view: TreeView, _ wantsData: Bool) throws(TreeFailure) -> FoundNode? {
-        var (parent, start) = (path.isRootPath ? NodeID.none : .root, 1)
-        while true {
-            let end = path.endOfComponent(at: start)
-            guard
-                let found = try child(
-                    path.extracting(start..<end), of: parent, in: view, wantsData && end == path.byteCount)
-            else { return nil }
-            if end == path.byteCount { return found }
-            (parent, start) = (found.node.id, end + 1)
+    /// Reads a view on the thread that has the tree.
+    package mutating func read<Value>(
+        _ view: TreeView?, identities: RawSpan, _ body: (ViewCursor) throws(TreeFailure) -> Value
+    ) throws(TreeFailure) -> Value {
+        let gate = openGate ?? OpenGate()
+        openGate = gate
+        gate.caches.store = reader
+        defer { gate.caches.leaveStore() }
+        return unsafe try withUnsafeMutablePointer(to: &self) { tree throws(TreeFailure) in
+            unsafe gate.tree = tree
+            defer { unsafe gate.tree = nil }
+            return unsafe try body(ViewCursor(view, identities: identities, through: gate, gate.caches))
         }
     }
 
-    func child(_ name: RawSpan, of parent: NodeID, in view: TreeView, _ wantsData: Bool) throws(TreeFailure)
-        -> FoundNode?
-    {
-        let name = nameKey(name)
-        guard let found = try row(in: view, parent, name.keyName, wantsData) else { return nil }
-        return name.isHashed && !name.longName.equals(found.name) ? nil : found
-    }
-
-    func row(
-        in view: TreeView, _ parent: NodeID, _ keyName: RawSpan, _ wantsData: Bool
-    ) throws(TreeFailure) -> FoundNode? {
+    /// Looks in the before-images and the deltas. The result may be a hidden row.
+    ///
+    /// - Parameter view: nil for the present state.
+    @inline(__always)
+    func lookInMemory(_ parent: NodeID, keyName: RawSpan, _ wantsData: Bool, in view: TreeView?) -> MemoryLookup {
         let hash = hash64(keyName)
-        if let image = views.image(for: view, parent: parent, keyName: keyName, nameHash: hash) {
-            return isDeleted(image) ? nil : ZnodeTree.found(image)
+        if let view, let image = views.image(for: view, parent: parent, keyName: keyName, nameHash: hash) {
+            return .settled(image.isRemoved ? nil : ZnodeTree.found(image))
         }
-        do throws(StorageFault) {
-            return try look(parent, keyName: keyName, nameHash: hash, wantsData)
-        } catch {
-            throw .fault(error)
+        let index = active.find(parent: parent, keyName: keyName, nameHash: hash)
+        return lookInDeltas(from: index, parent, keyName: keyName, nameHash: hash, wantsData)
+    }
+
+    /// Calls `body` with each table that has entries below a parent. Of the entries with one key, the view sees the first.
+    ///
+    /// The order is nil until `sortChangedChildren` has cached it.
+    func forEachTable(
+        withChildrenOf parent: NodeID, in view: TreeView,
+        _ body: (borrowing DeltaTable, ChildOrder?, _ isImages: Bool) -> Void
+    ) {
+        func visit(_ table: borrowing DeltaTable, _ order: ChildOrder? = nil, isImages: Bool = false) {
+            if table.children(of: parent).count > 0 { body(table, order ?? table.cheapOrder(of: parent), isImages) }
         }
+        for images in views.images(for: view) { visit(images.table, isImages: true) }
+        visit(active)
+        if let frozen { visit(frozen.table, frozenOrders[parent]) }
+    }
+
+    mutating func sortChangedChildren(of parent: NodeID, in view: TreeView) {
+        for images in views.images(for: view) { _ = images.table.order(of: parent) }
+        _ = active.order(of: parent)
+        _ = frozenOrder(of: parent)
     }
 }
 

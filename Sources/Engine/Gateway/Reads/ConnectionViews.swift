@@ -28,32 +28,27 @@ struct ConnectionViews {
         }
         let path = try reader.requiredString()
         guard let view = views[try reader.int64()] else { throw TreeFailure.refused(.viewExpired) }
+        func read<Value>(_ body: (ViewCursor) throws(TreeFailure) -> Value) throws -> Value {
+            try engine.read { try $0.read(view, identities: identities, body) }
+        }
         if operation == .viewChildren {
             let range = try ChildRange(from: &reader)
-            return try engine.read { try $0.children(of: path, range, in: view, identities: identities) }
-                .encode(into: bytes)
+            return try read { cursor throws(TreeFailure) in try cursor.page(of: path, range) }.encode(into: bytes)
         }
         if operation == .viewValues {
             let selection = try ChildSelection(from: &reader)
-            return try engine.read { try Self.page(of: path, selection, in: view, identities, &$0) }.encode(into: bytes)
+            let page = try read { cursor throws(TreeFailure) in
+                switch selection {
+                case .range(let range): try cursor.page(of: path, range, omitsUnreadable: false)
+                case .named(let names): try cursor.children(of: path, named: names[...])
+                }
+            }
+            return page.encode(into: bytes)
         }
         let wantsData = try reader.boolean()
-        let znode = try engine.read { try $0.znode(at: path, in: view, identities: identities, wantsData: wantsData) }
+        let znode = try read { cursor throws(TreeFailure) in try cursor.znode(at: path, wantsData: wantsData) }
         guard let znode else { throw TreeFailure.refused(.noNode) }
         znode.encode(into: bytes)
-    }
-
-    private static func page(
-        of path: RawSpan, _ selection: ChildSelection, in view: TreeView, _ identities: RawSpan, _ tree: inout ZnodeTree
-    ) throws -> ViewedPage {
-        let cursor = ViewCursor(view)
-        switch selection {
-        case .range(let range):
-            return try cursor.page(of: path, range, identities: identities, omitsUnreadable: false, &tree)
-        case .named(let names):
-            let znodes = try cursor.children(of: path, named: names[...], identities: identities, &tree)
-            return ViewedPage(children: znodes.map { ([], $0) })
-        }
     }
 
     private mutating func open(_ gateway: WireGateway, into bytes: ByteBuilder) throws {

@@ -44,7 +44,6 @@ extension ReplicaEngine {
         finishInFlight()
         finishBegunSlot()
         reads.stop()
-        shared.endLoads()
         maintenance.jobs.cancelForShutdown()
         maintenance.receiver.cancel()
         threads.stop()

@@ -54,7 +54,6 @@ extension ReplicaEngine {
         let isLarge = options.runsMaintenanceThreads && store.byteCount > Limits.auditedAtOpenByteCountMax
         reads.update(
             looksAhead: isLarge || options.alwaysLooksAhead, now: time.now, commandCount: diagnostics.counters.commands)
-        shared.setLooksAhead(reads.looksAhead)
     }
 
     private func prepareElections(elapsed: UInt64) {

@@ -3,15 +3,27 @@ internal import Synchronization
 package import ZnodeTree
 package import ZooKeeperWire
 
-/// Reads a view of this replica's tree, from any thread. Releasing it closes the view, which takes the tree's lock.
+/// Reads a view of this replica's tree, from any thread. Releasing it closes the view.
 package final class LocalView: ViewSource, Sendable {
     private let tree: SharedTree
     private let view: TreeView
+    /// Nil if the view was opened under the tree's lock.
+    private let opener: TreeReader?
     private let isClosed = Atomic(false)
 
     package init(_ view: TreeView, of tree: SharedTree) {
         self.tree = tree
         self.view = view
+        opener = nil
+    }
+
+    /// Opens a view without delaying other readers.
+    package init(of tree: SharedTree, _ limits: ViewLimits) {
+        let reader = tree.takeReader()
+        defer { reader.putBack() }
+        self.tree = tree
+        view = reader.openView(limits)
+        opener = reader
     }
 
     deinit { close() }
@@ -19,50 +31,54 @@ package final class LocalView: ViewSource, Sendable {
     package var zxid: Int64 { view.zxid.wireValue }
 
     package func close() {
-        if !isClosed.exchange(true, ordering: .relaxed) { tree.withViewLock { $0.views.close(view) } }
+        guard !isClosed.exchange(true, ordering: .releasing) else { return }
+        if let opener { return opener.close(view) }
+        let reader = tree.takeReader()
+        reader.close(view)
+        reader.putBack()
     }
 
     package func znode(at path: [UInt8], wantsData: Bool) throws(ViewFailure) -> ViewedZnode? {
-        let owner = Identities.owner
-        unsafe tree.load(path.span.bytes, wantsData ? .data : .row)
-        return try read { tree throws(TreeFailure) in
-            unsafe try tree.znode(at: path.span.bytes, in: view, identities: owner.span.bytes, wantsData: wantsData)
-        }
+        unsafe try znode(at: path.span.bytes, wantsData: wantsData)
     }
 
     package func children(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> ViewedPage {
-        let owner = Identities.owner
-        unsafe tree.load(childrenOf: path.span.bytes, range.limited(to: ViewCursor.pageCountMax))
-        return try read { tree throws(TreeFailure) in
-            unsafe try tree.children(of: path.span.bytes, range, in: view, identities: owner.span.bytes)
-        }
+        unsafe try children(of: path.span.bytes, in: range)
+    }
+
+    package func znode(at path: RawSpan, wantsData: Bool) throws(ViewFailure) -> ViewedZnode? {
+        try read { cursor throws(TreeFailure) in try cursor.znode(at: path, wantsData: wantsData) }
+    }
+
+    package func children(of path: RawSpan, in range: ChildRange) throws(ViewFailure) -> ViewedPage {
+        try read { cursor throws(TreeFailure) in try cursor.page(of: path, range) }
     }
 
     /// See `ViewCursor.count`.
-    package func count(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> (count: Int, resumeKey: [UInt8]?)
+    package func count(of path: RawSpan, in range: ChildRange) throws(ViewFailure) -> (count: Int, resumeKey: [UInt8]?)
     {
-        let owner = Identities.owner
-        unsafe tree.load(childrenOf: path.span.bytes, range.limited(to: ViewCursor.countedCountMax))
-        return try read { tree throws(TreeFailure) in
-            unsafe try ViewCursor(view).count(of: path.span.bytes, range, identities: owner.span.bytes, &tree)
-        }
+        try read { cursor throws(TreeFailure) in try cursor.count(of: path, range) }
     }
 
     /// See `ViewCursor.children`.
-    package func children(of path: [UInt8], named names: ArraySlice<[UInt8]>) throws(ViewFailure) -> [ViewedZnode?] {
-        let owner = Identities.owner
-        unsafe tree.load(names, below: path.span.bytes)
-        return try read { tree throws(TreeFailure) in
-            unsafe try ViewCursor(view).children(of: path.span.bytes, named: names, identities: owner.span.bytes, &tree)
-        }
+    package func children(of path: RawSpan, named names: ArraySlice<[UInt8]>) throws(ViewFailure) -> ViewedPage {
+        try read { cursor throws(TreeFailure) in try cursor.children(of: path, named: names) }
     }
 
-    private func read<Value>(_ body: (inout ZnodeTree) throws(TreeFailure) -> Value) throws(ViewFailure) -> Value {
+    @inline(__always)
+    private func read<Value>(_ body: (ViewCursor) throws(TreeFailure) -> Value) throws(ViewFailure) -> Value {
+        let reader = tree.takeReader()
+        defer { reader.putBack() }
         do throws(TreeFailure) {
-            return try tree.withViewLock(body)
+            guard !isClosed.load(ordering: .acquiring) else { throw .refused(.viewExpired) }
+            let value = try body(
+                unsafe ViewCursor(view, identities: Identities.ownerBytes, through: reader, reader.caches))
+            // Another task may have closed the view meanwhile, after which writers keep no before-images for it.
+            guard !isClosed.load(ordering: .acquiring) else { throw .refused(.viewExpired) }
+            return value
         } catch {
-            switch error {
-            case .refused(.viewExpired): throw .expired(tree.withViewLock { _ in view.ending ?? .closed })
+            switch isClosed.load(ordering: .acquiring) ? .refused(.viewExpired) : error {
+            case .refused(.viewExpired): throw .expired(reader.gate.withLock { _ in view.ending ?? .closed })
             case .refused(let code): throw .refused(code)
             case .replyTooLarge: throw .refused(.badArguments)
             case .fault(let fault): throw .fault(fault.description)

@@ -12,6 +12,8 @@ package struct ViewLimits: Sendable {
 
     /// Opens a view whose lifetime starts now.
     package func open(in tree: inout ZnodeTree) -> TreeView {
-        tree.openView(until: MonotonicClock.tick.adding(milliseconds: lifetimeMilliseconds), byteCountMax: byteCountMax)
+        tree.openView(until: deadline, byteCountMax: byteCountMax)
     }
+
+    var deadline: Tick { MonotonicClock.tick.adding(milliseconds: lifetimeMilliseconds) }
 }

@@ -2,28 +2,33 @@ package import CoreTypes
 internal import PosixIO
 internal import Synchronization
 package import ZnodeTree
-package import ZooKeeperWire
+internal import ZooKeeperWire
 
-/// The tree and the lock that guards it. The engine applies slots under the lock, and readers on other threads read
-/// under it.
-package final class SharedTree: @unchecked Sendable {
-    // Sendable because the variables are accessed only while `lock` is held.
+/// The tree and the locks that guard it (article *ParallelReads*). The engine takes the tree's lock and the gates of all
+/// readers. A reader on another thread takes only its own gate.
+@safe package final class SharedTree: @unchecked Sendable {
+    // Sendable because the tree changes only under all gates, and `lookahead` only under `lock`.
     private let lock = Mutex<Void>(())
-    /// Held while a command pauses between its steps.
-    private let commandLock = Mutex<Void>(())
-    // Swift's runtime exclusivity checks are disabled, because the lock already prevents overlapping accesses.
-    @safe @exclusivity(unchecked) private var tree: ZnodeTree
+    // Swift's runtime exclusivity checks are disabled, because the locks already prevent overlapping accesses.
+    @safe @exclusivity(unchecked) var tree: ZnodeTree
     @safe @exclusivity(unchecked) private var lookahead = Lookahead()
-    private let looksAhead = Atomic(false)
-    /// The number of threads that are reading the store in `load`. It rises only under the lock.
-    private let loaderCount = Atomic(0)
+    /// The first `readerCount` are set, and never change. They are not counted, because all threads use them.
+    private let readers = UnsafeMutablePointer<Unmanaged<TreeReader>>.allocate(capacity: readerCountMax)
+    private let readerCount = Atomic(0)
 
-    /// Further threads read under the lock, which leaves readers of the store for the engine.
-    private static let loaderCountMax = 128
+    /// Further threads wait until a read has ended.
+    package static let readerCountMax = 64
 
     package init(_ tree: consuming ZnodeTree) { self.tree = tree }
 
-    /// Runs `body` while no other thread sees or changes the tree.
+    deinit {
+        for index in 0..<readerCount.load(ordering: .acquiring) { unsafe readers[index].release() }
+        unsafe readers.deallocate()
+    }
+
+    // MARK: Exclusive access
+
+    /// Runs `body` between two commands, while no other thread sees or changes the tree.
     ///
     /// - Parameter body: must not block, and must not let the tree escape.
     package func withLock<Result, Failure: Error>(
@@ -32,39 +37,17 @@ package final class SharedTree: @unchecked Sendable {
         try locked(body)
     }
 
-    /// Like `withLock`, but does not wait for the end of a large command. `body` may only open, read and close views, and call
-    /// `committedZnode`.
-    package func withViewLock<Result, Failure: Error>(
-        _ body: (inout ZnodeTree) throws(Failure) -> Result
-    ) throws(Failure) -> Result {
-        try lock.withLock { _ throws(Failure) in try body(&tree) }
-    }
-
-    /// Repeats a step of the apply until its last command is complete. Readers of views run between the repetitions.
+    /// Repeats a step of the apply until its last command is complete. Readers run between the repetitions.
     func advance(_ step: (inout ZnodeTree) throws(StorageFault) -> ApplyStep) throws(StorageFault) -> ApplyStep {
-        func next() throws(StorageFault) -> (step: ApplyStep, hasPaused: Bool) {
-            try withViewLock { tree throws(StorageFault) in (try step(&tree), tree.isWithinCommand) }
-        }
-        let first = try next()
-        guard first.hasPaused else { return first.step }
-        return try commandLock.withLock { _ throws(StorageFault) in
-            var last = first
-            while last.hasPaused { last = try next() }
-            last.step.commands = first.step.commands.lowerBound..<last.step.commands.upperBound
-            return last.step
-        }
-    }
-
-    @inline(__always)
-    private func locked<Result, Failure: Error>(
-        _ body: (inout ZnodeTree) throws(Failure) -> Result
-    ) throws(Failure) -> Result {
-        while true {
-            let result = try lock.withLock { _ throws(Failure) -> Result? in
-                tree.isWithinCommand ? .none : .some(try body(&tree))
+        try lock.withLock { _ throws(StorageFault) in
+            func next() throws(StorageFault) -> (step: ApplyStep, hasPaused: Bool) {
+                try excludingReaders { tree throws(StorageFault) in (try step(&tree), tree.isWithinCommand) }
             }
-            if let result { return result }
-            commandLock.withLock { _ in }
+            var last = try next()
+            let start = last.step.commands.lowerBound
+            while last.hasPaused { last = try next() }
+            last.step.commands = start..<last.step.commands.upperBound
+            return last.step
         }
     }
 
@@ -76,63 +59,127 @@ package final class SharedTree: @unchecked Sendable {
 
     /// Runs one round of the lookahead under the lock, and returns the lookups that would wait for the disk.
     package func lookAhead(_ body: (inout Lookahead, inout ZnodeTree) -> Void) -> LookupList? {
-        lock.withLock { _ in
-            guard !tree.isWithinCommand else { return nil }
+        locked { tree in
             body(&lookahead, &tree)
             return lookahead.finish(&tree)
         }
     }
 
-    func setLooksAhead(_ value: Bool) { looksAhead.store(value, ordering: .relaxed) }
-
-    /// Brings a znode into the page cache. The calling thread waits for the disk without holding the lock.
-    package func load(_ path: RawSpan, _ need: LookupList.Need) {
-        guard looksAhead.load(ordering: .relaxed), let cold = lookAhead({ $0.add(path: path, need, &$1) }) else {
-            return
-        }
-        withOwnReader(cold.load)
-    }
-
-    /// Like `load`, for the data of some children of a znode.
-    package func load(_ names: ArraySlice<[UInt8]>, below path: RawSpan) {
-        guard looksAhead.load(ordering: .relaxed), let cold = lookAhead({ $0.add(names, below: path, &$1) }) else {
-            return
-        }
-        withOwnReader(cold.load)
-    }
-
-    /// Brings a znode and a page of its children into the page cache, in the same way.
-    package func load(childrenOf path: RawSpan, _ range: ChildRange) {
-        // The rows of a tie are scattered.
-        guard looksAhead.load(ordering: .relaxed), range.tie == nil else { return }
-        load(path, .row)
-        if let page = withViewLock({ $0.isWithinCommand ? nil : ChildPageLoad(of: path, range, in: &$0) }) {
-            withOwnReader(page.load)
-        }
-    }
-
-    private func withOwnReader(_ body: (any ZnodeBaseReader) -> Void) {
-        var reader: (any ZnodeBaseReader)? = withViewLock { tree in
-            guard looksAhead.load(ordering: .relaxed), loaderCount.load(ordering: .relaxed) < Self.loaderCountMax,
-                let reader = try? tree.makeReader()
-            else { return nil }
-            loaderCount.add(1, ordering: .relaxed)
-            return reader
-        }
-        guard reader.map(body) != nil else { return }
-        reader = nil
-        loaderCount.subtract(1, ordering: .releasing)
-    }
-
-    /// Waits until no thread uses the store in `load`, and lets none begin before the next `setLooksAhead`.
-    func endLoads() {
-        withLock { _ in setLooksAhead(false) }
-        while loaderCount.load(ordering: .acquiring) > 0 { DedicatedThread.yield() }
-    }
-
     /// Replaces the tree, while readers wait. If `body` throws, the old tree stays.
     package func replace<Failure: Error>(with body: (inout ZnodeTree) throws(Failure) -> ZnodeTree) throws(Failure) {
-        endLoads()
-        try lock.withLock { _ throws(Failure) in tree = try body(&tree) }
+        try locked { tree throws(Failure) in
+            for index in 0..<readerCount.load(ordering: .acquiring) { reader(index).caches.leaveTree() }
+            tree = try body(&tree)
+        }
+    }
+
+    @inline(__always)
+    private func locked<Result, Failure: Error>(
+        _ body: (inout ZnodeTree) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        try lock.hold { () throws(Failure) in try excludingReaders(body) }
+    }
+
+    /// A server has no readers, and pays only for the check.
+    @inline(__always)
+    private func excludingReaders<Result, Failure: Error>(
+        _ body: (inout ZnodeTree) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        readerCount.load(ordering: .acquiring) == 0 ? try body(&tree) : try closingGates(from: 0, body)
+    }
+
+    /// Takes the gates in their order, and brings the tree's views up to date before `body` runs.
+    @inline(never)
+    func closingGates<Result, Failure: Error>(
+        from index: Int, _ body: (inout ZnodeTree) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        guard index == readerCount.load(ordering: .acquiring) else {
+            return try reader(index).gate.hold { () throws(Failure) in try closingGates(from: index + 1, body) }
+        }
+        for index in 0..<index { reader(index).handOverViews(to: &tree.views) }
+        let renewalCount = tree.renewalCount
+        defer { if tree.renewalCount != renewalCount { for index in 0..<index { reader(index).caches.leaveStore() } } }
+        return try body(&tree)
+    }
+
+    // MARK: Readers
+
+    /// Reads the state after the last complete command. `body` may run again, or not at all if the path is invalid.
+    ///
+    /// - Parameter needsView: whether `body` makes more than one lookup.
+    package func readLatest(
+        _ path: RawSpan, identities: RawSpan, needsView: Bool, _ limits: ViewLimits,
+        _ body: (ViewCursor) throws(TreeFailure) -> Void
+    ) throws(TreeFailure) {
+        let reader = takeReader()
+        defer { reader.putBack() }
+        func read(_ view: TreeView?) throws(TreeFailure) -> Bool {
+            defer { if let view { reader.close(view) } }
+            do throws(TreeFailure) {
+                try body(unsafe ViewCursor(view, identities: identities, through: reader, reader.caches))
+            } catch {
+                guard error == .refused(.viewExpired) else { throw error }
+                return false
+            }
+            return true
+        }
+        if !needsView, try read(nil) { return }
+        guard (try? PathRules.validate(path)) != nil, try !read(reader.openView(limits)) else { return }
+        // Writers have outrun the view, so they must wait this time. A quota count that has to be completed ends a view too.
+        try lock.withLock { _ throws(TreeFailure) in
+            try closingGates(from: 0) { tree throws(TreeFailure) in try tree.completeQuotaCount(below: path) }
+            guard try read(reader.openView(limits)) else { throw .refused(.viewExpired) }
+        }
+    }
+
+    /// Returns a reader that no other thread is using. The caller must call `putBack`.
+    @inline(__always)
+    func takeReader() -> TreeReader {
+        let hint = DedicatedThread.hint
+        if hint < readerCount.load(ordering: .acquiring), case let reader = reader(hint), reader.take() {
+            return reader
+        }
+        return findReader()
+    }
+
+    private func findReader() -> TreeReader {
+        while true {
+            let count = readerCount.load(ordering: .acquiring)
+            if let index = (0..<count).first(where: { reader($0).take() }) {
+                DedicatedThread.hint = index
+                return reader(index)
+            }
+            if count < Self.readerCountMax {
+                addReader(after: count)
+            } else {
+                _ = WakeSignal().wait(nanoseconds: 200_000)
+            }
+        }
+    }
+
+    /// Does nothing if another thread has just added one.
+    private func addReader(after count: Int) {
+        let reader = TreeReader(of: self)
+        func add(_: inout ZnodeTree) {
+            guard readerCount.load(ordering: .relaxed) == count else { return }
+            unsafe readers[count] = .passRetained(reader)
+            readerCount.store(count + 1, ordering: .releasing)
+        }
+        // Without a gate, only the lock excludes the engine.
+        if count == 0 { locked(add) } else { closingGates(from: 0, add) }
+    }
+
+    @inline(__always)
+    private func reader(_ index: Int) -> TreeReader { unsafe readers[index].takeUnretainedValue() }
+}
+
+extension Mutex<Void> {
+    /// Like `withLock`, for a result that stays with the calling thread.
+    @inline(__always)
+    fileprivate func hold<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+        try withLock { _ throws(Failure) in
+            nonisolated(unsafe) let result = try body()
+            return unsafe result
+        }
     }
 }

@@ -83,6 +83,9 @@ uint64_t aviary_thread_self(void);
 
 // Yields the CPU to other threads.
 void aviary_thread_yield(void);
+// A number that each thread keeps for itself, initially 0.
+int64_t aviary_thread_hint(void);
+void aviary_thread_set_hint(int64_t hint);
 // The CPUs on which this process may run.
 int64_t aviary_processor_count(void);
 // The page faults of this process that waited for the disk.

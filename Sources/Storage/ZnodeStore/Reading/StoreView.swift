@@ -101,11 +101,11 @@ struct StoreView: ~Copyable {
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
         let start = Self.key(parent, keyName)
-        let first = start.bytes
-        var isFirst = true
-        try scan(.nodes, from: first, within: first.extracting(first: 8), runs: runs(withChildrenOf: first)) {
-            key, value throws(StorageFault) in
-            if exchange(&isFirst, with: false), key.equals(first) { return true }
+        let runs = runs(withChildrenOf: start.bytes)
+        // The least key that follows it.
+        start.append(zeros: 1)
+        let end = Self.key(NodeID(rawValue: parent.rawValue + 1), RawSpan())
+        try scan(.nodes, from: start.bytes, before: end.bytes, runs: runs) { key, value throws(StorageFault) in
             let isTombstone = Section.nodes.isTombstone(byteCount: value.byteCount)
             return try body(key.extracting(droppingFirst: 8), isTombstone ? value.extracting(first: 0) : value)
         }
@@ -132,7 +132,8 @@ struct StoreView: ~Copyable {
         let runs = runs(withChildrenOf: start.bytes)
         guard runs != 0 else { return 0 }
         var count = 0
-        try? scan(.nodes, from: start.bytes, within: start.bytes.extracting(first: 8), runs: runs) { key, value in
+        let end = Self.key(NodeID(rawValue: parent.rawValue + 1), RawSpan())
+        try? scan(.nodes, from: start.bytes, before: end.bytes, runs: runs) { key, value in
             guard Section.nodes.isTombstone(byteCount: value.byteCount) else {
                 return key.equals(start.bytes) || continues(key.extracting(droppingFirst: 8))
             }
@@ -177,7 +178,7 @@ struct StoreView: ~Copyable {
         _ section: Section, from start: [UInt8] = [],
         _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        unsafe try scan(section, from: start.span.bytes, within: RawSpan(), runs: .max) {
+        unsafe try scan(section, from: start.span.bytes, before: RawSpan(), runs: .max) {
             key, value throws(StorageFault) in
             section.isTombstone(byteCount: value.byteCount) ? true : try body(key, value)
         }
@@ -185,7 +186,7 @@ struct StoreView: ~Copyable {
 
     /// A buffer of its own, because the body of a scan may read through this view.
     private static func key(_ parent: NodeID, _ keyName: RawSpan) -> ByteBuilder {
-        let key = ByteBuilder(capacity: 8 + keyName.byteCount)
+        let key = ByteBuilder(capacity: 9 + keyName.byteCount)
         ZnodeKey.append(parent: parent, keyName: keyName, to: key)
         return key
     }
@@ -202,50 +203,39 @@ struct StoreView: ~Copyable {
         return runs == 0 ? 0 : tables.candidates(among: runs, hash: hash64(parent))
     }
 
-    /// Calls `body` with the newest row or tombstone of each key that has `prefix`, until it returns false.
+    /// Calls `body` with the newest row or tombstone of each key in a range, until it returns false.
+    ///
+    /// - Parameter end: empty for no bound.
+    @inline(__always)
     private func scan(
-        _ section: Section, from start: RawSpan, within prefix: RawSpan, runs: UInt64,
+        _ section: Section, from start: RawSpan, before end: RawSpan, runs: UInt64,
         _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        var index = tables.partition(of: start, in: section)
-        var continues = try scan(section, partition: index, from: start, within: prefix, runs: runs, body)
-        while continues, let next = tables.end(ofPartition: index, in: section),
-            unsafe next.span.bytes.begins(with: prefix)
-        {
-            index += 1
-            continues = unsafe try scan(
-                section, partition: index, from: next.span.bytes, within: prefix, runs: runs, body)
-        }
-    }
-
-    /// - Returns: whether the scan has reached the end of the partition.
-    private func scan(
-        _ section: Section, partition: Int, from start: RawSpan, within prefix: RawSpan, runs: UInt64,
-        _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
-    ) throws(StorageFault) -> Bool {
-        let runs = runs & tables.unmergedRuns(ofPartition: partition)
-        // Only runs have rows beyond the partition.
-        let end = runs == 0 ? [] : tables.end(ofPartition: partition, in: section) ?? []
+        var partition = tables.partition(of: start, in: section)
+        let first = ByteBuilder(capacity: start.byteCount)
+        first.append(start)
         var fault: StorageFault?
-        func visit(_ key: RawSpan, _ value: RawSpan) -> Bool {
-            do throws(StorageFault) { return try body(key, value) } catch { fault = error }
-            return false
-        }
-        do throws(LMDBError) {
-            var rows = try MergedCursor(tables.databases(section, runs: runs, partition: partition), at: start)
-            defer { withExtendedLifetime(rows) {} }
-            while true {
-                guard rows.isAtRow else { return true }
-                let key = rows.key
-                if !end.isEmpty, unsafe !key.precedes(end.span.bytes) { return true }
-                guard key.begins(with: prefix) else { break }
-                if !rows.isDuplicate, !visit(key, try rows.value.verified()) { break }
-                try rows.advance()
+        while true {
+            // Runs have rows beyond the partition.
+            let next = tables.end(ofPartition: partition, in: section) ?? []
+            let isLast = unsafe next.isEmpty || !end.isEmpty && !next.span.bytes.precedes(end)
+            let databases = tables.databases(
+                section, runs: runs & tables.unmergedRuns(ofPartition: partition), partition: partition)
+            let continues: Bool
+            do throws(LMDBError) {
+                var rows = try MergedCursor(databases, at: first.bytes)
+                continues = unsafe try rows.forEachRow(before: isLast ? end : next.span.bytes) { key, value in
+                    do throws(StorageFault) { return try body(key, value) } catch { fault = error }
+                    return false
+                }
+            } catch {
+                throw StorageFault(error, section.name, key: start)
             }
-        } catch {
-            throw StorageFault(error, section.name, key: start)
+            if let fault { throw fault }
+            guard continues, !isLast else { return }
+            partition += 1
+            first.removeAll()
+            unsafe first.append(next.span.bytes)
         }
-        if let fault { throw fault }
-        return false
     }
 }

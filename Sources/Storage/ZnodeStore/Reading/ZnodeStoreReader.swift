@@ -87,6 +87,11 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
 
     package var verifiesPages: Bool { unsafe view.tables.hasPageChecksums }
 
+    package func stopSharing() {
+        let shared = unsafe view.tables
+        unsafe view.tables = TableSet(shared.manifest, shared.tables, path: shared.path)
+    }
+
     package func probe(_ list: inout LookupList) {
         if rows.noticesEvictions(store.residency) { unsafe view.tables.forgetLoadedPages() }
         unsafe rows.probe(&list, in: view.tables)

@@ -8,8 +8,8 @@ import ZooKeeperWire
 
 @testable import ZnodeStore
 
-@Suite("Loading a page of children from a cold store")
-struct ChildPageLoadTests {
+@Suite("Reading a page of children from a cold store")
+struct ColdPageTests {
     private static func path(_ number: Int) -> String { "/dir/z\(number)" }
 
     @Test("caches that page's rows and large values, and not the other children", arguments: [false, true])
@@ -32,9 +32,7 @@ struct ChildPageLoadTests {
             isDescending
             ? ChildRange(before: Array("z2101".utf8), limit: 100, isDescending: true, detail: .data)
             : ChildRange(after: Array("z2000".utf8), limit: 100, detail: .data)
-        let parent = Array("/dir".utf8)
-        let load = ChildPageLoad(of: parent.span.bytes, range, in: &driver.tree)
-        try #require(load).load(with: driver.store.makeReader())
+        #expect(try read(range, driver).rows.count == 100)
         #expect(driver.lookAhead(page) == nil)
         #expect((driver.lookAhead(others) != nil) == isCold)
     }
@@ -49,11 +47,17 @@ struct ChildPageLoadTests {
         try driver.checkpoint()
         try evict(driver.store)
         let isCold = driver.lookAhead([Self.path(10)]) != nil
-        let parent = Array("/dir".utf8)
-        let load = ChildPageLoad(of: parent.span.bytes, ChildRange(detail: .data), in: &driver.tree)
-        try #require(load).load(with: driver.store.makeReader())
+        #expect(try read(ChildRange(detail: .data), driver).rows.count == 1)
         #expect(driver.lookAhead([Self.path(10)]) == nil)
         #expect((driver.lookAhead([Self.path(20)]) != nil) == isCold)
+    }
+
+    private func read(_ range: ChildRange, _ driver: StoreDriver) throws -> ViewedPage {
+        let view = driver.tree.openView(until: Tick(rawValue: 1), byteCountMax: .max)
+        let parent = Array("/dir".utf8)
+        return try driver.tree.read(view, identities: RawSpan()) { cursor throws(TreeFailure) in
+            try cursor.page(of: parent.span.bytes, range)
+        }
     }
 
     private func evict(_ store: ZnodeStore) throws {
