@@ -4,8 +4,8 @@ internal import Synchronization
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Reads are synchronous and run on the caller's thread against the local replica. Readers do not wait for each other.
-/// A read needs at most O(depth) lookups, and only one if the parent path was read before. A replica that is too far behind throws `notReady`.
+/// Reads are synchronous and run on the caller's thread against the local replica, in parallel with other reads. A read needs at
+/// most O(depth) lookups, and only one if its parent's path is cached. A replica that is too far behind throws `notReady`.
 extension MetadataStore {
     /// Returns the data and Stat of a znode.
     ///
@@ -120,8 +120,13 @@ extension MetadataStore {
     }
 
     /// Lets the engine replace the store, as it does when a client's read meets corruption.
-    package func reportCorruption(_ reason: String) {
-        _ = driver.perform { engine, _ in engine.corruptionFound(reason) }
+    ///
+    /// - Parameter replacementCount: the tree's count before the read. A read may end on tables that were replaced meanwhile.
+    package func reportCorruption(_ reason: String, replacementCount: Int) {
+        guard corruptTree.max(replacementCount, ordering: .relaxed).oldValue < replacementCount else { return }
+        _ = driver.perform { [tree] engine, _ in
+            if tree.replacementCount == replacementCount { engine.corruptionFound(reason) }
+        }
     }
 
     /// - Parameter identities: nil for the owner of the store.
@@ -133,6 +138,7 @@ extension MetadataStore {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         try driver.staleness?.check(path)
         let bytes = path.utf8.span.bytes
+        let replacementCount = tree.replacementCount
         var value: Value?
         do throws(TreeFailure) {
             let guest = identities ?? []
@@ -146,7 +152,7 @@ extension MetadataStore {
             if error == .refused(.noNode) { driver.transactions.attempt?.noteRead(of: path, nil) }
             if case .fault(let fault) = error {
                 if isClosed.load(ordering: .acquiring) { throw .closed }
-                reportCorruption(fault.description)
+                reportCorruption(fault.description, replacementCount: replacementCount)
             }
             throw AviaryError(error, path: path)
         }

@@ -42,6 +42,8 @@ public final class MetadataStore: Sendable {
     package let isReplica: Bool
     /// Set when closing begins. Reads fail from then on.
     let isClosed = Atomic<Bool>(false)
+    /// The `replacementCount` of the newest tree in which a read has met corruption.
+    let corruptTree = Atomic(-1)
 
     private static let closedBefore = "closed before"
 
@@ -56,6 +58,7 @@ public final class MetadataStore: Sendable {
         viewLimits = options.viewLimits
         self.own = own
         self.isReplica = isReplica
+        tree.expectReaders()
     }
 
     deinit { drop() }

@@ -13,6 +13,26 @@ struct ScanCostTests {
         let count = Atomic(0)
     }
 
+    /// Decodes its number only when it is asked for.
+    // Safe to share: the decoder never changes after the query.
+    private struct Lazy: Codable, @unchecked Sendable {
+        let decoder: any Decoder
+
+        var id: Int { (try? Item(from: decoder).id) ?? -1 }
+
+        init(from decoder: any Decoder) { self.decoder = decoder }
+        func encode(to encoder: any Encoder) throws { try Item(id: id).encode(to: encoder) }
+    }
+
+    @Test("a record that keeps its decoder still has its own values after the page has ended")
+    func keptDecoder() async throws {
+        let store = try await MetadataStore.inMemory()
+        try await RecordCollection("/items", key: \Item.id).insert(contentsOf: (0..<5).map(Item.init), into: store)
+        let records = try await store.read { try await RecordCollection("/items", key: \Lazy.id).records(in: $0) }
+        #expect(records.map(\.id) == Array(0..<5))
+        try await store.close()
+    }
+
     @Test("a scan decodes few records beyond those that its caller takes, and its tokens survive as text")
     func prefixes() async throws {
         let store = try await MetadataStore.inMemory()

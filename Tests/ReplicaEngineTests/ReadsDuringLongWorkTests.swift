@@ -53,6 +53,25 @@ struct ReadsDuringLongWorkTests {
         try driver.engine.close()
     }
 
+    @Test("an embedded reader completes a quota count only for the usage, and then reads again")
+    func embeddedQuotaCount() throws {
+        let driver = try open(childCount: 200)
+        let quota = "/zookeeper/quota/d"
+        create([quota, quota + "/zookeeper_limits", quota + "/zookeeper_stats"], driver)
+        run(driver) { driver.engine.isCountingQuota }
+        func read(_ text: String) throws -> ViewedZnode? {
+            let path = Array(text.utf8)
+            var znode: ViewedZnode?
+            try driver.engine.shared.readLatest(path.span.bytes, identities: RawSpan(), needsView: true, ViewLimits()) {
+                cursor throws(TreeFailure) in znode = try cursor.znode(at: path.span.bytes, wantsData: true)
+            }
+            return znode
+        }
+        #expect(try read(quota) != nil && driver.engine.read { $0.isCountingQuota })
+        #expect(try read(quota + "/zookeeper_stats")?.data == Array("count=202,bytes=0".utf8))
+        try driver.engine.close()
+    }
+
     @Test("a list of children with their data completes a quota count")
     func listedUsage() throws {
         let driver = try open(childCount: 200)

@@ -54,7 +54,9 @@ final class Readers: Sendable {
         for generation in 1...generationCount {
             try await commit(generation)
             committed.store(generation, ordering: .releasing)
-            if generation == generationCount / 2 { store.reportCorruption("the test asks for a snapshot") }
+            if generation == generationCount / 2 {
+                store.reportCorruption("the test asks for a snapshot", replacementCount: 0)
+            }
         }
         let status = try await store.status()
         try await store.close()

@@ -395,6 +395,32 @@ struct LargeWriteTests {
         #expect(page.children.count == 512 && page.children.first?.name == Array("0".utf8))
     }
 
+    @Test("a reader keeps no ID that it has seen within a paused multi that fails")
+    func rolledBackID() throws {
+        let driver = try makeDriver()
+        let body = ByteBuilder()
+        for path in ["/p", "/p/x"] + (0..<200).map({ "/p/\($0)" }) + ["/a"] {
+            MultiHeader(operation: .create, error: .ok).encode(into: body)
+            body.append(createRequest: path, data: nil)
+        }
+        MultiHeader.end.encode(into: body)
+        let header = CommandHeader(
+            kind: OpCode.multi.rawValue, session: driver.session, attachment: driver.attachment,
+            sequence: driver.tree.session(driver.session)?.nextSequence ?? 0)
+        // The tree never learns of a view that is closed before the next write.
+        let closed = driver.tree.makeView(until: Tick(rawValue: 1), byteCountMax: .max)
+        let child = Array("/p/x".utf8)
+        var wasSeen = false
+        try advance(driver, [(header, body)]) {
+            guard driver.tree.isWithinCommand else { return }
+            driver.tree.paths.removeAll()
+            if (try? driver.tree.znode(at: child, in: closed)) != nil { wasSeen = true }
+        }
+        _ = try create(driver, [["/q", "/q/x"]])
+        #expect(wasSeen)
+        #expect(try driver.tree.committedZnode(at: child) == nil)
+    }
+
     @Test("each step of a quota count visits a fixed number of znodes")
     func quotaSteps() throws {
         let driver = try makeDriver()

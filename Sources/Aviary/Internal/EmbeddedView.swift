@@ -43,7 +43,9 @@ struct EmbeddedView: ViewBackend {
         } catch {
             let store = owner as? MetadataStore
             if store?.isClosed.load(ordering: .acquiring) == true { throw .closed }
-            if case .fault(let reason) = error { store?.reportCorruption(reason) }
+            if case .fault(let reason) = error {
+                store?.reportCorruption(reason, replacementCount: view.replacementCount)
+            }
             throw AviaryError(error, path: path)
         }
     }

@@ -131,12 +131,6 @@ package struct ChildRange: Hashable, Sendable {
         after?.precedes(key) != false && before.map(key.precedes) != false
     }
 
-    package func limited(to count: Int) -> ChildRange {
-        var part = self
-        part.limit = min(limit, count)
-        return part
-    }
-
     /// The bound at which the range begins.
     package var start: [UInt8]? { isDescending ? before : after }
 

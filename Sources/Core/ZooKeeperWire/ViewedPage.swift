@@ -98,7 +98,14 @@ package struct ViewedPage: Sendable {
         for row in rows {
             unsafe builder.append(juteBuffer: bytes.span.bytes.extracting(row.name))
             builder.append(juteBoolean: row.details != nil)
-            znode(of: row)?.encode(into: builder)
+            guard let (children, stat) = row.details else { continue }
+            if let data = row.data {
+                unsafe builder.append(juteBuffer: bytes.span.bytes.extracting(data))
+            } else {
+                builder.appendJuteNull()
+            }
+            children.encode(into: builder)
+            stat.encode(into: builder)
         }
         builder.append(juteBytes: resumeKey)
     }

@@ -11,11 +11,15 @@ struct QueryRounds {
         -> [QuerySample]
     {
         var samples: [QuerySample] = []
+        // The other tasks keep their connections, so that those stay warm too.
+        let otherCount = row.isParallel ? (taskCounts.max() ?? 1) - 1 : row.background == nil ? 0 : 1
+        let readers = try workloads.map { workload in try (0..<otherCount).map { _ in try workload.reader() } }
         // Round 0 warms the caches for a read.
         for round in (row.isWrite ? 1 : 0)...count {
             for taskCount in row.isParallel ? taskCounts : [1] {
                 for index in workloads.indices {
-                    let nanoseconds = try await time(row, &workloads[index], taskCount: taskCount, round: round)
+                    let others = row.isParallel ? Array(readers[index].prefix(taskCount - 1)) : readers[index]
+                    let nanoseconds = try await time(row, &workloads[index], beside: others, round: round)
                     try await workloads[index].checkLastWrite()
                     guard round > 0 else { continue }
                     samples.append(
@@ -31,9 +35,8 @@ struct QueryRounds {
     func pause() async throws { try await Task.sleep(for: duration) }
 
     private func time<Workload: QueryWorkload>(
-        _ row: Workload.Row, _ workload: inout Workload, taskCount: Int, round: Int
+        _ row: Workload.Row, _ workload: inout Workload, beside others: [Workload], round: Int
     ) async throws -> Double {
-        let others = try (0..<(row.background == nil ? taskCount - 1 : 1)).map { _ in try workload.reader() }
         let start = ContinuousClock.now
         let (callCount, elapsed) = try await withThrowingTaskGroup(of: Int.self) { group in
             for (task, other) in zip(1..., others) {

@@ -69,22 +69,14 @@ package enum CachedLists {
     static func forEachChild(
         of parent: Znode, after: [UInt8], _ tree: inout ZnodeTree, _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) {
-        var bounds = ScanBounds()
-        try forEachChild(of: parent, after: after, within: &bounds, &tree, body)
-    }
-
-    static func forEachChild(
-        of parent: Znode, after: [UInt8], within bounds: inout ScanBounds, _ tree: inout ZnodeTree,
-        _ body: (borrowing ChildView) -> Bool
-    ) throws(TreeFailure) {
         guard parent.childCount > 0, parent.isMostlyDeleted, !tree.isApplying else {
-            return try tree.forEachChild(of: parent, after: after, within: &bounds, body)
+            return try tree.forEachChild(of: parent, after: after, body)
         }
         guard let list = forPage(of: parent, &tree) else {
             // A page that has all children fills the cache at no further cost.
             let mayFill = after.isEmpty && parent.childCount <= ScanCost.smallMax
             var names = mayFill ? ChildList.Names() : nil
-            try tree.forEachChild(of: parent, after: after, within: &bounds) { child in
+            try tree.forEachChild(of: parent, after: after) { child in
                 if child.name.byteCount > ZnodeKey.hashedPrefixByteCount { names = nil }
                 names?.append(child.name)
                 return body(child)
@@ -93,7 +85,6 @@ package enum CachedLists {
             return
         }
         for position in list.positions(of: after).upperBound..<list.count {
-            guard bounds.visit(list.name(at: position)) else { break }
             let found: FoundNode?
             do throws(StorageFault) {
                 found = try tree.look(parent.id, list.name(at: position), wantsData: false)

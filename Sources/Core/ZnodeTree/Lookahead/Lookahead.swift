@@ -87,7 +87,7 @@ package struct Lookahead {
     }
 
     /// Adds the children of a znode that one page can hold, with their data.
-    package mutating func add(_ names: ArraySlice<[UInt8]>, below parent: RawSpan, _ tree: inout ZnodeTree) {
+    private mutating func add(_ names: ArraySlice<[UInt8]>, below parent: RawSpan, _ tree: inout ZnodeTree) {
         let hash = hash64(parent)
         for name in names.prefix(ViewCursor.pageCountMax) where !isFull && !name.isEmpty {
             let start = paths.count

@@ -69,6 +69,11 @@ struct PathCache: ~Copyable {
 
     mutating func insert(_ path: RawSpan, hash: UInt64, node: NodeID) {
         guard path.byteCount <= Self.pathByteCountMax else { return }
+        for slot in pair(hash) where unsafe path.equals(RawSpan(_unsafeBytes: entries[slot].path)) {
+            unsafe entries[slot].hash = hash
+            unsafe entries[slot].node = node
+            return
+        }
         let count = unsafe entries.count
         if lostCount > count / 32, count < Self.slotCountMax {
             // The entries are dropped instead of rehashed. Later lookups refill the cache.

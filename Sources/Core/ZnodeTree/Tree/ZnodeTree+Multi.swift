@@ -13,7 +13,13 @@ extension ZnodeTree {
             throw .refused(.systemError)
         }
         var commit = large.commit.take() ?? beginCommit(ofCount: count, output)
-        defer { if let view = commit.view, large.commit == nil { views.close(view) } }
+        defer {
+            if let view = commit.view, large.commit == nil {
+                views.close(view)
+                // A reader whose view was closed meanwhile may have cached an ID that a rollback frees.
+                removals.noteAll()
+            }
+        }
         let results = commit.results
         var failed: (index: Int, error: ErrorCode)?
         for index in commit.nextIndex..<count {

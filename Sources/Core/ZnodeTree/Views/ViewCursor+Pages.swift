@@ -113,6 +113,7 @@ extension ViewCursor {
     }
 
     private func parent(at path: RawSpan, of range: ChildRange) throws(TreeFailure) -> (node: Znode, moment: Moment) {
+        if view?.quotaCount != nil { try check(path, readsChildren: true) }
         guard let (found, moment) = try readable(path, wantsData: false) else { throw .refused(.noNode) }
         guard range.limit > 0 else { throw .refused(.badArguments) }
         return (found.node, moment)

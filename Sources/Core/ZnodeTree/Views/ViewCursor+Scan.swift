@@ -249,6 +249,10 @@ private struct Scan {
     mutating func fillCaches(at path: RawSpan, _ cursor: ViewCursor) throws(TreeFailure) {
         if names?.count != Int(parent.childCount) { names = nil }
         guard head != nil || names != nil else { return }
+        // The parent of a busy queue has usually gained a child, which is no reason to stop the other threads.
+        guard (try? cursor.present.find(path, wantsData: false))?.found.node.createCount == parent.createCount else {
+            return
+        }
         try cursor.enterAlone { tree throws(TreeFailure) in
             guard !tree.isWithinCommand, let present = try tree.locate(path)?.node, present.id == parent.id,
                 present.createCount == parent.createCount

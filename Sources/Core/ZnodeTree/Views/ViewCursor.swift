@@ -35,6 +35,9 @@ package struct ViewCursor {
         self.identities = unsafe ByteRun(identities)
     }
 
+    /// The same cursor without its view.
+    var present: ViewCursor { unsafe ViewCursor(nil, identities: RawSpan(identities), through: gate, caches) }
+
     /// The same cursor for other identities, which it must not outlive.
     @unsafe package func reading(as identities: RawSpan) -> ViewCursor {
         var other = self
@@ -99,7 +102,7 @@ package struct ViewCursor {
 
     /// The result is valid until the next lookup.
     func find(_ path: RawSpan, wantsData: Bool) throws(TreeFailure) -> (found: FoundNode, moment: Moment)? {
-        try check(path)
+        try check(path, readsChildren: false)
         guard let parts = PathParts(path), parts.isReachable else { return nil }
         var moment = Moment()
         var parent: NodeID?
@@ -126,17 +129,18 @@ package struct ViewCursor {
 
     /// The ID of a znode, without an ACL check.
     func directory(at path: RawSpan) throws(TreeFailure) -> NodeID? {
-        try check(path)
+        try check(path, readsChildren: true)
         var known: NodeID?
         try enter { tree, view in known = cachedDirectory(path, in: view, tree) }
         if let known { return known }
         return try walk(to: path)
     }
 
-    private func check(_ path: RawSpan) throws(TreeFailure) {
+    /// - Parameter readsChildren: whether the read also sees the znode's children.
+    func check(_ path: RawSpan, readsChildren: Bool) throws(TreeFailure) {
         guard let view else { return }
         // The quota's usage at the view's zxid was never computed. Once the count is complete, a new view can read it.
-        if view.quotaCount?.isReached(through: path) == true {
+        if let count = view.quotaCount, readsChildren ? count.isReached(through: path) : count.isShown(at: path) {
             try enterAlone { tree throws(TreeFailure) in
                 tree.views.close(view, .quotaCount)
                 if !tree.isWithinCommand { try tree.completeQuotaCount() }
@@ -162,7 +166,10 @@ package struct ViewCursor {
     /// The znode may be newer than the view, which then sees none of its children.
     @inline(__always)
     private func cachedDirectory(_ path: RawSpan, in view: TreeView?, _ tree: borrowing ZnodeTree) -> NodeID? {
-        path.isRootPath ? .root : cacheKey(of: path, in: view, tree).flatMap { caches.paths.node(at: path, hash: $0) }
+        if path.isRootPath { return .root }
+        guard let key = cacheKey(of: path, in: view, tree) else { return nil }
+        // A lookahead loads no ancestor of a parent that the tree has cached.
+        return caches.paths.node(at: path, hash: key) ?? tree.paths.node(at: path, hash: hash64(path))
     }
 
     /// Resolves a path from the root, and caches the result.

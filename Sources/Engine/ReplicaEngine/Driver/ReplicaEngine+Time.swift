@@ -27,7 +27,7 @@ extension ReplicaEngine {
         commands.records.appendQueued()
         let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
         gateways.watches.clear(pathCount: stepCount)
-        shared.withLock { $0.views.expire(at: now) }
+        shared.tick(now: now)
         sessions.clock.tick { beginTerm($0) }
         sessions.lifecycle.tick(now: time.now)
         sessions.activity.tick(expiry: sessions.expiry)

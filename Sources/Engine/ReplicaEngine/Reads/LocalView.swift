@@ -9,10 +9,13 @@ package final class LocalView: ViewSource, Sendable {
     private let view: TreeView
     /// Nil if the view was opened under the tree's lock.
     private let opener: TreeReader?
+    /// That of the tree when the view opened, or an earlier one.
+    package let replacementCount: Int
     private let isClosed = Atomic(false)
 
     package init(_ view: TreeView, of tree: SharedTree) {
         self.tree = tree
+        replacementCount = tree.replacementCount
         self.view = view
         opener = nil
     }
@@ -22,6 +25,7 @@ package final class LocalView: ViewSource, Sendable {
         let reader = tree.takeReader()
         defer { reader.putBack() }
         self.tree = tree
+        replacementCount = tree.replacementCount
         view = reader.openView(limits)
         opener = reader
     }

@@ -15,6 +15,10 @@ internal import ZooKeeperWire
     /// The first `readerCount` are set, and never change. They are not counted, because all threads use them.
     private let readers = UnsafeMutablePointer<Unmanaged<TreeReader>>.allocate(capacity: readerCountMax)
     private let readerCount = Atomic(0)
+    private let replacements = Atomic(0)
+    @safe @exclusivity(unchecked) private var trimTick = Tick(rawValue: 0)
+
+    static let trimMilliseconds: UInt64 = 10_000
 
     /// Further threads wait until a read has ended.
     package static let readerCountMax = 64
@@ -70,6 +74,20 @@ internal import ZooKeeperWire
         try locked { tree throws(Failure) in
             for index in 0..<readerCount.load(ordering: .acquiring) { reader(index).caches.leaveTree() }
             tree = try body(&tree)
+            replacements.add(1, ordering: .releasing)
+        }
+    }
+
+    /// How often the tree was replaced.
+    package var replacementCount: Int { replacements.load(ordering: .acquiring) }
+
+    /// Ends the views that are too old, and frees the caches of idle readers.
+    func tick(now: Tick) {
+        locked { tree in
+            tree.views.expire(at: now)
+            guard now >= trimTick else { return }
+            trimTick = now.adding(milliseconds: Self.trimMilliseconds)
+            for index in 0..<readerCount.load(ordering: .acquiring) { reader(index).trim() }
         }
     }
 
@@ -104,6 +122,9 @@ internal import ZooKeeperWire
 
     // MARK: Readers
 
+    /// Adds the first reader now, because that waits for the end of a large command.
+    package func expectReaders() { takeReader().putBack() }
+
     /// Reads the state after the last complete command. `body` may run again, or not at all if the path is invalid.
     ///
     /// - Parameter needsView: whether `body` makes more than one lookup.
@@ -124,7 +145,8 @@ internal import ZooKeeperWire
             return true
         }
         if !needsView, try read(nil) { return }
-        guard (try? PathRules.validate(path)) != nil, try !read(reader.openView(limits)) else { return }
+        guard (try? PathRules.validate(path)) != nil else { return }
+        if try read(reader.openView(limits)) { return }
         // Writers have outrun the view, so they must wait this time. A quota count that has to be completed ends a view too.
         try lock.withLock { _ throws(TreeFailure) in
             try closingGates(from: 0) { tree throws(TreeFailure) in try tree.completeQuotaCount(below: path) }
@@ -177,9 +199,9 @@ extension Mutex<Void> {
     /// Like `withLock`, for a result that stays with the calling thread.
     @inline(__always)
     fileprivate func hold<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
-        try withLock { _ throws(Failure) in
-            nonisolated(unsafe) let result = try body()
-            return unsafe result
-        }
+        var result: Result?
+        try withLock { _ throws(Failure) in result = try body() }
+        guard let result else { invariantBroken("the body of a lock did not run", #fileID, #line) }
+        return result
     }
 }

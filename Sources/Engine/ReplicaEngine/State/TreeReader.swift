@@ -4,13 +4,20 @@ internal import ZnodeTree
 internal import ZooKeeperWire
 
 /// What one thread needs to read a `SharedTree` without writing to memory that other readers use.
-// Safe to share: `isTaken` guards the caches, and `gate` the lists of views.
+// Safe to share: `use` guards the caches, and `gate` the lists of views.
 @safe final class TreeReader: TreeGate, @unchecked Sendable {
+    private enum Use: UInt8, AtomicRepresentable {
+        case taken
+        /// Free, and used since the last `trim`.
+        case recent
+        case idle, trimmed
+    }
+
     /// It owns this reader.
     private unowned(unsafe) let shared: SharedTree
-    let caches = ReaderCaches()
+    @safe @exclusivity(unchecked) private(set) var caches = ReaderCaches()
     let gate = Mutex<Void>(())
-    private let isTaken = Atomic(false)
+    private let use = Atomic(Use.trimmed)
     /// The open views that the tree does not know yet. Most end before the next write.
     @safe @exclusivity(unchecked) private var opened: [TreeView] = []
     /// The closed views that the tree still counts as open.
@@ -19,9 +26,21 @@ internal import ZooKeeperWire
     init(of shared: SharedTree) { unsafe self.shared = shared }
 
     /// Returns whether the calling thread now has the reader to itself.
-    func take() -> Bool { !isTaken.load(ordering: .relaxed) && !isTaken.exchange(true, ordering: .acquiring) }
+    func take() -> Bool {
+        use.load(ordering: .relaxed) != .taken && use.exchange(.taken, ordering: .acquiring) != .taken
+    }
 
-    func putBack() { isTaken.store(false, ordering: .releasing) }
+    func putBack() { use.store(.recent, ordering: .releasing) }
+
+    /// Frees the caches if no thread has used them since the last call. The caller holds all gates.
+    func trim() {
+        guard use.compareExchange(expected: .idle, desired: .taken, ordering: .acquiring).exchanged else {
+            _ = use.compareExchange(expected: .recent, desired: .idle, ordering: .relaxed)
+            return
+        }
+        caches = ReaderCaches()
+        use.store(.trimmed, ordering: .releasing)
+    }
 
     func share(_ body: (borrowing ZnodeTree) -> Void) {
         gate.withLock { _ in unsafe body(shared.tree) }
