@@ -1,4 +1,4 @@
-"""`Tools/results --recorded`, which writes the manual's performance page without measuring."""
+"""`Tools/results --recorded`, which writes the manual's pages of results without measuring."""
 
 import json
 import re
@@ -11,7 +11,9 @@ import pytest
 from support.server import CHECKOUT
 
 PAGE = "docs/concepts/performance.md"
-OUTPUTS = [PAGE, "docs/concepts/performance.svg", "Tools/performance/results.json"]
+REFERENCE = "docs/reference/detailed-results.md"
+CHART = "docs/concepts/performance.svg"
+RECORD = "Tools/performance/results.json"
 
 
 @pytest.fixture
@@ -19,7 +21,8 @@ def checkout(tmp_path: Path) -> Path:
     shutil.copytree(CHECKOUT / "Tools/performance", tmp_path / "Tools/performance")
     for script in ("results", "prepare.sh"):
         shutil.copy(CHECKOUT / "Tools" / script, tmp_path / "Tools")
-    (tmp_path / PAGE).parent.mkdir(parents=True)
+    for page in (PAGE, REFERENCE):
+        (tmp_path / page).parent.mkdir(parents=True)
     return tmp_path
 
 
@@ -30,24 +33,57 @@ def generate(checkout: Path, *arguments: str, status: int = 0) -> str:
     return done.stderr
 
 
-def test_the_page_is_current_and_short(checkout: Path) -> None:
+def section(page: Path, heading: str) -> str:
+    return page.read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
+
+
+def rows(text: str) -> list[str]:
+    """The rows of all tables, without their headers."""
+    return re.findall(r"^\| (?!---).+\|$(?!\n\| ---)", text, re.MULTILINE)
+
+
+def test_the_pages_are_current_and_the_main_one_is_short(checkout: Path) -> None:
     generate(checkout)
-    for name in OUTPUTS:
+    for name in (PAGE, REFERENCE, CHART, RECORD):
         assert (checkout / name).read_text() == (CHECKOUT / name).read_text(), "run Tools/results --recorded"
-    prose = re.sub(r"^\|.*", "", (checkout / PAGE).read_text(), flags=re.MULTILINE)
-    assert len(prose.split()) < 1200
+    page = (checkout / PAGE).read_text()
+    assert len(re.sub(r"^\|.*", "", page, flags=re.MULTILINE).split()) < 900
+    assert len(rows(page)) < 70
+    assert len(rows(section(checkout / PAGE, "The ten worst cases"))) == 10
+    assert not set(rows(page)) & set(rows((checkout / REFERENCE).read_text()))
 
 
-def test_the_headline_repeats_the_page() -> None:
-    """Each row has the same title and values as a row of the page, which may also have latencies."""
-    headline = (CHECKOUT / "README.md").read_text().partition("## Performance")[2].partition("## Manual")[0]
-    rows = re.findall(r"^\| .+ \| \d.+ \|$", headline, re.MULTILINE)
-    assert len(rows) >= 8
-    assert set(rows) <= set(re.sub(r"/s \(.*?\)", "/s", (CHECKOUT / PAGE).read_text()).splitlines())
+def test_the_readme_table_repeats_the_page() -> None:
+    """Each row has the same pair of rates as a row of the page, which also has latencies."""
+    page = re.sub(r"/s \(.*?\)", "/s", (CHECKOUT / PAGE).read_text())
+    quoted = rows(section(CHECKOUT / "README.md", "Performance"))
+    assert len(quoted) >= 6
+    for row in quoted:
+        assert "|" + row.split("|", 3)[3] in page, row
+
+
+def test_the_readme_headline_quotes_both_systems_from_one_row() -> None:
+    recorded = rows((CHECKOUT / PAGE).read_text() + (CHECKOUT / REFERENCE).read_text())
+    headline = (CHECKOUT / "README.md").read_text().partition("Compared with ZooKeeper")[2].split("\n\n")[1]
+    for claim in " ".join(headline.split()).removeprefix("- ").split(" - "):
+        found = re.search(r"\*\*([\d.,]+).*ZooKeeper\D+(\d[\d.,]*\d)", claim)
+        assert found, claim
+        cells = rf"\| {re.escape(found[1])}[ /][^|]*\| {re.escape(found[2])}[ /]"
+        assert any(re.search(cells, row) for row in recorded), claim
+
+
+def test_a_rare_stale_read_is_not_rounded_to_zero(checkout: Path) -> None:
+    runs = json.loads((checkout / RECORD).read_text())
+    for server, share in {"local": 0.0004, "lease": 0}.items():
+        runs["reads"]["medians"][f"set, then get elsewhere | {server}"]["old values"] = share
+    (checkout / RECORD).write_text(json.dumps(runs))
+    generate(checkout)
+    text = section(checkout / REFERENCE, "Stale reads")
+    assert "| 0.04% |" in text and "| None seen |" in text and "| 0% |" not in text
 
 
 def test_the_page_states_the_commit_of_every_part() -> None:
-    runs = json.loads((CHECKOUT / OUTPUTS[2]).read_text())
+    runs = json.loads((CHECKOUT / RECORD).read_text())
     parts = re.findall(r"^[a-z]\S*", (CHECKOUT / "Tools/performance/parts.txt").read_text(), re.MULTILINE)
     assert list(runs) == parts
     for run in runs.values():
@@ -57,21 +93,21 @@ def test_the_page_states_the_commit_of_every_part() -> None:
 @pytest.mark.parametrize(
     "part, case, name, factor, listed",
     [
-        ("volume", "large-values", "rate", 1e-5, "cloud volume: 4 KiB, 128 in flight | ZooKeeper | throughput"),
-        ("curves", "Reading clients: 4", "p99", 1e5, "Reading clients: 4 | ZooKeeper | p99"),
-        ("coordination", "one server, recipes", "lock with 100 waiters", 1e-5, "recipes | ZooKeeper | lock with"),
-        ("volume-100-aviary", "set/16x8", "rate", 1e-5, "cloud volumes: set/16x8, 100 bytes | ZooKeeper | throughput"),
+        ("volume", "large-values", "rate", 1e-5, "cloud volume, writes of 4 KiB, 128 in flight | Throughput"),
+        ("curves", "Reading clients: 4", "p99", 1e5, "Reading from 4 clients | p99 latency"),
+        ("coordination", "one server, recipes", "lock with 100 waiters", 1e-5, "recipes | Lock with 100 waiters"),
+        ("volume-100-aviary", "set/16x8", "rate", 1e-5, "cloud volumes, writes, 100 bytes | Throughput"),
     ],
 )
 def test_a_slower_case_of_any_part_is_listed(
     checkout: Path, part: str, case: str, name: str, factor: float, listed: str
 ) -> None:
-    runs = json.loads((checkout / OUTPUTS[2]).read_text())
+    runs = json.loads((checkout / RECORD).read_text())
     runs[part]["medians"][f"{case} | aviaryd"][name] *= factor
-    (checkout / OUTPUTS[2]).write_text(json.dumps(runs))
+    (checkout / RECORD).write_text(json.dumps(runs))
     generate(checkout)
-    rows = (checkout / PAGE).read_text().partition("| Times worse |\n")[2].splitlines()
-    assert listed in rows[1]
+    worst = rows(section(checkout / PAGE, "The ten worst cases"))[0]
+    assert listed in worst and "| ZooKeeper: " in worst
 
 
 def write_history(checkout: Path, omitted: str = "") -> None:
@@ -79,7 +115,7 @@ def write_history(checkout: Path, omitted: str = "") -> None:
     case = "one server, set/16x8"
     rounds = {"aviaryd": [1000, 9000, 3000], "zookeeper-tuned": [1500]}
     lines = []
-    for part, run in json.loads((checkout / OUTPUTS[2]).read_text()).items():
+    for part, run in json.loads((checkout / RECORD).read_text()).items():
         figures = []
         for key, row in run["medians"].items():
             subject, _, server = key.rpartition(" | ")
@@ -107,7 +143,7 @@ def test_a_history_replaces_the_page_without_goals_or_notes(checkout: Path) -> N
         assert text in page
     assert "All results come from commit new, on 8 x X." in page
     assert "secret" not in page and page.count("Other load disturbed") == 1
-    assert "2.0×" in (checkout / OUTPUTS[1]).read_text()
+    assert "secret" not in (checkout / REFERENCE).read_text()
 
 
 def test_parts_of_two_commits_are_not_mixed(checkout: Path) -> None:
@@ -117,21 +153,30 @@ def test_parts_of_two_commits_are_not_mixed(checkout: Path) -> None:
 
 
 def test_the_queries_replace_only_their_tables(checkout: Path) -> None:
+    titles = ["Plain: get", "Plain: get, 2 tasks"]
+    subjects = ["Count of 1,000, 3000 records", *(f"{title}, {n} values" for n in (6000, 60000) for title in titles)]
     figures = [
         {"subject": subject, "server": store, "name": "time", "rounds": [time]}
-        for subject in ("Count of 1,000, 3000 records", "Open, 6000 values", "Open, 60000 values")
-        for store, time in {"aviary": 8000, "sqlite": 2000, "lmdb": 500}.items()
+        for subject in subjects
+        for store, time in {"aviary": 8000, "sqlite": 2 if "get" in subject else 2000, "lmdb": 500}.items()
     ]
     record = {"arguments": ["collections"], "label": "new queries", "findings": {"figures": figures, "notes": []}}
     record["machine"] = ["8 x X, clock tsc"]
     (checkout / "history").write_text(json.dumps(record))
     generate(checkout, "--part", "queries", "history")
-    section = re.compile(r"## Embedded queries.*", re.DOTALL)
-    page = (checkout / PAGE).read_text()
-    assert section.sub("", page) == section.sub("", (CHECKOUT / PAGE).read_text())
-    assert "- `queries`: commit new, on 8 x X" in page
-    assert "| Count of 1,000 | 8 µs | 2 µs | 0.5 µs | 0.25 |\n| Open | 8 µs |" in page
-    assert "| 3,000 records or 6,000 values |" in page and "| 30,000 records or 60,000 values |" in page
+    queries = re.compile(r"## Embedded queries.*", re.DOTALL)
+    for name in (PAGE, REFERENCE):
+        assert queries.sub("", (checkout / name).read_text()) == queries.sub("", (CHECKOUT / name).read_text())
+    assert "- `queries`: commit new, on 8 x X" in (checkout / PAGE).read_text()
+    main = rows(section(checkout / PAGE, "Embedded queries compared with SQLite and LMDB"))
+    assert [row.split(" | ")[0] for row in main] == ["| Plain: get"]
+    others = section(checkout / REFERENCE, "Embedded queries")
+    assert "| Count of 1,000 | 8 µs | 2 µs | 0.5 µs | 0.25 |\n| Plain: get, 2 tasks | 8 µs |" in others
+    assert "| 3,000 records or 6,000 values |" in others and "| 30,000 records or 60,000 values |" in others
+    assert len(rows(others)) == 4
+    # The sizes and task counts of one query take one place among the worst cases.
+    assert section(checkout / PAGE, "The ten worst cases").count("Plain: get") == 1
+    assert section(checkout / REFERENCE, "Other cases in which Aviary is worse").count("Plain: get") == 3
 
 
 @pytest.mark.parametrize("text", ["", "not JSON", "[]", '{"title": "results"}'])
@@ -139,7 +184,7 @@ def test_an_unusable_history_changes_nothing(checkout: Path, text: str) -> None:
     (checkout / "history").write_text(text)
     assert "cannot use history" in generate(checkout, "history", status=1)
     assert not (checkout / PAGE).exists()
-    assert (checkout / OUTPUTS[2]).read_text() == (CHECKOUT / OUTPUTS[2]).read_text()
+    assert (checkout / RECORD).read_text() == (CHECKOUT / RECORD).read_text()
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 """The results of clusters whose servers are far apart."""
 
-from formatting import ABSENT, duration, number, table
+from formatting import ABSENT, duration, stale_share, table
 from records import Run, median, variant
 
 WRITES = [
@@ -11,9 +11,6 @@ WRITES = [
     ("distance-100", "set/2x1", "100 ms, two writers"),
 ]
 LOCKS = {"lock-1": "1 ms and cloud volumes", "lock-10": "10 ms", "lock-100": "100 ms"}
-#: The title of each part in the list of slower cases.
-TITLES = {f"{kind}-{time}": f"{time} ms apart: " for kind in ("distance", "lock") for time in (1, 10, 100)}
-TITLES["distance-rates"] = TITLES["distance-1"]
 
 
 def distances(runs: dict[str, Run]) -> dict[str, str]:
@@ -34,7 +31,7 @@ def distances(runs: dict[str, Run]) -> dict[str, str]:
         run = runs["distance-1"]
         name = f"old values, set through {role}"
         shares = (median(run, "set, then get elsewhere", server, name) for server in servers(run))
-        return [role.capitalize(), *(number(share, "%", 0.01) for share in shares)]
+        return [role.capitalize(), *map(stale_share, shares)]
 
     writes = [[title, *(write(runs[part], case, name) for name in servers(runs[part]))] for part, case, title in WRITES]
     locks = [

@@ -1,4 +1,4 @@
-"""The page's tables of the embedded store."""
+"""The tables of the embedded store."""
 
 from formatting import duration, mebibytes, number, table
 from records import Run, median
@@ -25,6 +25,14 @@ CLIENT = {
     "client, 64 tasks in turn": "64 tasks",
     "client, 64 concurrent tasks": "64 tasks with `.concurrent`",
 }
+#: The rows of the smallest query table that the main page shows, if they were measured.
+MAIN_QUERIES = {
+    "Lookup by a unique index",
+    "Page of 50 records",
+    "Update of one record",
+    "Insert, 1,000 per commit",
+    "Plain: get",
+}
 
 
 def both(run: Run, case: str, name: str) -> list[float | None]:
@@ -45,8 +53,8 @@ def plain_values(run: Run) -> dict[str, str]:
     }
 
 
-def queries(run: Run) -> str:
-    """The query tables, one for each size. Only they have results of raw LMDB."""
+def queries(run: Run) -> dict[str, str]:
+    """The main rows, and a table of the other rows for each size. Only these rows have results of raw LMDB."""
     sizes: dict[int, list[list[str]]] = {}
     for case in (key.removesuffix(" | lmdb") for key in run["medians"] if key.endswith(" | lmdb")):
         title, _, size = case.rpartition(", ")
@@ -54,10 +62,17 @@ def queries(run: Run) -> str:
         times = [run["medians"][f"{case} | {store}"]["time"] for store in ("aviary", "sqlite", "lmdb")]
         row = [title, *(number(time, " µs", 1e3) for time in times), number(times[1] / times[0], "")]
         sizes.setdefault(int(count) // (2 if unit == "values" else 1), []).append(row)
-    columns = ["Aviary", "SQLite", "Raw LMDB", "Ratio"]
-    return "\n\n".join(
-        table([f"{count:,} records or {2 * count:,} values", *columns], rows) for count, rows in sizes.items()
-    )
+
+    def sized(count: int, rows: list[list[str]]) -> str:
+        return table([f"{count:,} records or {2 * count:,} values", "Aviary", "SQLite", "Raw LMDB", "Ratio"], rows)
+
+    smallest = min(sizes)
+    main = [row for row in sizes[smallest] if row[0] in MAIN_QUERIES]
+    sizes[smallest] = [row for row in sizes[smallest] if row[0] not in MAIN_QUERIES]
+    return {
+        "main_queries": sized(smallest, main),
+        "other_queries": "\n\n".join(sized(count, rows) for count, rows in sizes.items()),
+    }
 
 
 def collections(run: Run) -> dict[str, str]:
@@ -71,7 +86,7 @@ def collections(run: Run) -> dict[str, str]:
         for case, title in CLIENT.items()
     ]
     return {
-        "queries": queries(run),
+        **queries(run),
         "collection": table(["A million JSON records, one unique index", "Aviary", "SQLite"], rates(run, COLLECTION)),
         "heap_before": mebibytes(own("migration", "heap before")),
         "heap_peak": mebibytes(own("migration", "peak heap")),

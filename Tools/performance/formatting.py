@@ -25,6 +25,18 @@ def mebibytes(count: float | None) -> str:
     return ABSENT if count is None else f"{count / 2**20:,.0f} MiB"
 
 
+def size(count: float) -> str:
+    for unit, scale in ((" GiB", 2**30), (" MiB", 2**20), (" KiB", 2**10)):
+        if count >= scale:
+            return number(count, unit, scale)
+    return number(count, " bytes")
+
+
+def stale_share(share: float | None) -> str:
+    """A sample without stale reads does not prove a rate of 0%."""
+    return "None seen" if share == 0 else number(share, "%", 0.01)
+
+
 def table(header: Sequence[str], rows: Sequence[Sequence[str]], is_text: bool = False) -> str:
     rule = ["---"] + ["---" if is_text else "---:"] * (len(header) - 1)
     return "\n".join(f"| {' | '.join(row)} |" for row in [header, rule, *rows])

@@ -1,4 +1,4 @@
-"""Writes the manual's performance page and its chart from the medians in results.json.
+"""Writes the manual's two pages of results and their chart from the medians in results.json.
 
     page.py [HISTORY]
     page.py --part NAME HISTORY
@@ -8,20 +8,22 @@ HISTORY is the history of `Tools/results`. The parts of its last commit, which m
 """
 
 import json
+import re
 import string
 import sys
 import textwrap
 from collections.abc import Sequence
-from html import escape
 from pathlib import Path
 
+from chart import chart
 from distances import distances
 from embedded import collections, plain_values
-from formatting import ABSENT, duration, mebibytes, number, table
+from formatting import ABSENT, duration, mebibytes, number, stale_share, table
 from records import HERE, RECORD, Run, last_commit, measured, median, parts, serialized, variant
 from slower import slower_cases
 
 PAGE = HERE.parents[1] / "docs" / "concepts" / "performance.md"
+REFERENCE = HERE.parents[1] / "docs" / "reference" / "detailed-results.md"
 CHART = PAGE.with_suffix(".svg")
 
 WORKLOADS = {
@@ -68,43 +70,6 @@ SUSTAINED = {
 RESTARTS = {"crash": "After `kill -9`", "restart": "After a clean stop"}
 LOADS = {"light": "100 sets a second", "moderate": "2,000 sets a second", "full": "Saturated"}
 CURVE_RESULTS = {"rate": "Throughput", "p99": "p99", "CPU each": "CPU time", "written each": "Bytes written"}
-
-
-def ratios(run: Run, name: str) -> dict[str, float]:
-    """Aviary's median divided by ZooKeeper's, for each workload that both ran."""
-    servers = [measured(run)[0], variant(run, "zookeeper")]
-    found = {}
-    for case, title in (WORKLOADS | YCSB).items():
-        own, other = (median(run, case, server, name) for server in servers)
-        if own is not None and other:
-            found[title] = own / other
-    return found
-
-
-def chart(run: Run) -> str:
-    bars = ratios(run, "rate")
-    left, step, bottom = 230, 26, 44 + 26 * len(bars)
-    scale = 380 / max([1, *bars.values()])
-    parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="680" height="{bottom + 28}" font-family="sans-serif" '
-        'font-size="13" fill="#1f2328">',
-        '<rect width="100%" height="100%" fill="#fff"/>',
-        '<text x="16" y="24" font-weight="bold">Aviary’s throughput as a multiple of ZooKeeper’s</text>',
-    ]
-    for index, (title, ratio) in enumerate(bars.items()):
-        top, width = 42 + step * index, round(ratio * scale)
-        parts += [
-            f'<text x="{left - 8}" y="{top + 14}" text-anchor="end">{escape(title)}</text>',
-            f'<rect x="{left}" y="{top}" width="{width}" height="18" fill="#4c8fd6"/>',
-            f'<text x="{left + width + 6}" y="{top + 14}">{ratio:.1f}×</text>',
-        ]
-    parity = left + round(scale)
-    parts += [
-        f'<path d="M{parity} 36V{bottom}" stroke="#1f2328" stroke-dasharray="4 3"/>',
-        f'<text x="{parity}" y="{bottom + 16}" text-anchor="middle">ZooKeeper (1×)</text>',
-        "</svg>",
-    ]
-    return "\n".join(parts) + "\n"
 
 
 def cell(run: Run, case: str, server: str) -> str:
@@ -177,18 +142,30 @@ def sustained(run: Run) -> dict[str, str]:
     }
 
 
-def curves(run: Run) -> dict[str, str]:
-    """The template's values that come from `aviary-bench curves`."""
+def curves(run: Run) -> str:
+    """The table of `aviary-bench curves`."""
     points = {key.rpartition(" | ")[0]: row for key, row in run["medians"].items() if key.endswith(" | advantage")}
     rows = [
         [point, *(number(row[name], "") if name in row else "" for name in CURVE_RESULTS)]
         for point, row in points.items()
     ]
-    ratio, point, name = min((ratio, point, name) for point, row in points.items() for name, ratio in row.items())
-    return {
-        "curves": table(["Point", *CURVE_RESULTS.values()], rows),
-        "worst_point": f"{number(ratio, '')}, for “{CURVE_RESULTS[name]}” at “{point}”",
-    }
+    return table(["Point", *CURVE_RESULTS.values()], rows)
+
+
+def stale_reads(runs: dict[str, Run]) -> str:
+    """The table of stale reads without added delays."""
+
+    def share(part: str, server: str) -> str:
+        return stale_share(median(runs[part], "set, then get elsewhere", server, "old values"))
+
+    zookeeper = variant(runs["results"], "zookeeper")
+    rows = [
+        [f"Local, {runs['results']['tree']}", share("results", "aviaryd"), share("results", zookeeper)],
+        ["Local, 10,000 znodes", share("reads", "local"), ABSENT],
+        ["Linearizable, 10,000 znodes", share("reads", "read-index"), ABSENT],
+        ["Linearizable with leases, 10,000 znodes", share("reads", "lease"), ABSENT],
+    ]
+    return table(["Reads without added delays", "Aviary", "ZooKeeper"], rows)
 
 
 def origins(runs: dict[str, Run]) -> str:
@@ -260,20 +237,26 @@ def others(runs: dict[str, Run]) -> dict[str, str]:
     }
 
 
-def page(runs: dict[str, Run]) -> str:
-    """Fills in the template, which has one line for each paragraph, and wraps the paragraphs."""
-    template = string.Template((HERE / "page.template").read_text(encoding="utf-8"))
+def template_values(runs: dict[str, Run]) -> dict[str, str]:
     values = comparison(runs["results"]) | others(runs) | volumes(runs)
-    values |= sustained(runs["volume"]) | curves(runs["curves"]) | distances(runs)
+    values |= sustained(runs["volume"]) | distances(runs)
     values |= plain_values(runs["embedded"]) | collections(runs["queries"])
-    values["slower"] = slower_cases(runs, WORKLOADS | YCSB | SUSTAINED)
+    values |= slower_cases(runs, WORKLOADS | YCSB | SUSTAINED)
+    values["curves"] = curves(runs["curves"])
+    values["stale_reads"] = stale_reads(runs)
     values["origins"] = origins(runs)
     values["coordination"] = coordination(runs["coordination"], "one server")
     values["cluster_coordination"] = coordination(runs["coordination"], "three servers")
     values["written_bytes"] = written_bytes(runs["writes"])
     values["degraded"] = (HERE / "degraded-conditions.md").read_text(encoding="utf-8").strip()
     values["doubts"] = doubts(runs)
-    lines = template.substitute(values).splitlines()
+    return values
+
+
+def page(template: str, values: dict[str, str]) -> str:
+    """Fills in a template, which has one line for each paragraph, and wraps the paragraphs."""
+    text = string.Template((HERE / template).read_text(encoding="utf-8")).substitute(values)
+    lines = re.sub(r"\n{3,}", "\n\n", text).splitlines()
 
     def wrapped(line: str) -> str:
         indent = "  " if line.startswith("- ") else ""
@@ -297,9 +280,11 @@ def main(arguments: list[str]) -> int:
             print(f"cannot use {history}: {error}; run Tools/results to measure what is missing", file=sys.stderr)
             return 1
     runs = {name: runs[name] for name in parts()}
-    for path, text in {RECORD: serialized(runs), PAGE: page(runs), CHART: chart(runs["results"])}.items():
+    values = template_values(runs)
+    pages = {PAGE: page("page.template", values), REFERENCE: page("reference.template", values)}
+    for path, text in (pages | {RECORD: serialized(runs), CHART: chart(runs["curves"])}).items():
         path.write_text(text, encoding="utf-8")
-    print(f"wrote {PAGE.relative_to(HERE.parents[1])}", file=sys.stderr)
+    print(f"wrote {' and '.join(str(path.relative_to(HERE.parents[1])) for path in pages)}", file=sys.stderr)
     return 0
 
 

@@ -1,11 +1,14 @@
 """Finds the cases, among all recorded results, in which Aviary is worse than another system."""
 
+import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
-from distances import TITLES
-from formatting import number, table
+from formatting import duration, number, size, stale_share, table
 from records import Run
+from titles import RESULTS, capitalized, describe
 
+WORST_COUNT = 10
 #: Smaller differences are within the variation between runs.
 FACTOR_MIN = 1.25
 OWN = ("aviaryd", "aviary")
@@ -17,25 +20,21 @@ EXPLANATORY = {
 }
 #: Fewer bytes per request are those of unrelated work, as in a workload of reads.
 WRITTEN_MIN = 16
-RESULTS = {
-    "rate": "throughput",
-    "CPU each": "CPU time",
-    "written each": "bytes written",
-    "written per set": "bytes written",
-    "max": "longest wait",
-    "old values": "stale reads",
-    "old values, set through the leader": "stale reads after a write through the leader",
-    "old values, set through a follower": "stale reads after a write through a follower",
-}
-PREFIXES = {
-    "volume": "One server on a cloud volume: ",
-    "bystander": "Isolation: ",
-    "embedded": "Embedded: ",
-    "queries": "Embedded: ",
-    **TITLES,
-}
 
 Figures = dict[str, float]
+
+
+class Loss(NamedTuple):
+    """One result in which Aviary is worse than one peer."""
+
+    factor: float
+    title: str
+    peer: str
+    result: str
+    own: str
+    other: str
+    #: Equal for the results of one case, whatever the peer, the size of the store and the number of tasks.
+    family: tuple[str, str]
 
 
 def cases(runs: dict[str, Run]) -> dict[tuple[str, str], dict[str, Figures]]:
@@ -48,32 +47,55 @@ def cases(runs: dict[str, Run]) -> dict[tuple[str, str], dict[str, Figures]]:
     return found
 
 
+def is_rate(case: str, name: str) -> bool:
+    return name == "rate" or case.endswith("recipes")
+
+
+def shown(case: str, name: str, value: float) -> str:
+    if is_rate(case, name):
+        return number(value, "/s")
+    if name.startswith("old values"):
+        return stale_share(value)
+    return size(value) if re.search("disk|written|memory", name) else duration(value)
+
+
 def factors(case: str, own: Figures, other: Figures) -> Iterator[tuple[float, str]]:
     """How many times worse each of Aviary's figures is."""
     for name, value in own.items():
         if name in EXPLANATORY or not value or not other.get(name) or name == "written each" and value < WRITTEN_MIN:
             continue
-        is_rate = name == "rate" or case.endswith("recipes")
-        yield other[name] / value if is_rate else value / other[name], RESULTS.get(name, name)
+        yield other[name] / value if is_rate(case, name) else value / other[name], name
 
 
-def title(part: str, case: str, titles: dict[str, str]) -> str:
-    if part.startswith("volume-"):
-        return f"Three servers on cloud volumes: {case}, {part.removeprefix('volume-')} bytes"
-    text = PREFIXES.get(part, "") + titles.get(case, case)
-    return text[0].upper() + text[1:]
-
-
-def slower_cases(runs: dict[str, Run], titles: dict[str, str]) -> str:
-    """A table with a row for each case and peer. `titles` replaces the names of cases that the page shows."""
-    rows = []
+def losses(runs: dict[str, Run], titles: dict[str, str]) -> Iterator[Loss]:
     for (part, case), servers in cases(runs).items():
         own = next((servers[name] for name in OWN if name in servers), {})
-        for server, figures in servers.items():
+        title = describe(part, titles.get(case, case))
+        family = (part, re.sub(r"(, \d+ tasks)?, \d+ (records|values)$", "", case))
+        for server, other in servers.items():
             peer = PEERS.get(server.removesuffix("-tuned"))
-            worse = sorted((pair for pair in factors(case, own, figures) if pair[0] >= FACTOR_MIN), reverse=True)
-            if peer and worse:
-                listed = "; ".join(f"{name} {number(factor, '×')}" for factor, name in worse)
-                rows.append((worse[0][0], [title(part, case, titles), peer, listed]))
-    header = ["Case", "Compared with", "Times worse"]
-    return table(header, [row for _, row in sorted(rows, reverse=True)], is_text=True)
+            for factor, name in factors(case, own, other):
+                if peer and factor >= FACTOR_MIN:
+                    values = shown(case, name, own[name]), shown(case, name, other[name])
+                    yield Loss(factor, title, peer, RESULTS.get(name, name), *values, family)
+
+
+def slower_cases(runs: dict[str, Run], titles: dict[str, str]) -> dict[str, str]:
+    """The tables of the worst cases and of all other losses. `titles` replaces the names of cases in other tables."""
+    worst: dict[tuple[str, str], Loss] = {}
+    others: dict[tuple[str, str], list[str]] = {}
+    for loss in sorted(losses(runs, titles), reverse=True):
+        if len(worst) < WORST_COUNT and loss.family not in worst:
+            worst[loss.family] = loss
+        else:
+            others.setdefault((loss.title, loss.peer), []).append(f"{loss.result} {number(loss.factor, '×')}")
+    worst_rows = [
+        [loss.title, capitalized(loss.result), loss.own, f"{loss.peer}: {loss.other}", number(loss.factor, "×")]
+        for loss in worst.values()
+    ]
+    other_rows = [[*key, "; ".join(results)] for key, results in others.items()]
+    return {
+        "worst": table(["Case", "Result", "Aviary", "Compared with", "Times worse"], worst_rows, is_text=True),
+        "slower": table(["Case", "Compared with", "Times worse"], other_rows, is_text=True),
+        "factor_min": f"{FACTOR_MIN:g}",
+    }
