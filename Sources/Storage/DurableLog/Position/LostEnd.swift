@@ -16,12 +16,7 @@ struct LostEnd {
     init(after log: RecoveredLog, last: GroupHeader, through recorded: DurablePosition) {
         let promised = max(log.promised, recorded.promised)
         let highestSlot = max(log.highestSlot, recorded.highestSlot)
-        // `GroupHeader.bounds(ofGapFrom:chosenBefore:)` explains these bounds.
-        var lost = GroupSummary(holdsState: true)
-        if log.chosenThrough < highestSlot {
-            lost.add(log.chosenThrough.next, promised)
-            lost.add(highestSlot, promised)
-        }
+        let lost = GroupSummary(lostAfter: log.chosenThrough, through: highestSlot, promised: promised)
         // The log may end at the recorded number, with other contents. The gap must not be empty then.
         let ordinal = recorded.group + 2
         next = GroupHeader(

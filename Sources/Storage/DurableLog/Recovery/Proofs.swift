@@ -50,12 +50,17 @@ extension GroupHeader {
     /// because a promise precedes the first record under its ballot.
     func bounds(ofGapFrom first: UInt64?, chosenBefore: Slot) -> GroupSummary {
         if let first, first == ordinal - 1 || overlaps(groupsFrom: first) { return previous }
-        var lost = GroupSummary(holdsState: true)
-        if chosenBefore < highestSlot {
-            lost.add(chosenBefore.next, promised)
-            lost.add(highestSlot, promised)
-        }
-        return lost
+        return GroupSummary(lostAfter: chosenBefore, through: highestSlot, promised: promised)
+    }
+}
+
+extension GroupSummary {
+    /// The most that lost groups can have held; see `GroupHeader.bounds(ofGapFrom:chosenBefore:)`.
+    init(lostAfter chosen: Slot, through highestSlot: Slot, promised: Ballot) {
+        self.init(holdsState: true)
+        guard chosen < highestSlot else { return }
+        add(chosen.next, promised)
+        add(highestSlot, promised)
     }
 }
 
