@@ -44,12 +44,6 @@ package final class JobControl: Sendable {
         wake.signal()
     }
 
-    /// Ends the present rest, and prevents further ones.
-    package func hurry() {
-        isHurried.store(true, ordering: .relaxed)
-        wake.signal()
-    }
-
     package func rest(nanoseconds: UInt64) {
         if nanoseconds > 0, !isCancelled, !isHurried.load(ordering: .relaxed) {
             _ = wake.wait(nanoseconds: nanoseconds)

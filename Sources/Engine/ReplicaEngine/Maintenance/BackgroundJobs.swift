@@ -145,9 +145,8 @@ final class BackgroundJobs {
         return true
     }
 
-    /// Cancels the long jobs that nothing depends on, and hurries the others.
+    /// Cancels the long jobs that nothing depends on.
     func cancelForShutdown() {
-        maintainer.hurryForShutdown()
         scrubber.cancel()
         if !snapshotter.current.isRequested { snapshotter.current.control.cancel() }
     }

@@ -154,13 +154,6 @@ final class StoreMaintainer {
         if isStepping { isMergeCancelled = true } else { scheduler.ended(.merge, failure: .cancelled, now: time.now) }
     }
 
-    /// Shutdown waits for the running work, and no client needs the CPU any more. A step that is owed must end, or a program that
-    /// runs only briefly would never merge.
-    func hurryForShutdown() {
-        checkpoint.hurry()
-        if step.isOwed { step.control.hurry() } else { step.control.cancel() }
-    }
-
     /// Ends a compaction and frees the replaced tables, because the store is about to be replaced.
     func windDown() {
         guard !isStepping else { return }
