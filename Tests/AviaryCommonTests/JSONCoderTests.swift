@@ -59,7 +59,7 @@ struct JSONCoderTests {
             for _ in 0..<25 {
                 let text = samples.corrupt(intact)
                 expectSameDecoding(SampleRecord.self, text)
-                if let tree = JSONTree(text) { #expect(JSONTree(tree.text) == tree) }
+                if let tree = CanonicalJSON(text) { #expect(CanonicalJSON(tree.text) == tree) }
             }
         }
     }
@@ -70,9 +70,12 @@ struct JSONCoderTests {
         let edges = """
             0 -0 0.0 -0.0 00 01 -01 - 1. .5 -.5 1.e3 1e 1e+ 1E2 1.0 1.5 1e400 1e-400 5e-324 1e39 1e-46 127 128 -128 -129 \
             9223372036854775807 9223372036854775808 -9223372036854775808 -9223372036854775809 18446744073709551615 \
-            18446744073709551616 9007199254740993.0 170141183460469231731687303715884105727 1-2 0x10 +1
+            18446744073709551616 9007199254740993.0 170141183460469231731687303715884105727 1-2 0x10 +1 \
+            1.2.3 1..2 9007199254740992 9007199254740993 900719925474099.3 821234567.1234567 821234567.12345678 1.000000000000001
             """
-        for number in edges.split(separator: " ").map(String.init) + (0..<300).map({ _ in samples.number() }) {
+        let decimals = (0..<300).map { _ in "\(samples.random.next() >> 34).\(samples.random.next() >> 40)" }
+        for number in edges.split(separator: " ").map(String.init) + decimals + (0..<300).map({ _ in samples.number() })
+        {
             let text = Array("[\(number)]".utf8)
             expectSameDecoding([Int8].self, text)
             expectSameDecoding([Int].self, text)

@@ -33,7 +33,25 @@ struct ScanCostTests {
         try await store.close()
     }
 
-    @Test("a scan decodes few records beyond those that its caller takes, and its tokens survive as text")
+    @Test("a scan yields each record once when some of them are unusual", arguments: [false, true])
+    func unusualRecords(usesIndex: Bool) async throws {
+        let store = try await MetadataStore.inMemory()
+        let byID = RecordIndex("id", key: \Item.id)
+        let items = RecordCollection("/items", key: \Item.id).indexed(by: byID)
+        try await items.insert(contentsOf: (0..<120).map(Item.init), into: store)
+        // A name that begins with a dollar sign could hide a version, so these records take the general path.
+        for id in [0, 24, 25, 26, 60, 119] {
+            try await store.set(items.path(of: Item(id: id)), #"{"$note":1,"id":\#(id)}"#)
+        }
+        var ids: [Int] = []
+        for try await (item, _) in usesIndex ? items.scan(by: byID, in: store) : items.scan(in: store) {
+            ids.append(item.id)
+        }
+        #expect(ids == Array(0..<120))
+        try await store.close()
+    }
+
+    @Test("a scan decodes only the records that its caller takes, and its tokens survive as text")
     func prefixes() async throws {
         let store = try await MetadataStore.inMemory()
         let decoded = Counter()
@@ -44,7 +62,7 @@ struct ScanCostTests {
         }
         try await items.insert(contentsOf: (0..<400).map(Item.init), into: store)
         for try await _ in items.scan(in: store).prefix(1) {}
-        for (taken, expected) in [(1, 25), (50, 50), (51, 100), (400, 400)] {
+        for taken in [1, 25, 26, 51, 400] {
             decoded.count.store(0, ordering: .relaxed)
             var ids: [Int] = []
             var last: PageToken?
@@ -52,7 +70,7 @@ struct ScanCostTests {
                 ids.append(item.id)
                 last = token
             }
-            #expect(ids == Array(0..<taken) && decoded.count.load(ordering: .relaxed) == expected)
+            #expect(ids == Array(0..<taken) && decoded.count.load(ordering: .relaxed) == taken)
 
             let token = try #require(last)
             let text = try JSONEncoder().encode(token)

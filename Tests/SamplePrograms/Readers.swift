@@ -26,6 +26,7 @@ final class Readers: Sendable {
         let stores = try await openReplicas(in: directory)
         let leader = try await stores[0].status().cluster?.leader ?? 1
         let readers = Readers(stores[leader % 3], journal: journal)
+        try await readers.queryRecords()
         try await readers.run(generationCount: generationCount)
         for store in stores where store !== readers.store { try await store.close() }
     }
@@ -137,6 +138,42 @@ final class Readers: Sendable {
             )
             expect(Self.generation(of: try await view.get("/a/b/c").data) == generation, "/a/b/c has changed")
         }
+    }
+
+    private struct Item: Codable, Equatable {
+        var id: Int
+        var group: Int
+    }
+
+    private final class Witness: Sendable {}
+
+    /// Parallel queries must neither free their collection nor leak it, also when they are optimized.
+    private func queryRecords() async throws {
+        weak var remaining: Witness?
+        try await queryRecords { remaining = $0 }
+        expect(remaining == nil, "the queries have leaked their collection")
+    }
+
+    private func queryRecords(_ observe: (Witness) -> Void) async throws {
+        let witness = Witness()
+        observe(witness)
+        let byGroup = RecordIndex("group", key: \Item.group)
+        let items = RecordCollection("/items") { (item: Item) in withExtendedLifetime(witness) { item.id } }.indexed(
+            by: byGroup)
+        let all = (0..<60).map { Item(id: $0, group: $0 / 3) }
+        try await items.insert(contentsOf: all, into: store)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for _ in 0..<200 {
+                group.addTask { [self] in
+                    var scanned: [Item] = []
+                    for try await (item, _) in items.scan(by: byGroup, in: store) { scanned.append(item) }
+                    expect(scanned == all, "scanned \(scanned)")
+                }
+            }
+            try await group.waitForAll()
+        }
+        let found = try await store.read { try await items.records(by: byGroup, in: $0) + items.records(in: $0) }
+        expect(found == all + all, "found \(found)")
     }
 
     /// Returns whether the store is still open.

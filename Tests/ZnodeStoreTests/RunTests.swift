@@ -265,7 +265,7 @@ struct RunTests {
         try driver.checkpoint()
         let cost = ScanCost.ofListing(root.span.bytes, isRecursive: false, &driver.tree)
         var tombstoneCount = 0
-        try driver.store.makeReader().forEachRow(below: .root, after: RawSpan()) { _, value in
+        try driver.store.makeReader().forEachRow(below: .root, after: RawSpan(), before: nil) { _, value in
             if value.isEmpty { tombstoneCount += 1 }
             return tombstoneCount < 100
         }

@@ -1,8 +1,8 @@
-import CoreTypes
 import TestDoubles
 import Testing
 import ZooKeeperWire
 
+@testable import CoreTypes
 @testable import ZnodeTree
 
 @Suite("The cursor over a view's children")
@@ -139,6 +139,18 @@ struct ViewCursorTests {
         while let next = scan.next { scan.add(try driver.tree.children(of: parent, next, in: view)) }
         #expect(scan.found.children.map(\.name) == (990..<1_050).map(name))
         #expect(scan.found.children.map { $0.znode?.data == value } == (990..<1_050).map(changed.contains))
+    }
+
+    @Test("frees a page's buffer at its next use if it has grown beyond the limit", arguments: [900_000, 1_100_000])
+    func freesLargeBuffer(byteCount: Int) throws {
+        let driver = try makeDriver(count: 1)
+        try driver.create(path(1), data: [UInt8](repeating: 7, count: byteCount))
+        let view = open(driver)
+        let large = try driver.tree.children(of: parent, ChildRange(after: name(0), detail: .data), in: view)
+        #expect(large.rows.first?.data?.count == byteCount)
+        _ = try driver.tree.children(of: parent, ChildRange(limit: 1), in: view)
+        let capacity = try #require(driver.tree.openGate?.caches.page.capacity)
+        #expect((capacity >= byteCount) == (byteCount < ReaderCaches.keptByteCountMax))
     }
 
     /// With many changed children, the deltas need their sorted orders, and a page needs several excerpts.

@@ -33,16 +33,13 @@ public struct EncodedKey: Hashable, Sendable {
             digitCount += 1
             rest /= 10
         }
-        bytes = Array(unsafeUninitializedCapacity: digitCount + 1) { bytes, count in
-            count = digitCount + 1
-            bytes[0] =
-                isNegative ? UInt8(ascii: "Z") - UInt8(digitCount - 1) : UInt8(ascii: "a") + UInt8(digitCount - 1)
-            var rest = magnitude
-            for position in (1...digitCount).reversed() {
-                let digit = UInt8(rest % 10)
-                bytes[position] = UInt8(ascii: "0") + (isNegative ? 9 - digit : digit)
-                rest /= 10
-            }
+        let first = isNegative ? UInt8(ascii: "Z") - UInt8(digitCount - 1) : UInt8(ascii: "a") + UInt8(digitCount - 1)
+        bytes = Array(repeating: first, count: digitCount + 1)
+        rest = magnitude
+        for position in (1...digitCount).reversed() {
+            let digit = UInt8(rest % 10)
+            bytes[position] = UInt8(ascii: "0") + (isNegative ? 9 - digit : digit)
+            rest /= 10
         }
     }
 

@@ -60,9 +60,15 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
         private let scan: RecordScan
         /// Identifies the key, its version and the direction.
         private let order: [UInt8]
+        /// The data of the records that are not decoded yet.
+        private var rows: RecordRows?
+        /// The rest of a part that has an unusual record.
         private var page = CollectionReader<Record>.Page(capacity: 0)
         private var nextIndex = 0
+        /// The next read begins after this name.
         private var position: EncodedKey?
+        /// Set after an unusual record. That needs further reads, and its view may have ended, so its part is read again.
+        private var eagerCount: Int?
         private var hasEnded = false
         /// The names that the pages so far have examined.
         private var examinedCount = 0
@@ -82,25 +88,70 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
         public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async throws
             -> (record: Record, token: PageToken)?
         {
-            while nextIndex == page.records.count, !hasEnded {
-                guard scan.start == nil || position != nil else {
-                    throw AviaryError(
-                        .badArguments,
-                        "\(layout.path.short): the page token is not for this index, version and direction; start without a token"
-                    )
-                }
-                if examinedCount >= RecordScan.pageCountMax { await Task.yield() }
-                if Task.isCancelled { throw CallLimit.error(layout.path.short) }
-                let count = Swift.min(Swift.max(examinedCount, RecordScan.firstPageCount), RecordScan.pageCountMax)
-                page = try await scan.page(after: position, localCount: count)
-                examinedCount += count
-                nextIndex = 0
-                position = page.end
-                hasEnded = position == nil
+            while true {
+                if let element = nextDecoded() { return element }
+                guard try await refill() else { return nil }
             }
-            guard nextIndex < page.records.count else { return nil }
-            defer { nextIndex += 1 }
-            return (page.records[nextIndex], PageToken(page.places[nextIndex].position, order: order))
+        }
+
+        /// Returns nil if that needs a read.
+        private mutating func nextDecoded() -> (record: Record, token: PageToken)? {
+            if nextIndex < page.places.count {
+                defer { nextIndex += 1 }
+                return (page.records[nextIndex], PageToken(page.places[nextIndex].position, order: order))
+            }
+            guard var part = rows.take() else { return nil }
+            var element: (record: Record, token: PageToken)?
+            let unusual = part.decode(scan.reader.schema) { record, place in
+                element = (record, PageToken(place.position, order: order))
+                position = place.position
+                return false
+            }
+            if element != nil {
+                rows = part
+            } else if unusual != nil {
+                eagerCount = part.count
+            } else {
+                finishPart(at: part.end)
+            }
+            return element
+        }
+
+        /// Reads the next part, and returns false at the end of the range.
+        private nonisolated(nonsending) mutating func refill() async throws -> Bool {
+            if let count = eagerCount.take() {
+                page = try await scan.read { [scan, position] in
+                    try await scan.reader.page(scan.query, after: position, count: count, in: $0)
+                }
+                nextIndex = 0
+                finishPart(at: page.end)
+                return true
+            }
+            if !hasEnded { rows = try await readPart() }
+            return !hasEnded
+        }
+
+        private mutating func finishPart(at end: EncodedKey?) {
+            position = end
+            hasEnded = end == nil
+        }
+
+        private nonisolated(nonsending) mutating func readPart() async throws -> RecordRows {
+            guard scan.start == nil || position != nil else {
+                throw AviaryError(
+                    .badArguments,
+                    "\(layout.path.short): the page token is not for this index, version and direction; start without a token"
+                )
+            }
+            if examinedCount >= RecordScan.pageCountMax { await Task.yield() }
+            if Task.isCancelled { throw CallLimit.error(layout.path.short) }
+            let localCount = Swift.min(Swift.max(examinedCount, RecordScan.firstPageCount), RecordScan.pageCountMax)
+            examinedCount += localCount
+            return try await scan.read { [scan, position] view in
+                // A round trip costs more than a full page.
+                let count = view.isRemote ? RecordScan.pageCountMax : localCount
+                return try await scan.reader.rows(scan.query, after: position, count: count, in: view)
+            }
         }
     }
 
@@ -108,21 +159,13 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
     private static var firstPageCount: Int { 25 }
     private static var pageCountMax: Int { 128 }
 
-    private nonisolated(nonsending) func page(after position: EncodedKey?, localCount: Int) async throws
-        -> CollectionReader<Record>.Page
+    private nonisolated(nonsending) func read<Value>(_ body: nonisolated(nonsending) (ReadView) async throws -> Value)
+        async throws -> Value
     {
         switch source {
-        case .view(let view): try await page(after: position, localCount: localCount, in: view)
-        case .store(let store): try await store.read { try await page(after: position, localCount: localCount, in: $0) }
+        case .view(let view): try await body(view)
+        case .store(let store): try await store.read(.local, body)
         }
-    }
-
-    /// A round trip costs more than a full page.
-    private nonisolated(nonsending) func page(after position: EncodedKey?, localCount: Int, in view: ReadView)
-        async throws
-        -> CollectionReader<Record>.Page
-    {
-        try await reader.page(query, after: position, count: view.isRemote ? Self.pageCountMax : localCount, in: view)
     }
 
     /// Creates an iterator that starts after the scan's token.

@@ -55,13 +55,17 @@ final class JSONDocument {
         if type == Date.self {
             return unsafeBitCast(Date(timeIntervalSinceReferenceDate: try real(at: index)), to: type)
         }
+        if type == Data.self || type == URL.self || type == Decimal.self { return try special(type, at: index) }
+        return try Value(from: JSONValueDecoder(document: self, index: index))
+    }
+
+    /// The types that Foundation decodes without their `init(from:)`. Inlined, the cast would slow down all other types.
+    @inline(never)
+    private func special<Value: Decodable>(_ type: Value.Type, at index: Int) throws -> Value {
         if type == Data.self, let data = usualString(at: index).flatMap({ Data(base64Encoded: $0) }) as? Value {
             return data
         }
-        if type == Data.self || type == URL.self || type == Decimal.self {
-            return try unusual(type, type == Decimal.self ? .number : .string, at: index)
-        }
-        return try Value(from: JSONValueDecoder(document: self, index: index))
+        return try unusual(type, type == Decimal.self ? .number : .string, at: index)
     }
 
     func boolean(at index: Int) throws -> Bool {
@@ -85,6 +89,7 @@ final class JSONDocument {
 
     @inline(__always)
     func real<Value: BinaryFloatingPoint & LosslessStringConvertible & Decodable>(at index: Int) throws -> Value {
+        if Value.self == Double.self, let value = shortDecimal(at: index) { return Value(value) }
         // Foundation rejects a number that overflows, or that is rounded to zero.
         if let digits = usualNumber(at: index), let value = Value(digits), value.isNormal || digits == "0" {
             return value
@@ -146,6 +151,29 @@ final class JSONDocument {
             magnitude = magnitude &* 10 &+ UInt64(byte &- UInt8(ascii: "0"))
         }
         return (magnitude, isNegative)
+    }
+
+    /// A positive number without an exponent, whose digits fit in a `Double`. One division then rounds it correctly.
+    private func shortDecimal(at index: Int) -> Double? {
+        let range = tokens[index].range
+        guard tokens[index].kind == .number, range.count <= 17, (0x31...0x39).contains(text[range.lowerBound]) else {
+            return nil
+        }
+        var digits: UInt64 = 0
+        // 0 until the point.
+        var scale: UInt64 = 0
+        for position in range {
+            let byte = text[position]
+            if byte.isDigit {
+                digits = digits &* 10 &+ UInt64(byte &- UInt8(ascii: "0"))
+                scale &*= 10
+            } else if byte == UInt8(ascii: "."), scale == 0 {
+                scale = 1
+            } else {
+                return nil
+            }
+        }
+        return scale == 1 || digits > 1 << 53 ? nil : Double(digits) / Double(max(scale, 1))
     }
 
     /// The text of a number. It meets those rules of JSON that `Double.init` does not check.

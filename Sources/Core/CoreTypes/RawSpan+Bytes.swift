@@ -71,6 +71,7 @@ extension RawSpan {
 
     /// Whether this span sorts before `other` in lexicographic order of unsigned bytes. A prefix sorts first.
     @inlinable
+    @inline(__always)
     package func precedes(_ other: RawSpan) -> Bool {
         let count = Swift.min(byteCount, other.byteCount)
         var offset = 0

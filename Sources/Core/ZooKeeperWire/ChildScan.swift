@@ -93,6 +93,12 @@ extension ChildRange {
 extension [UInt8] {
     package func precedes(_ other: [UInt8]) -> Bool { unsafe span.bytes.precedes(other.span.bytes) }
 
+    /// A key that precedes this one. No name lies between the two, because none contains the bytes 0 and 255.
+    package var lowerNeighbor: [UInt8] {
+        guard let last, last > 0 else { return dropLast() }
+        return dropLast() + [last - 1, .max]
+    }
+
     /// Whether this name is so long that its key may sort differently.
     package var mayTie: Bool { count > ChildPage.orderedByteCount }
 

@@ -140,7 +140,7 @@ package struct ChildRange: Hashable, Sendable {
 
     /// Drops the part of the range that follows a name. No name contains the bytes 0 and 255.
     package mutating func end(with name: [UInt8]) {
-        if isDescending { after = name.dropLast() + [(name.last ?? 1) &- 1, .max] } else { before = name + [0] }
+        if isDescending { after = name.lowerNeighbor } else { before = name + [0] }
     }
 
     /// Drops the part of the range up to and including a key.

@@ -1,10 +1,12 @@
 /// The stored element from which an element of a changed array stems. `RecordMerge` defines `stored`, `seen` and `new`.
 struct ElementOrigin {
-    let stored: JSONTree
-    let seen: JSONTree?
+    let stored: CanonicalJSON
+    let seen: CanonicalJSON?
 
     /// Returns the origin of each new element, if it has one; nil if an element with unknown data cannot be followed.
-    static func find(_ stored: JSONTree, _ seen: JSONTree?, _ new: JSONTree, isMigration: Bool) -> [ElementOrigin?]? {
+    static func find(_ stored: CanonicalJSON, _ seen: CanonicalJSON?, _ new: CanonicalJSON, isMigration: Bool)
+        -> [ElementOrigin?]?
+    {
         let storedElements = stored.elements ?? []
         let elements = new.elements ?? []
         guard let seenElements = seen?.elements else {
@@ -27,7 +29,9 @@ struct ElementOrigin {
     }
 
     /// An unchanged element may move. A changed one must stay in its place, and resemble its origin more than any other does.
-    private static func follow(_ original: [JSONTree], _ seen: [JSONTree], _ new: [JSONTree], isMigration: Bool)
+    private static func follow(
+        _ original: [CanonicalJSON], _ seen: [CanonicalJSON], _ new: [CanonicalJSON], isMigration: Bool
+    )
         -> [ElementOrigin?]?
     {
         let stored = align(original, with: seen)
@@ -57,7 +61,7 @@ struct ElementOrigin {
     }
 
     /// The orders differ if the type is a `Set`.
-    private static func align(_ stored: [JSONTree], with seen: [JSONTree]) -> [JSONTree] {
+    private static func align(_ stored: [CanonicalJSON], with seen: [CanonicalJSON]) -> [CanonicalJSON] {
         var stored = stored
         func agree(_ first: Int, _ second: Int) -> Bool { !stored[first].contradicts(seen[second]) }
         for index in seen.indices where !agree(index, index) {
@@ -69,7 +73,9 @@ struct ElementOrigin {
     }
 
     /// The number of equal values.
-    private static func likeness(_ first: JSONTree, _ second: JSONTree?) -> Int {
-        first.members?.reduce(0) { $0 + likeness($1.value, second?.members?[$1.key]) } ?? (first == second ? 1 : 0)
+    private static func likeness(_ first: CanonicalJSON, _ second: CanonicalJSON?) -> Int {
+        guard let members = first.members else { return first == second ? 1 : 0 }
+        let others = second?.members
+        return members.reduce(0) { $0 + likeness($1.value, others?[$1.key]) }
     }
 }

@@ -12,7 +12,7 @@ final class MemberLookups {
         let encodeOnly = Set(encoded.flatMap { ignored(by: type, in: $0)?.members.map(\.names) ?? [] })
         guard !encodeOnly.isEmpty, let (document, members) = ignored(by: type, in: stored) else { return stored }
         let omitted = Set(members.filter { encodeOnly.contains($0.names) }.map(\.index))
-        return JSONTree(document, at: 0, omitting: omitted).text
+        return CanonicalJSON.text(of: document, omitting: omitted)
     }
 
     /// - Returns: each ignored member with the names that lead to it. Nil if the type cannot decode the text.

@@ -1,34 +1,19 @@
 internal import CoreTypes
 
-/// Decodes the usual records of one query: those that have the declared version, and are named after their primary key. They
-/// need no path for an error, and share one document.
-struct RecordDecoder<Record: Codable & Sendable> {
+/// Decodes the records of one query that have the declared version. They need no path for an error, and share one document.
+struct RecordDecoder {
     private var document = JSONDocument()
-    private let key: @Sendable (Record) -> EncodedKey
     private let prefix: [UInt8]
 
-    init(_ schema: RecordSchema<Record>) {
-        key = schema.key
-        prefix = schema.layout.recordPrefix
-    }
+    init(_ layout: CollectionLayout) { prefix = layout.recordPrefix }
 
-    /// Returns nil if the record is not a usual one.
+    /// Returns nil if the record has another version, or cannot be decoded.
     ///
     /// - Parameter range: the record's data in `bytes`.
     @inline(__always)
-    mutating func record(_ range: Range<Int>?, in bytes: [UInt8], named name: RawSpan) -> (
-        record: Record, key: EncodedKey
-    )? {
-        guard let range, scan(range, in: bytes), let record = try? document.value(Record.self, at: 0) else {
-            return nil
-        }
-        let found = key(record)
-        return name.equals(found.bytes.span.bytes) ? (record, found) : nil
-    }
-
-    mutating func record(_ value: ZnodeValue, named name: EncodedKey) -> Record? {
-        let data = value.data ?? []
-        return record(data.indices, in: data, named: name.bytes.span.bytes)?.record
+    mutating func decode<Record: Decodable>(_ type: Record.Type, _ range: Range<Int>?, in bytes: [UInt8]) -> Record? {
+        guard let range, scan(range, in: bytes) else { return nil }
+        return try? document.value(type, at: 0)
     }
 
     private mutating func scan(_ range: Range<Int>, in bytes: [UInt8]) -> Bool {

@@ -23,8 +23,8 @@ struct RecordMerge {
     static func convert(stored: [UInt8], seen: [UInt8], new: [UInt8], path: String) throws -> [UInt8] {
         guard stored != seen else { return new }
         var whole = RecordMerge(path: path, isMigration: true, keepsUnchanged: false)
-        guard let storedTree = JSONTree(stored), let newTree = JSONTree(new) else { throw whole.refusal }
-        return try whole.merge(storedTree, JSONTree(seen), newTree).text
+        guard let storedRecord = CanonicalJSON(stored), let newRecord = CanonicalJSON(new) else { throw whole.refusal }
+        return try whole.merge(storedRecord, CanonicalJSON(seen), newRecord)
     }
 
     /// Merges a record that the program puts.
@@ -40,20 +40,22 @@ struct RecordMerge {
     static func replace(
         stored: [UInt8], seen: [UInt8]?, new: [UInt8], path: String, reencode: ([UInt8]) -> [UInt8]?
     ) throws -> [UInt8] {
-        guard stored != seen, let storedTree = JSONTree(stored), let newTree = JSONTree(new) else { return new }
-        let seenTree = seen.flatMap { JSONTree($0) }
+        guard stored != seen, let storedRecord = CanonicalJSON(stored), let newRecord = CanonicalJSON(new) else {
+            return new
+        }
+        let seenRecord = seen.flatMap { CanonicalJSON($0) }
         var whole = RecordMerge(path: path, keepsUnchanged: true)
-        let merged = try whole.merge(storedTree, seenTree, newTree)
-        if let seenTree, hasStrippedObject(merged, stored: storedTree, seen: seenTree) { throw whole.refusal }
-        guard merged != newTree else { return new }
+        let merged = CanonicalJSON(canonical: try whole.merge(storedRecord, seenRecord, newRecord))
+        if let seenRecord, hasStrippedObject(merged, stored: storedRecord, seen: seenRecord) { throw whole.refusal }
+        guard merged != newRecord else { return new }
 
-        func meaning(_ text: [UInt8]) -> JSONTree? { reencode(text).flatMap { JSONTree($0) }?.unordered }
+        func meaning(_ text: [UInt8]) -> CanonicalJSON? { reencode(text).flatMap { CanonicalJSON($0) }?.unordered }
         let intended = meaning(new)
         // A decoder that converts an older form needs all of its results stored together.
         for keepsUnchanged in [true, false] {
             func text(keeping kept: Set<Int>?) throws -> [UInt8]? {
                 var part = RecordMerge(path: path, keepsUnchanged: keepsUnchanged, kept: kept)
-                let text = try part.merge(storedTree, seenTree, newTree).text
+                let text = try part.merge(storedRecord, seenRecord, newRecord)
                 return meaning(text) == intended ? text : nil
             }
             func ignored(among numbers: Range<Int>) throws -> [Int] {
@@ -70,7 +72,7 @@ struct RecordMerge {
     }
 
     /// Whether an object has moved to another property, where it lacks its unknown members.
-    private static func hasStrippedObject(_ merged: JSONTree, stored: JSONTree, seen: JSONTree) -> Bool {
+    private static func hasStrippedObject(_ merged: CanonicalJSON, stored: CanonicalJSON, seen: CanonicalJSON) -> Bool {
         let before = Set(stored.objects)
         let after = Set(merged.objects)
         let arrived = after.subtracting(before).intersection(seen.objects)
@@ -91,45 +93,48 @@ struct RecordMerge {
             """)
     }
 
-    private mutating func merge(_ stored: JSONTree, _ seen: JSONTree?, _ new: JSONTree) throws -> JSONTree {
-        if seen == stored { return new }
+    /// Returns a canonical text.
+    private mutating func merge(_ stored: CanonicalJSON, _ seen: CanonicalJSON?, _ new: CanonicalJSON) throws -> [UInt8]
+    {
+        if seen == stored { return new.text }
         let isUnchanged = seen == new && keepsUnchanged
-        switch (stored, new) {
-        case (.object(let members), .object(var result)):
+        if let members = stored.members, let newMembers = new.members {
             // A decoder ignores an unknown case beside a known one, but a newer decoder would reject the pair.
             if let name = stored.enumCase, [seen ?? new, new].allSatisfy({ $0.enumCase ?? name != name }) {
-                return isUnchanged ? stored : new
+                return (isUnchanged ? stored : new).text
             }
+            let seenMembers = seen?.members
+            var result = newMembers.mapValues(\.text)
             for (name, value) in members.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-                let seenValue = seen?.members?[name]
-                if let newValue = result[name] {
+                let seenValue = seenMembers?[name]
+                if let newValue = newMembers[name] {
                     result[name] = try merge(value, seenValue, newValue)
                 } else if seenValue != nil {
                     try checkRemoval(of: value, seenValue)
                 } else {
-                    if kept?.contains(unknownCount) != false { result[name] = value }
+                    if kept?.contains(unknownCount) != false { result[name] = value.text }
                     unknownCount += 1
                 }
             }
-            return .object(result)
-        case (.array, .array(var result)):
-            guard seen.map(stored.exceeds) != false else { return new }
-            guard let origins = ElementOrigin.find(stored, seen, new, isMigration: isMigration) else {
-                if isUnchanged { return stored }
-                throw refusal
-            }
-            for case (let index, let origin?) in origins.enumerated() {
-                result[index] = try merge(origin.stored, origin.seen, result[index])
-            }
-            return .array(result)
-        default:
-            try checkRemoval(of: stored, seen)
-            return isUnchanged ? stored : new
+            return CanonicalJSON.object(result)
         }
+        guard stored.elements != nil, let elements = new.elements else {
+            try checkRemoval(of: stored, seen)
+            return (isUnchanged ? stored : new).text
+        }
+        guard seen.map(stored.exceeds) != false else { return new.text }
+        guard let origins = ElementOrigin.find(stored, seen, new, isMigration: isMigration) else {
+            if isUnchanged { return stored.text }
+            throw refusal
+        }
+        return CanonicalJSON.array(
+            try zip(elements, origins).map { element, origin in
+                try origin.map { try merge($0.stored, $0.seen, element) } ?? element.text
+            })
     }
 
     /// A migration that removes a member may have renamed it.
-    private func checkRemoval(of stored: JSONTree, _ seen: JSONTree?) throws {
+    private func checkRemoval(of stored: CanonicalJSON, _ seen: CanonicalJSON?) throws {
         if isMigration, !stored.isScalar, let seen, stored.exceeds(seen) { throw refusal }
     }
 }

@@ -55,7 +55,11 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
 
     func data(of json: [UInt8]) -> [UInt8] { VersionedJSON(json, version: layout.version).data }
 
-    func decode(_ value: ZnodeValue) throws -> Record { try decode(currentJSON(of: value), at: value.path) }
+    func decode(_ value: ZnodeValue) throws -> Record {
+        var decoder = RecordDecoder(layout)
+        if let data = value.data, let record = decoder.decode(Record.self, data.indices, in: data) { return record }
+        return try decode(currentJSON(of: value), at: value.path)
+    }
 
     /// Returns nil unless a value can be decoded, and has this primary key.
     func record(_ value: ZnodeValue, ifNamed name: EncodedKey) -> Record? {
@@ -63,13 +67,18 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
         return record
     }
 
-    /// Whether an entry is the only one that a record has in an index.
+    /// The entry at which a query yields a record; nil unless the record has `entry`. A record with several keys in the range
+    /// appears at the first.
     @inline(__always)
-    func isOnlyEntry(_ entry: EncodedKey, of record: Record, named name: EncodedKey, in number: Int) -> Bool {
+    func firstEntry(
+        of record: Record, named name: EncodedKey, having entry: EncodedKey, in number: Int, for query: RecordQuery?
+    ) -> EncodedKey? {
         let declared = layout.declared(number)
         let keys = indexKeys[declared](record)
-        return keys.count == 1
-            && IndexDefinition.isEntry(entry, for: keys[0], of: layout.indexes[declared].isUnique ? nil : name)
+        let suffix = layout.indexes[declared].isUnique ? nil : name
+        if keys.count == 1, IndexDefinition.isEntry(entry, for: keys[0], of: suffix) { return entry }
+        let entries = layout.indexes[declared].entries(keys, of: name)
+        return entries.contains(entry) ? query?.first(of: entries) ?? entry : nil
     }
 
     func decode(_ json: [UInt8], at path: String) throws -> Record {
@@ -124,10 +133,12 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     /// Whether decoding replaces or omits a value.
     func readsPartly(_ value: ZnodeValue) -> Bool { decoding(of: value) { $0.exceeds($1) } }
 
-    private func decoding(of value: ZnodeValue, differs: (_ stored: JSONTree, _ seen: JSONTree) -> Bool) -> Bool {
+    private func decoding(of value: ZnodeValue, differs: (_ stored: CanonicalJSON, _ seen: CanonicalJSON) -> Bool)
+        -> Bool
+    {
         guard let json = try? currentJSON(of: value), let encoded = try? JSONOutput.encode(decode(value)),
-            let stored = JSONTree(MemberLookups.removeEncodeOnly(of: Record.self, from: json, encoded: [encoded])),
-            let seen = JSONTree(encoded)
+            let stored = CanonicalJSON(MemberLookups.removeEncodeOnly(of: Record.self, from: json, encoded: [encoded])),
+            let seen = CanonicalJSON(encoded)
         else { return true }
         return differs(stored, seen)
     }

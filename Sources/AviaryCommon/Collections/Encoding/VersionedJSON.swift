@@ -24,12 +24,12 @@ package struct VersionedJSON {
         {
             version = number
             json = [UInt8(ascii: "{")] + rest
-        } else if var members = JSONTree(data)?.members,
+        } else if var members = CanonicalJSON(data)?.members,
             let text = members.removeValue(forKey: Array(Self.versionName.utf8))?.text,
             let number = Int(String(utf8: text))
         {
             version = number
-            json = (members[Array(Self.valueName.utf8)] ?? .object(members)).text
+            json = members[Array(Self.valueName.utf8)]?.text ?? CanonicalJSON.object(members.mapValues(\.text))
         }
     }
 
@@ -37,7 +37,8 @@ package struct VersionedJSON {
     static func prefix(version: Int) -> [UInt8] { version > 1 ? start + "\(version),".utf8 : [] }
 
     var data: [UInt8] {
-        let names = Self.mayHaveVersion(json[...]) ? JSONTree(json)?.members?.keys.map(String.init(utf8:)) ?? [] : []
+        let names =
+            Self.mayHaveVersion(json[...]) ? CanonicalJSON(json)?.members?.keys.map(String.init(utf8:)) ?? [] : []
         let usesReservedName = names.contains(Self.versionName) || names.contains(Self.valueName)
         guard version > 1 || usesReservedName else { return json }
         guard json.starts(with: #"{""#.utf8), !usesReservedName else {

@@ -12,8 +12,7 @@ struct RecordQuery: Sendable {
 struct CollectionReader<Record: Codable & Sendable>: Sendable {
     /// The records that one part of a range yields. Parallel arrays avoid a generic element, whose copies are slow.
     struct Page {
-        /// `position` is the name of the index entry, or the primary key.
-        private(set) var places: [(name: EncodedKey, position: EncodedKey)] = []
+        private(set) var places: [RecordRows.Place] = []
         /// It lacks the undecodable ones, which only counting and deleting yield.
         private(set) var records: [Record] = []
         private(set) var undecodable: [EncodedKey] = []
@@ -71,8 +70,7 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         try layout.check()
         var page = Page(capacity: 0)
         let value = index == nil ? try await reader.find(layout.records.path(of: key)) : nil
-        var decoder = RecordDecoder(schema)
-        if let value, let record = decoder.record(value, named: key) ?? schema.record(value, ifNamed: key) {
+        if let value, let record = schema.record(value, ifNamed: key) {
             page.add(record, named: key, at: key)
             return page
         }
@@ -85,9 +83,10 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
             let name = EncodedKey(entryData: stored.data),
             let found = try await reader.find(layout.records.path(of: name))
         else { return page }
-        if let record = decoder.record(found, named: name),
-            addUsual(record, named: name, at: key, in: number, to: &page)
+        if let record = schema.record(found, ifNamed: name),
+            schema.firstEntry(of: record, named: name, having: key, in: number, for: nil) != nil
         {
+            page.add(record, named: name, at: key)
             return page
         }
         let entry = IndexEntry(stored, named: key, record: found, in: number, schema)
@@ -149,6 +148,14 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         async throws -> Page
     {
         try await page(query, open(query.index, in: reader), after: after, count: count, for: .reading, in: reader)
+    }
+
+    /// Like `page`, but decodes nothing yet.
+    nonisolated(nonsending) func rows(_ query: RecordQuery, after: EncodedKey?, count: Int, in reader: any ZnodeReader)
+        async throws -> RecordRows
+    {
+        let index = try await open(query.index, in: reader).index
+        return try await RecordRows.read(query, index: index, after: after, count: count, layout, in: reader)
     }
 
     /// The names of the records in a range, including those that cannot be decoded.
@@ -226,38 +233,29 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         _ query: RecordQuery, _ source: Source, after: EncodedKey?, count: Int, for purpose: Purpose,
         in reader: any ZnodeReader
     ) async throws -> Page {
-        let parent = source.index.map { layout.entries[$0] } ?? layout.records
-        let bounds = query.bounds.following(after, descending: query.isDescending)
         if source.index == nil, purpose != .reading {
-            let names = try await parent.names(bounds, limit: count, descending: query.isDescending, in: reader)
+            let bounds = query.bounds.following(after, descending: query.isDescending)
+            let names = try await layout.records.names(bounds, limit: count, descending: query.isDescending, in: reader)
             var page = Page(capacity: 0)
             for name in names.map(EncodedKey.init(name:)) { page.add(undecodable: name, at: name) }
             page.end = names.count == count ? page.places.last?.name : nil
             return page
         }
-        let (children, end) = try await parent.rows(bounds, limit: count, descending: query.isDescending, in: reader)
-        var page = Page(capacity: children.rows.count)
-        page.end = end
-        guard let number = source.index else {
-            try add(children, to: &page)
-            return page
+        var rows = try await RecordRows.read(query, index: source.index, after: after, count: count, layout, in: reader)
+        var page = Page(capacity: rows.count)
+        page.end = rows.end
+        func addUsual() -> RecordRows.Unusual? {
+            rows.decode(schema) { record, place in
+                page.add(record, named: place.name, at: place.position)
+                return true
+            }
         }
-        let names = children.rows.map { EncodedKey(entryData: children.data(of: $0)) }
-        let records = try await layout.records.rows(named: names.compactMap { $0?.bytes }, in: reader)
-        var rows = records.rows[...]
-        var decoder = RecordDecoder(schema)
-        for case (let child, let name?) in zip(children.rows, names) {
-            let row = rows.removeFirst()
-            guard row.details != nil else { continue }
-            let position = EncodedKey(bytes: children.name(of: child))
-            if let (record, _) = decoder.record(row.data, in: records.bytes, named: name.bytes.span.bytes),
-                addUsual(record, named: name, at: position, in: number, for: query, to: &page)
-            {
+        while let unusual = addUsual() {
+            guard let number = source.index, let stored = unusual.entry else {
+                try add(unusual.record, named: unusual.position, to: &page)
                 continue
             }
-            let value = ZnodeValue(path: layout.records.path(of: name), data: records.data(of: row))
-            let entry = IndexEntry(
-                parent.value(of: child, in: children), named: position, record: value, in: number, schema)
+            let entry = IndexEntry(stored, named: unusual.position, record: unusual.record, in: number, schema)
             // A record with several keys in the range appears at the first.
             if case .current(_, let entries) = entry.verdict, entries.count > 1, query.first(of: entries) != entry.name
             {
@@ -268,20 +266,7 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         return page
     }
 
-    /// Adds records that were found by their names.
-    private func add(_ records: ViewedPage, to page: inout Page) throws {
-        var decoder = RecordDecoder(schema)
-        let bytes = records.bytes
-        for row in records.rows {
-            if let (record, key) = decoder.record(row.data, in: bytes, named: bytes.span.bytes.extracting(row.name)) {
-                page.add(record, named: key, at: key)
-            } else {
-                let name = EncodedKey(bytes: records.name(of: row))
-                try add(layout.records.value(of: row, in: records), named: name, to: &page)
-            }
-        }
-    }
-
+    /// Adds a record that was found by its name.
     private func add(_ value: ZnodeValue, named name: EncodedKey, to page: inout Page) throws {
         do {
             let record = try schema.decode(value)
@@ -293,21 +278,6 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         } catch {
             try skip(value.path, error)
         }
-    }
-
-    /// Returns false if the record must be examined, because it disagrees with the entry.
-    @inline(__always)
-    private func addUsual(
-        _ record: Record, named name: EncodedKey, at entry: EncodedKey, in number: Int, for query: RecordQuery? = nil,
-        to page: inout Page
-    ) -> Bool {
-        if !schema.isOnlyEntry(entry, of: record, named: name, in: number) {
-            let entries = schema.entries(of: record, named: name, in: number)
-            guard entries.contains(entry) else { return false }
-            guard query?.first(of: entries) ?? entry == entry else { return true }
-        }
-        page.add(record, named: name, at: entry)
-        return true
     }
 
     private nonisolated(nonsending) func add(
@@ -337,7 +307,7 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
 
 extension RecordQuery {
     /// The first of some sorted names that the query reaches.
-    fileprivate func first(of names: [EncodedKey]) -> EncodedKey? {
+    func first(of names: [EncodedKey]) -> EncodedKey? {
         let inRange = names.filter {
             bounds.after?.precedes($0.bytes) != false && bounds.before.map($0.bytes.precedes) != false
         }

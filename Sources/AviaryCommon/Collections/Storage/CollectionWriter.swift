@@ -164,7 +164,7 @@ struct CollectionWriter<Record: Codable & Sendable> {
             var change = Change(schema, indexes: try layout.maintainedIndexes(in: catalog))
             let newName = key == name ? name : try freeName(for: key, &draft)
             let occupant = key == name ? nil : try change.former(named: key, &draft)
-            if let occupant, (try? JSONTree(schema.currentJSON(of: occupant.value))) == JSONTree(json) {
+            if let occupant, (try? CanonicalJSON(schema.currentJSON(of: occupant.value))) == CanonicalJSON(json) {
                 try change.add(.delete, at: name, in: layout.records, &draft)
                 try change.completeEntries(of: record, named: name, renamed: key, &draft)
                 try change.apply(marks: false, to: &draft)

@@ -39,8 +39,10 @@ package protocol ZnodeBaseReader: AnyObject {
     ) throws(StorageFault)
 
     /// Like `forEachChild`, but also passes the tombstones of deleted children, whose values are empty.
+    ///
+    /// - Parameter end: the exclusive upper bound; nil for none.
     func forEachRow(
-        below parent: NodeID, after keyName: RawSpan,
+        below parent: NodeID, after keyName: RawSpan, before end: [UInt8]?,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault)
 
@@ -80,10 +82,13 @@ package protocol ZnodeBaseReader: AnyObject {
 /// A store in memory has no runs, and never waits for the disk.
 extension ZnodeBaseReader {
     package func forEachRow(
-        below parent: NodeID, after keyName: RawSpan,
+        below parent: NodeID, after keyName: RawSpan, before end: [UInt8]?,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        try forEachChild(of: parent, after: keyName, body)
+        try forEachChild(of: parent, after: keyName) { keyName, value throws(StorageFault) in
+            if let end, unsafe !keyName.precedes(end.span.bytes) { return false }
+            return try body(keyName, value)
+        }
     }
 
     package var verifiesPages: Bool { false }

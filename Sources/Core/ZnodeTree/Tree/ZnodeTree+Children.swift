@@ -227,7 +227,7 @@ extension ZnodeTree {
         guard parent < firstNodeNotInBase else { return }
         let key = ByteBuilder(capacity: ZnodeKey.byteCountMax)
         let reader = reader
-        try reader.forEachRow(below: parent, after: start) { keyName, value throws(StorageFault) in
+        try reader.forEachRow(below: parent, after: start, before: nil) { keyName, value throws(StorageFault) in
             switch choose(keyName, value.isEmpty) {
             case .passed: return true
             case .last: return false

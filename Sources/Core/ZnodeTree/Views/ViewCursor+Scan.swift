@@ -180,14 +180,11 @@ private struct Scan {
         let count = excerpt.count
         let isPartial = excerpt.isPartial
         let needsOnlyKeys = !readsRows && hidden.isEmpty && store.verifiesPages
-        let end = range.before ?? []
-        let hasEnd = range.before != nil
-        let endKey = unsafe ByteRun(end.span.bytes)
-        defer { extendLifetime(end) }
         var keyOnly = FoundNode(
             node: .empty, acl: .empty, data: .empty, isDataBelow: true, keyName: .empty, name: .empty)
         var changedKey = count > 0 ? excerpt.keyName(0) : .empty
-        unsafe try store.forEachRow(below: parent.id, after: start.span.bytes) { keyName, value throws(StorageFault) in
+        unsafe try store.forEachRow(below: parent.id, after: start.span.bytes, before: range.before) {
+            keyName, value throws(StorageFault) in
             while next < count, unsafe !keyName.precedes(RawSpan(changedKey)) {
                 let isOverridden = keyName.equals(changedKey)
                 emit(next, of: excerpt, body)
@@ -196,7 +193,6 @@ private struct Scan {
                 if isDone || isOverridden { return !isDone }
             }
             if isPartial && next == count { return false }
-            if hasEnd, unsafe !keyName.precedes(RawSpan(endKey)) { return false }
             let key = unsafe ByteRun(keyName)
             if value.isEmpty {
                 skip(key)
@@ -260,13 +256,5 @@ private struct Scan {
             if let head { tree.heads.note(head, of: parent.id) }
             if let names, present.childCount == parent.childCount { try CachedLists.insert(names, of: present, &tree) }
         }
-    }
-}
-
-extension [UInt8] {
-    /// A key that precedes this one, with hardly any name between the two.
-    fileprivate var lowerNeighbor: [UInt8] {
-        guard let last, last > 0 else { return dropLast() }
-        return dropLast() + [last - 1, .max]
     }
 }

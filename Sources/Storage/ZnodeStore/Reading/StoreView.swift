@@ -97,14 +97,14 @@ struct StoreView: ~Copyable {
 
     /// Calls `body` with the row or tombstone of each child after `keyName`, in key order, until it returns false.
     func forEachRow(
-        below parent: NodeID, after keyName: RawSpan,
+        below parent: NodeID, after keyName: RawSpan, before endName: [UInt8]? = nil,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
         let start = Self.key(parent, keyName)
         let runs = runs(withChildrenOf: start.bytes)
         // The least key that follows it.
         start.append(zeros: 1)
-        let end = Self.key(NodeID(rawValue: parent.rawValue + 1), RawSpan())
+        let end = Self.end(below: parent, endName)
         try scan(.nodes, from: start.bytes, before: end.bytes, runs: runs) { key, value throws(StorageFault) in
             let isTombstone = Section.nodes.isTombstone(byteCount: value.byteCount)
             return try body(key.extracting(droppingFirst: 8), isTombstone ? value.extracting(first: 0) : value)
@@ -132,7 +132,7 @@ struct StoreView: ~Copyable {
         let runs = runs(withChildrenOf: start.bytes)
         guard runs != 0 else { return 0 }
         var count = 0
-        let end = Self.key(NodeID(rawValue: parent.rawValue + 1), RawSpan())
+        let end = Self.end(below: parent, nil)
         try? scan(.nodes, from: start.bytes, before: end.bytes, runs: runs) { key, value in
             guard Section.nodes.isTombstone(byteCount: value.byteCount) else {
                 return key.equals(start.bytes) || continues(key.extracting(droppingFirst: 8))
@@ -145,9 +145,8 @@ struct StoreView: ~Copyable {
 
     /// The last `count` keys before `keyName` in the partitions, and in each run that has children of `parent`.
     func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]] {
-        let name = keyName ?? []
         let start = Self.key(parent, RawSpan())
-        let end = unsafe Self.key(keyName == nil ? NodeID(rawValue: parent.rawValue + 1) : parent, name.span.bytes)
+        let end = Self.end(below: parent, keyName)
         var names: [[UInt8]] = []
         func collect(_ database: Database, from lowest: RowPosition, countMax: Int) throws(LMDBError) {
             var rows = try Cursor(database, at: end.bytes, isBackward: true)
@@ -189,6 +188,12 @@ struct StoreView: ~Copyable {
         let key = ByteBuilder(capacity: 9 + keyName.byteCount)
         ZnodeKey.append(parent: parent, keyName: keyName, to: key)
         return key
+    }
+
+    /// The key of a child, or for nil the least key after all children.
+    private static func end(below parent: NodeID, _ keyName: [UInt8]?) -> ByteBuilder {
+        guard let keyName else { return key(NodeID(rawValue: parent.rawValue + 1), RawSpan()) }
+        return unsafe key(parent, keyName.span.bytes)
     }
 
     /// The unmerged runs that may hold this key or later siblings.

@@ -47,17 +47,17 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         of parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        try forEachRow(below: parent, after: keyName) { keyName, value throws(StorageFault) in
+        try forEachRow(below: parent, after: keyName, before: nil) { keyName, value throws(StorageFault) in
             value.isEmpty ? true : try body(keyName, value)
         }
     }
 
     package func forEachRow(
-        below parent: NodeID, after keyName: RawSpan,
+        below parent: NodeID, after keyName: RawSpan, before end: [UInt8]?,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
         limitResidency()
-        unsafe try view.forEachRow(below: parent, after: keyName, body)
+        unsafe try view.forEachRow(below: parent, after: keyName, before: end, body)
     }
 
     package func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]]
