@@ -253,7 +253,7 @@ let tools: [Target] = [
         linkerSettings: [.linkedLibrary("ssl"), .linkedLibrary("crypto")]),
     .target(
         name: "BenchmarkSupport",
-        dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "TLS", "ToolOutput", "TypedText", histogram],
+        dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "PosixIO", "TLS", "ToolOutput", "TypedText", histogram],
         path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),
     .executableTarget(
         name: "aviary-bench",

@@ -48,4 +48,20 @@ import Testing
         #expect(limit(.init(writes: false, nanoseconds: 300, serverCores: 0.22, otherCores: 1.5)) == .otherLoad)
         #expect(limit(.init(writes: false, nanoseconds: 30, serverCores: 1, diskSync: 140)) == .serverCPU)
     }
+
+    @Test(
+        "servers that fill the machine's cores are limited by the CPU, even if their queue is short",
+        arguments: [false, true])
+    func fullMachine(writes: Bool) {
+        let single = WriteLatency([probe("3.9-aviary", "leader", sync: 10, write: 14)])
+        func limit(serverCores: Double, machineCores: Int) -> Bottleneck.Resource {
+            let load = Bottleneck.Saturation(
+                writes: writes, nanoseconds: 1, generatorShare: 0.5, serverCores: serverCores, diskSync: 4,
+                machineCores: machineCores)
+            return Bottleneck.ofThroughput(load, single).resource
+        }
+        #expect(limit(serverCores: 1.15, machineCores: 2) == .serverCPU)
+        #expect(limit(serverCores: 1.05, machineCores: 2) == .links)
+        #expect(limit(serverCores: 1.15, machineCores: 8) == .links)
+    }
 }

@@ -1,3 +1,5 @@
+import PosixIO
+
 /// The resource that limits a result, and the evidence for it.
 package struct Bottleneck {
     package enum Resource: String {
@@ -31,6 +33,13 @@ package struct Bottleneck {
         var isRateLimited = false
         /// The CPU time of processes other than the tool and its servers.
         var otherCores = 0.0
+        var machineCores = ResourceLimits.current.processorCount
+
+        /// Whether the tool's own servers have no idle core. A request then waits for the CPU, however briefly.
+        var fillsMachine: Bool {
+            guard let serverCores else { return false }
+            return serverCores + generatorShare + otherCores >= 0.8 * Double(machineCores)
+        }
     }
 
     /// A write waits for the group before it and then for its own, on the leader and on a follower. Up to this multiple
@@ -63,13 +72,13 @@ package struct Bottleneck {
                 "Its thread used \(Format.decimal(100 * load.generatorShare, 0)) % of a core, so the servers may do more."
                     + " Raise --threads on a machine with free cores.")
         }
-        if load.nanoseconds <= batchingFactor * alone {
+        if load.nanoseconds <= batchingFactor * alone, !load.fillsMachine {
             return Bottleneck(
                 load.writes ? ofLatency(single).resource : .links,
                 "\(times) and \(Format.time(alone)) alone, so more requests in flight may raise the rate; see"
                     + " 'aviary-bench help cluster'.")
         }
-        if load.writes, let sync = load.diskSync, load.nanoseconds <= batchingFactor * sync {
+        if load.writes, let sync = load.diskSync, load.nanoseconds <= batchingFactor * sync, !load.fillsMachine {
             return Bottleneck(.disk, "\(times), when each sync takes \(Format.time(sync)).")
         }
         if load.isRateLimited {
