@@ -54,6 +54,17 @@ def test_another_command_has_the_latency_of_the_volume(tmp_path):
     assert figures(run_bench(tmp_path, line), "p50")["set/1x1", "aviaryd"] >= 10e6
 
 
+def test_a_round_on_a_volume_counts_its_bytes_and_notices_other_load(tmp_path):
+    line = f"server --servers aviaryd --workloads set/4x1 --volume {SMALL} {BRIEF}"
+    with subprocess.Popen(["sh", "-c", "while :; do :; done"]) as load:
+        try:
+            document = run_bench(tmp_path, line)
+        finally:
+            load.kill()
+    assert figures(document, "bytes-per-write")["set/4x1", "aviaryd"] > 100
+    assert "noisy machine" in json.dumps(document["findings"])
+
+
 def test_a_failed_start_releases_the_volume(tmp_path):
     line = f"volume --servers broken=/bin/false --directory scratch {SMALL}"
     assert "broken exited during startup" in run_bench(tmp_path, line, status=1)

@@ -4,6 +4,8 @@ final class RoundMeter {
         var server = ProcessUsage()
         var own = ProcessUsage.own
         var machine = ProcessorUse.now
+        /// The processes that work for modeled volumes. Kernel threads come and go.
+        var volumeWorkers: [Int32: ProcessUsage] = [:]
         var diskBytes: UInt64?
     }
 
@@ -21,24 +23,35 @@ final class RoundMeter {
 
     func start() {
         counters = server.counters()
-        before = Sample(server: server.usage(), diskBytes: disk.writtenBytes())
+        before = sample()
     }
 
     func stop() {
-        after = Sample(server: server.usage(), diskBytes: disk.writtenBytes())
+        after = sample()
         for (name, value) in server.counters() where !MeasuredServer.isStatistic(name) {
             if let earlier = counters[name], earlier != value { moved[name] = value - earlier }
         }
     }
 
+    private func sample() -> Sample {
+        var sample = Sample(server: server.usage(), diskBytes: disk.writtenBytes())
+        guard !server.volumes.isEmpty else { return sample }
+        for process in Set(server.volumes.flatMap(\.processes)) {
+            sample.volumeWorkers[process] = ProcessUsage(processes: [process])
+        }
+        sample.diskBytes = try? server.volumes.reduce(0) { $0 + UInt64(try $1.traffic().writtenBytes) }
+        return sample
+    }
+
     func round(_ result: LoadResult) -> RoundResult {
         let (used, generator) = (after.server.since(before.server), after.own.since(before.own))
         let busy = Int64(clamping: after.machine.busyNanoseconds - before.machine.busyNanoseconds)
-        let known = Int64(clamping: used.processorNanoseconds + generator.processorNanoseconds)
+        let volumes = after.volumeWorkers.map { $1.since(before.volumeWorkers[$0] ?? ProcessUsage()) }
+        let known = Int64(clamping: ([used, generator] + volumes).reduce(0) { $0 + $1.processorNanoseconds })
         return RoundResult(
             result: result, server: server.processes.isEmpty ? nil : used, generator: generator,
-            // The CPU time of an external server, or of a volume's kernel threads, cannot be distinguished from other load.
-            othersNanoseconds: server.processes.isEmpty || !server.volumes.isEmpty ? 0 : UInt64(max(0, busy - known)),
+            // The CPU time of an external server cannot be distinguished from other load.
+            othersNanoseconds: server.processes.isEmpty ? 0 : UInt64(max(0, busy - known)),
             stolenNanoseconds: after.machine.stolenNanoseconds - before.machine.stolenNanoseconds,
             diskBytes: after.diskBytes.flatMap { end in before.diskBytes.map { end - $0 } }, counters: moved)
     }

@@ -10,6 +10,8 @@ final class MountedVolume {
     private let owner: ChildProcess
     /// The name of the loop device, such as `loop0`.
     private let device: Substring
+    /// The process that delays and stores the blocks.
+    private let model: Int32?
 
     /// Formats a new volume, and mounts it on an existing directory.
     init(_ model: VolumeModel, at path: String) throws {
@@ -27,6 +29,7 @@ final class MountedVolume {
             throw BenchmarkError("cannot mount the volume model at \(path); last output:\n\(owner.outputTail)")
         }
         device = name
+        self.model = TextFile.line("\(state)/model.pid").flatMap { Int32($0) }
     }
 
     // The unmount writes all dirty pages at the volume's speed.
@@ -38,6 +41,12 @@ final class MountedVolume {
         try ScratchDirectory.evict(path)
         try ChildProcess.run(ChildProcess.find("umount", package: "mount"), [path], logPath: logPath)
         try ChildProcess.run(ChildProcess.find("mount", package: "mount"), ["/dev/\(device)", path], logPath: logPath)
+    }
+
+    /// The processes that work for the volume: its model and the kernel's threads, which do not say whom they serve.
+    var processes: [Int32] {
+        let threads = TextFile.read("/proc/2/task/2/children")?.split(separator: " ") ?? []
+        return [model].compactMap { $0 } + threads.compactMap { Int32($0) }
     }
 
     /// Returns the device's cumulative reads and writes.
@@ -68,6 +77,7 @@ final class MountedVolume {
 
         touch blocks
         setsid nice -n -15 ./model "$PWD/blocks" &
+        echo $! >model.pid
         until [ -s blocks ]; do
             kill -0 $!
             sleep 0.02
