@@ -10,7 +10,8 @@ struct AviaryBench: AsyncParsableCommand {
         commandName: "aviary-bench",
         abstract: "Benchmark your own cluster, or compare Aviary with ZooKeeper, etcd and baselines.",
         discussion: """
-            Start with 'aviary-bench check', which takes about a minute.
+            Start with 'aviary-bench check', which takes about a minute. 'server' and 'cluster' measure sustained \
+            rates, and compare servers.
 
             Servers are compared within one run, in alternating rounds. The disk and loopback baselines are measured \
             in the same run and printed with the results. Do not compare results from different machines or days.
@@ -28,13 +29,14 @@ struct AviaryBench: AsyncParsableCommand {
             An interrupted run ends by its signal.
             """,
         version: "aviary-bench \(Release.version)",
-        subcommands: [CheckCommand.self],
+        subcommands: [CheckCommand.self, ServerCommand.self, ClusterCommand.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Workload",
                 subcommands: [
-                    ServerCommand.self, ClusterCommand.self, SweepCommand.self, CoordinationCommand.self,
-                    ReplayCommand.self, ReadsCommand.self, ScaleCommand.self,
+                    SweepCommand.self, CoordinationCommand.self, ReplayCommand.self, ReadsCommand.self,
+                    ScaleCommand.self,
+                    WorkloadCommand.self, CompareCommand.self,
                 ]),
             CommandGroup(
                 name: "Failure and stress",
@@ -43,17 +45,12 @@ struct AviaryBench: AsyncParsableCommand {
                     VolumeCommand.self, SoakCommand.self,
                 ]),
             CommandGroup(name: "Embedded store", subcommands: [EmbeddedCommand.self, CollectionsCommand.self]),
+            CommandGroup(name: "Preset", subcommands: [CurvesCommand.self, ResultsCommand.self, CrowdCommand.self]),
             CommandGroup(
-                name: "Preset",
-                subcommands: [
-                    CurvesCommand.self, ResultsCommand.self, CrowdCommand.self,
-                ]),
-            CommandGroup(
-                name: "Baseline and cost",
+                name: "Developer",
                 subcommands: [
                     DiskCommand.self, LMDBCommand.self, FloorServerCommand.self, CoresCommand.self, CountsCommand.self,
                 ]),
-            CommandGroup(name: "File", subcommands: [WorkloadCommand.self, CompareCommand.self]),
         ],
         defaultSubcommand: ServerCommand.self)
 

@@ -44,36 +44,32 @@ struct AviaryControl: AsyncParsableCommand {
         version: "aviaryctl \(Release.version)",
         groupedSubcommands: [
             CommandGroup(
-                name: "Directory",
-                subcommands: [
-                    InspectCommand.self, VerifyCommand.self, LogCommand.self, StoreCommand.self, RepairCommand.self,
-                    RebuildCommand.self,
-                    ImportCommand.self, EditCommand.self,
-                    RecoverQuorumCommand.self,
-                ]),
-            CommandGroup(
-                name: "Snapshot", subcommands: [SnapshotCommand.self, RestoreCommand.self, RestoreSubtreeCommand.self]),
-            CommandGroup(
-                name: "ZooKeeper",
-                subcommands: [
-                    MigrateCommand.self, ImportZooKeeperCommand.self, CheckZooKeeperCommand.self,
-                    TailZooKeeperCommand.self,
-                    CutoverCommand.self, ExportZooKeeperCommand.self, MigrationAgentCommand.self,
-                ]),
-            CommandGroup(
                 name: "Server",
                 subcommands: [
-                    StatusCommand.self, ClusterCommand.self, CompactCommand.self, ScrubCommand.self,
-                    JobsCommand.self, ReloadCommand.self, PodCommand.self,
+                    StatusCommand.self, ClusterCommand.self, TopCommand.self, SessionCommand.self, LogLevelCommand.self,
+                    ReloadCommand.self, JobsCommand.self, CompactCommand.self, ScrubCommand.self, PodCommand.self,
                 ]),
-            CommandGroup(
-                name: "Diagnostic", subcommands: [TopCommand.self, SessionCommand.self, LogLevelCommand.self]),
-            CommandGroup(name: "Security", subcommands: [CertificatesCommand.self, UserCommand.self]),
             CommandGroup(
                 name: "Client",
                 subcommands: [
                     GetCommand.self, ListCommand.self, CreateCommand.self, SetCommand.self, RemoveCommand.self,
                     ACLCommand.self, WatchCommand.self,
+                ]),
+            CommandGroup(
+                name: "Backup", subcommands: [SnapshotCommand.self, RestoreSubtreeCommand.self, RestoreCommand.self]),
+            CommandGroup(name: "Security", subcommands: [CertificatesCommand.self, UserCommand.self]),
+            CommandGroup(
+                name: "Directory",
+                subcommands: [
+                    InspectCommand.self, VerifyCommand.self, LogCommand.self, StoreCommand.self, RepairCommand.self,
+                    RebuildCommand.self, ImportCommand.self, EditCommand.self, RecoverQuorumCommand.self,
+                ]),
+            CommandGroup(
+                name: "ZooKeeper",
+                subcommands: [
+                    MigrateCommand.self, ImportZooKeeperCommand.self, CheckZooKeeperCommand.self,
+                    TailZooKeeperCommand.self, CutoverCommand.self, ExportZooKeeperCommand.self,
+                    MigrationAgentCommand.self,
                 ]),
         ])
 }

@@ -29,6 +29,8 @@ struct GRDBComparison: AsyncParsableCommand {
     var seconds = 0.5
     @Option(help: "Keep temporary data in a new subdirectory of this directory. Must be on a real disk.")
     var directory = ".aviary-bench"
+    @Flag(help: "Measure only Aviary, for example under a profiler.")
+    var withoutPeers = false
     @Flag(help: "Print one JSON document instead of tables.")
     var json = false
 
@@ -55,14 +57,15 @@ struct GRDBComparison: AsyncParsableCommand {
         printError("warning: the times of a debug build are not meaningful; build with -c release")
         #endif
         var tables: [ComparisonTable] = []
-        for multiple in numbers(sizes) { tables.append(try await measure(recordCount: multiple * records)) }
-        if json {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-            print(String(decoding: try encoder.encode(["tables": tables]), as: UTF8.self))
-        } else {
-            print(tables.map(\.text).joined(separator: "\n\n"))
+        for multiple in numbers(sizes) {
+            let table = try await measure(recordCount: multiple * records)
+            tables.append(table)
+            if !json { try FileHandle.standardOutput.write(contentsOf: Data("\(table.text)\n\n".utf8)) }
         }
+        guard json else { return }
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+        print(String(decoding: try encoder.encode(["tables": tables]), as: UTF8.self))
     }
 
     private func measure(recordCount: Int) async throws -> ComparisonTable {
@@ -72,7 +75,7 @@ struct GRDBComparison: AsyncParsableCommand {
             )
         }
         let comparison = QueryComparison(
-            kinds: grdb + StoreKind.sqlite + [.aviary],
+            kinds: (withoutPeers ? [] : grdb + StoreKind.sqlite) + [.aviary],
             recordCount: recordCount,
             rounds: QueryRounds(count: rounds, duration: .seconds(seconds), taskCounts: numbers(readers)),
             directory: "\(directory)/grdb-comparison-\(UUID())", reportStep: { ProgressReporter.step($0) })

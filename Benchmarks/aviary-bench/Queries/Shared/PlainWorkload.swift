@@ -58,12 +58,13 @@ struct PlainWorkload: QueryWorkload {
             guard try store.get(Self.key(index)).first == balances[index] else {
                 throw WrongResult(storeName: storeName, subject: row.rawValue)
             }
-        case .page:
-            let previous = random.number(below: balances.count - Self.pageLength)
+        case .page, .scan:
+            let length = row == .page ? Self.pageLength : min(row.operationCount, balances.count - 1)
+            let previous = random.number(below: balances.count - length)
             let expected = PageSummary(
-                count: Self.pageLength, valueByteCount: Self.pageLength * Self.value.count,
-                lastKey: Self.key(previous + Self.pageLength))
-            guard try store.page(after: Self.name(previous), limit: Self.pageLength) == expected else {
+                count: length, valueByteCount: length * Self.value.count,
+                lastKey: Self.key(previous + length))
+            guard try store.page(after: Self.name(previous), limit: length) == expected else {
                 throw WrongResult(storeName: storeName, subject: row.rawValue)
             }
         case .transfer:

@@ -63,7 +63,7 @@ struct QueryComparison {
             switch row {
             case .load, .close: samples += loads.filter { $0.row == row.rawValue }
             case .open: samples += try await measureOpening(&workloads)
-            case .get, .page, .transfer: samples += try await rounds.measure(row, &workloads)
+            case .get, .page, .scan, .transfer: samples += try await rounds.measure(row, &workloads)
             }
         }
         for workload in workloads { try await workload.close() }
