@@ -33,22 +33,47 @@ struct ScanCostTests {
         try await store.close()
     }
 
-    @Test("a scan yields each record once when some of them are unusual", arguments: [false, true])
-    func unusualRecords(usesIndex: Bool) async throws {
+    @Test("a scan yields each readable record once, also from a token", arguments: [false, true], [false, true])
+    func unusualRecords(usesIndex: Bool, isDescending: Bool) async throws {
         let store = try await MetadataStore.inMemory()
         let byID = RecordIndex("id", key: \Item.id)
-        let items = RecordCollection("/items", key: \Item.id).indexed(by: byID)
+        let skipped = Counter()
+        let items = RecordCollection("/items", key: \Item.id).indexed(by: byID).skippingUnreadable { _, _ in
+            skipped.count.add(1, ordering: .relaxed)
+        }
         try await items.insert(contentsOf: (0..<120).map(Item.init), into: store)
-        // A name that begins with a dollar sign could hide a version, so these records take the general path.
-        for id in [0, 24, 25, 26, 60, 119] {
-            try await store.set(items.path(of: Item(id: id)), #"{"$note":1,"id":\#(id)}"#)
+        // A name that begins with a dollar sign could hide a version, so these records take the general decoder.
+        for id in [1, 30, 118] { try await store.set(items.path(of: Item(id: id)), #"{"$note":1,"id":\#(id)}"#) }
+        let unreadable = [0, 24, 25, 26, 60, 119]
+        for id in unreadable { try await store.set(items.path(of: Item(id: id)), "{}") }
+        func scan(after token: PageToken?) -> RecordScan<Item> {
+            usesIndex
+                ? items.scan(by: byID, after: token, descending: isDescending, in: store)
+                : items.scan(after: token, descending: isDescending, in: store)
         }
-        var ids: [Int] = []
-        for try await (item, _) in usesIndex ? items.scan(by: byID, in: store) : items.scan(in: store) {
-            ids.append(item.id)
-        }
-        #expect(ids == Array(0..<120))
+        let readable = (0..<120).filter { !unreadable.contains($0) }
+        let expected = isDescending ? readable.reversed() : readable
+
+        var found: [(record: Item, token: PageToken)] = []
+        for try await element in scan(after: nil) { found.append(element) }
+        #expect(found.map(\.record.id) == expected && skipped.count.load(ordering: .relaxed) == unreadable.count)
+
+        var rest: [Int] = []
+        for try await (item, _) in scan(after: found[39].token) { rest.append(item.id) }
+        #expect(rest == Array(expected.dropFirst(40)))
         try await store.close()
+    }
+
+    @Test("a scan needs no further read for a record that the general decoder accepts")
+    func closedStore() async throws {
+        let store = try await MetadataStore.inMemory()
+        let items = RecordCollection("/items", key: \Item.id)
+        try await items.insert(contentsOf: (0..<3).map(Item.init), into: store)
+        try await store.set(items.path(of: Item(id: 1)), #"{"$note":1,"id":1}"#)
+        var iterator = items.scan(in: store).makeAsyncIterator()
+        #expect(try await iterator.next()?.record.id == 0)
+        try await store.close()
+        #expect(try await iterator.next()?.record.id == 1)
     }
 
     @Test("a scan decodes only the records that its caller takes, and its tokens survive as text")

@@ -126,6 +126,25 @@ struct ViewCursorTests {
         #expect(try pages(ChildRange(limit: 1), open(driver), driver) == [[name(0)]])
     }
 
+    @Test("skips the deleted start of a queue whose parent's path is too long to be cached")
+    func skipsHeadBelowLongPath() throws {
+        let top = "/" + String(repeating: "t", count: PathCache.pathByteCountMax)
+        let queue = "\(top)/queue"
+        let total = ViewCursor.countedCountMax + 1_000
+        let driver = try makeDriver(count: 0)
+        for path in [top, queue] { try driver.create(path) }
+        let items = (0..<total).map { "\(queue)/\(10_000 + $0)" }
+        for item in items { try driver.create(item) }
+        try checkpoint(driver)
+        for item in items.dropLast(900) { try driver.run(.delete) { $0.append(deleteRequest: item, version: -1) } }
+        let view = open(driver)
+        func firstPage() throws -> [[UInt8]] {
+            try driver.tree.children(of: Array(queue.utf8), ChildRange(limit: 1), in: view).children.map(\.name)
+        }
+        #expect(try firstPage() == [])
+        #expect(try firstPage() == [name(total - 900)])
+    }
+
     @Test("merges changed values that exceed one excerpt", arguments: [100, 60_000])
     func exceedsExcerpt(byteCount: Int) throws {
         let driver = try makeDriver(count: 2_000)

@@ -67,7 +67,7 @@ public struct RecordScan<Record: Codable & Sendable>: AsyncSequence, Sendable {
         private var nextIndex = 0
         /// The next read begins after this name.
         private var position: EncodedKey?
-        /// Set after an unusual record. That needs further reads, and its view may have ended, so its part is read again.
+        /// Set when a record needs further reads. The view may have ended, so the scan reads the part again.
         private var eagerCount: Int?
         private var hasEnded = false
         /// The names that the pages so far have examined.

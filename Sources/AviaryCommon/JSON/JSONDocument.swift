@@ -153,7 +153,7 @@ final class JSONDocument {
         return (magnitude, isNegative)
     }
 
-    /// A positive number without an exponent, whose digits fit in a `Double`. One division then rounds it correctly.
+    /// A number of at least 1 without an exponent, whose digits fit in a `Double`. One division then rounds it correctly.
     private func shortDecimal(at index: Int) -> Double? {
         let range = tokens[index].range
         guard tokens[index].kind == .number, range.count <= 17, (0x31...0x39).contains(text[range.lowerBound]) else {

@@ -94,6 +94,33 @@ struct CanonicalJSON: Hashable {
         return Dictionary(uniqueKeysWithValues: items.map { (CanonicalJSON(document, at: $0.index - 1).text, $0) })
     }
 
+    /// Each value of an object, with the other object's value of that name; nil unless both are objects.
+    ///
+    /// Unlike `members`, it copies and hashes no name, because a merge may compare every pair of elements of an array.
+    func members(beside other: CanonicalJSON) -> UnfoldSequence<(CanonicalJSON, CanonicalJSON?), (Int, Int)>? {
+        guard kind == .object, other.kind == .object else { return nil }
+        return sequence(state: (index + 1, other.index + 1)) { names -> (CanonicalJSON, CanonicalJSON?)? in
+            guard let (name, value) = member(at: names.0) else { return nil }
+            names.0 = value.end
+            while let (otherName, otherValue) = other.member(at: names.1), !name.precedes(otherName) {
+                names.1 = otherValue.end
+                if name == otherName { return (value, otherValue) }
+            }
+            return (value, nil)
+        }
+    }
+
+    /// The index of the first token after this value.
+    private var end: Int { document.tokens[index].next }
+
+    private func member(at token: Int) -> (name: CanonicalJSON, value: CanonicalJSON)? {
+        token < end ? (CanonicalJSON(document, at: token), CanonicalJSON(document, at: token + 1)) : nil
+    }
+
+    private func precedes(_ other: CanonicalJSON) -> Bool {
+        withBytes { bytes in other.withBytes { bytes.precedes($0) } }
+    }
+
     var elements: [CanonicalJSON]? { kind == .array ? items : nil }
 
     private var items: [CanonicalJSON] { document.items(of: index).map { CanonicalJSON(document, at: $0) } }
@@ -132,9 +159,9 @@ struct CanonicalJSON: Hashable {
     /// Whether the other value has replaced a part of this one. Absent members, order and spelling do not count.
     func contradicts(_ other: CanonicalJSON) -> Bool {
         guard kind != .null, self != other else { return false }
-        if let members, let others = other.members {
+        if let members = members(beside: other) {
             if let name = enumCase, other.enumCase ?? name != name { return true }
-            return members.contains { name, value in others[name].map(value.contradicts) ?? false }
+            return members.contains { value, other in other.map(value.contradicts) ?? false }
         }
         if let elements, let others = other.elements {
             return Set(elements).subtracting(others).contains { others.allSatisfy($0.contradicts) }
@@ -147,8 +174,8 @@ struct CanonicalJSON: Hashable {
     /// Whether this value may have data that the other lacks.
     func exceeds(_ other: CanonicalJSON) -> Bool {
         guard kind != .null, self != other else { return false }
-        if let members, let others = other.members {
-            return members.contains { name, value in others[name].map(value.exceeds) ?? (value.kind != .null) }
+        if let members = members(beside: other) {
+            return members.contains { value, other in other.map(value.exceeds) ?? (value.kind != .null) }
         }
         if let elements, let others = other.elements {
             return !Set(elements.map(\.unordered)).isSubset(of: others.map(\.unordered))

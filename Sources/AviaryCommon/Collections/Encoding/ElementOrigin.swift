@@ -74,8 +74,6 @@ struct ElementOrigin {
 
     /// The number of equal values.
     private static func likeness(_ first: CanonicalJSON, _ second: CanonicalJSON?) -> Int {
-        guard let members = first.members else { return first == second ? 1 : 0 }
-        let others = second?.members
-        return members.reduce(0) { $0 + likeness($1.value, others?[$1.key]) }
+        second.flatMap(first.members(beside:))?.reduce(0) { $0 + likeness($1.0, $1.1) } ?? (first == second ? 1 : 0)
     }
 }

@@ -8,7 +8,7 @@ struct RecordRows {
     /// `position` is the name of the index entry, or the primary key.
     typealias Place = (name: EncodedKey, position: EncodedKey)
 
-    /// A record that a query must examine, because it is old, cannot be decoded, or disagrees with its name or its entry.
+    /// A record that a query must examine, because it cannot be decoded, or disagrees with its name or its entry.
     struct Unusual {
         /// The name of the entry, or of the record if there is no index.
         let position: EncodedKey
@@ -66,14 +66,19 @@ struct RecordRows {
             let child = children.rows[nextChild]
             nextChild += 1
             guard let index else {
-                guard let record = decoder.decode(Record.self, child.data, in: children.bytes),
+                guard
+                    let record = decoder.decode(Record.self, child.data, in: children.bytes)
+                        ?? (try? schema.decode(layout.records.value(of: child, in: children))),
                     case let key = schema.key(record), hasName(child, key)
                 else { return unusual(record: child) }
                 if body(record, (key, key)) { continue } else { break }
             }
             guard let (name, row) = nextNamedRecord() else { continue }
             let position = EncodedKey(bytes: children.name(of: child))
-            guard let record = decoder.decode(Record.self, row.data, in: records.bytes), schema.key(record) == name,
+            guard
+                let record = decoder.decode(Record.self, row.data, in: records.bytes)
+                    ?? (try? schema.decode(value(of: row, named: name))),
+                schema.key(record) == name,
                 let first = schema.firstEntry(of: record, named: name, having: position, in: index, for: query)
             else { return unusual(entry: child, of: index, naming: name, row) }
             if first == position, !body(record, (name, position)) { break }
@@ -93,6 +98,10 @@ struct RecordRows {
         return row.details == nil ? nil : (name, row)
     }
 
+    private func value(of record: ViewedPage.Row, named name: EncodedKey) -> ZnodeValue {
+        ZnodeValue(path: layout.records.path(of: name), data: records.data(of: record))
+    }
+
     private func unusual(record: ViewedPage.Row) -> Unusual {
         let value = layout.records.value(of: record, in: children)
         return Unusual(position: EncodedKey(bytes: children.name(of: record)), record: value, entry: nil)
@@ -103,7 +112,7 @@ struct RecordRows {
     {
         Unusual(
             position: EncodedKey(bytes: children.name(of: entry)),
-            record: ZnodeValue(path: layout.records.path(of: name), data: records.data(of: record)),
+            record: value(of: record, named: name),
             entry: layout.entries[index].value(of: entry, in: children))
     }
 }

@@ -246,9 +246,8 @@ private struct Scan {
         if names?.count != Int(parent.childCount) { names = nil }
         guard head != nil || names != nil else { return }
         // The parent of a busy queue has usually gained a child, which is no reason to stop the other threads.
-        guard (try? cursor.present.find(path, wantsData: false))?.found.node.createCount == parent.createCount else {
-            return
-        }
+        let present = try? cursor.present.find(path, wantsData: false)
+        if let present, present.found.node.createCount != parent.createCount { return }
         try cursor.enterAlone { tree throws(TreeFailure) in
             guard !tree.isWithinCommand, let present = try tree.locate(path)?.node, present.id == parent.id,
                 present.createCount == parent.createCount
