@@ -35,7 +35,8 @@ enum ComparisonHelp {
           zipf-set            only sets, of keys that are chosen like zipf's
           half                one get for each set
           multi               four sets in one transaction
-          list                100 children; list/1x1/100000 lists 100,000
+          list                100 children; list/1x1/100000 lists 100,000, and
+                              list/1x1/100/32 has names of 32 bytes (9 to 1,000)
           create, sequential  in one directory per connection; the znodes
                               are verified and deleted after each round
           delete              deletes the znodes from a round of creates

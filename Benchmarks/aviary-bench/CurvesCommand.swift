@@ -13,6 +13,7 @@ struct CurvesCommand: ParsableCommand {
               writers, readers       1 to 1,000 clients
               set-size, get-size     values of 10 bytes to 1 MB
               children               lists of 10 to 100,000 children
+              name-size              lists of 1,000 names of 10 to 500 bytes
               sync-time              0 to 700 ms added to each sync
               round-trip             0 to 100 ms between the servers
               loaded-disk,           those delays, combined with high rates or

@@ -20,7 +20,7 @@ def bench(tmp_path):
 
 def test_every_kind_of_workload_is_answered_rightly(bench):
     workloads = [f"{kind}/2x4" for kind in ["zipf", "zipf-set", "half", "exists", "multi", "create", "sequential", "delete"]]
-    workloads += ["list/1x2/100", "list/1x1/100000", "mixed/2x2/1000000", "set/3x8/16@500"]
+    workloads += ["list/1x2/100/32", "list/1x1/100000", "mixed/2x2/1000000", "set/3x8/16@500"]
     document = bench(f"server --keys 16 --servers aviaryd --workloads {','.join(workloads)} {BRIEF}")
     assert [row["workload"] for row in document["workloads"]] == workloads
     rounds = [row["servers"][0]["rounds"][0] for row in document["workloads"]]

@@ -11,6 +11,7 @@ CASES = [
     (r"curves: Size of a set: (.+)", r"Writes of \1"),
     (r"curves: Size of a get: (.+)", r"Reads of \1"),
     (r"curves: Children per list: (.+)", r"Lists of \1 children"),
+    (r"curves: Size of a listed name: (.+)", r"Lists of 1,000 names of \1"),
     (r"curves: Added sync time: (.+)", r"Small writes with \1 added to each sync"),
     (r"curves: Slow disks under load: (.+), saturated", r"Writes at saturation with \1 added to each sync"),
     (r"curves: Slow disks under load: (.+), (.+)/s", r"\2 writes a second with \1 added to each sync"),

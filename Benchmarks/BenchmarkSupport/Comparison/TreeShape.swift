@@ -12,7 +12,9 @@ struct TreeShape: Sendable, Equatable {
     /// - Parameter workload: nil for the run's default tree.
     init(_ workload: Workload?, on recipe: ServerRecipe, _ options: ServerComparison.Options) throws {
         if let childCount = workload?.childCount {
-            keys = try KeySpace(root: "bench-list-\(childCount)", keyCount: childCount, depth: 2)
+            let nameByteCount = workload?.nameByteCount ?? KeySpace.usualNameByteCount
+            keys = try KeySpace(root: "bench-list-\(childCount)-\(nameByteCount)", keyCount: childCount, depth: 2)
+            keys.nameByteCount = nameByteCount
             keys.parent = recipe.root
             valueByteCounts = 0...0
             return

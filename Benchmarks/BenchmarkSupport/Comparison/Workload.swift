@@ -24,6 +24,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
 
     package static let valueByteCountMax = 64 << 20
     package static let ratePerSecondMax = 10_000_000
+    private static let nameByteCounts = KeySpace.usualNameByteCount...1000
     /// The largest value that fits into one HTTP/2 frame together with the longest key.
     private static let etcdValueByteCountMax = 16_000
 
@@ -34,6 +35,8 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
     package var valueByteCount: Int?
     /// The number of children to list. Nil for kinds other than `list`.
     package var childCount: Int?
+    /// The length of the listed names, or nil for the usual one.
+    var nameByteCount: Int?
     /// The request rate of an open loop, or nil for a closed loop.
     package var ratePerSecond: Int?
     package private(set) var file: WorkloadFile?
@@ -52,12 +55,17 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         let halves = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
         var parts = halves[0].split(separator: "/", omittingEmptySubsequences: false)
         var file: WorkloadFile?
+        var nameByteCount: Int?
         let isBuiltIn = BuiltInWorkloads.names.contains(String(parts[0]))
         if let end = parts.lastIndex(where: { $0.hasSuffix(".workload") }) ?? (isBuiltIn ? 0 : nil) {
             let found = try WorkloadFile.load(parts[...end].joined(separator: "/"))
             parts.replaceSubrange(...end, with: [Kind.file.rawValue[...]])
             if parts.count == 1 { parts.append("\(found.sessionCount)x\(found.outstandingCount)") }
             file = found
+        }
+        if parts.count == 4, parts[0] == "list", let length = Int(parts[3]), Self.nameByteCounts ~= length {
+            parts.removeLast()
+            nameByteCount = length
         }
         let shape = (parts.dropFirst().first ?? "").split(separator: "x")
         let size = parts.count == 3 ? Int(parts[2]) : nil
@@ -74,6 +82,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         }
         self.init(kind, connections, outstanding, valueByteCount: kind == .list ? nil : size)
         self.file = file
+        self.nameByteCount = nameByteCount
         if kind == .list { childCount = size ?? 100 }
         guard halves.count == 2 else { return }
         guard let rate = Int(halves[1]), 1...Self.ratePerSecondMax ~= rate, !kind.grows else {
@@ -124,7 +133,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
     }
 
     package var description: String {
-        let size = (childCount ?? valueByteCount).map { "/\($0)" } ?? ""
+        let size = [childCount ?? valueByteCount, nameByteCount].compactMap { $0.map { "/\($0)" } }.joined()
         return
             "\(file?.name ?? kind.rawValue)/\(connectionCount)x\(outstandingCount)\(size)\(ratePerSecond.map { "@\($0)" } ?? "")"
     }

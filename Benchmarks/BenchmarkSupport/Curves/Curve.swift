@@ -8,6 +8,7 @@ package enum Curve: String, Sendable, CaseIterable {
     case setSize = "set-size"
     case getSize = "get-size"
     case children
+    case nameSize = "name-size"
     case syncTime = "sync-time"
     case loadedDisk = "loaded-disk"
     case roundTrip = "round-trip"
@@ -53,6 +54,7 @@ package enum Curve: String, Sendable, CaseIterable {
         case .setSize: "Size of a set"
         case .getSize: "Size of a get"
         case .children: "Children per list"
+        case .nameSize: "Size of a listed name"
         case .syncTime: "Added sync time"
         case .loadedDisk: "Slow disks under load"
         case .roundTrip: "Round trip between servers"
@@ -77,6 +79,13 @@ package enum Curve: String, Sendable, CaseIterable {
                 var list = Workload(.list, 16, 1)
                 list.childCount = count
                 return point(Format.count(count), list)
+            }
+        case .nameSize:
+            [10, 32, 100, 500].map { count in
+                var list = Workload(.list, 16, 1)
+                list.childCount = 1000
+                list.nameByteCount = count
+                return point("\(count) B", list)
             }
         case .syncTime: [0, 1, 10, 100, 700].map { slowDisk($0, Workload(.set, 16, 1)) }
         case .roundTrip: [0, 1, 10, 100].map { longLinks($0, Workload(.set, 16, 1)) }

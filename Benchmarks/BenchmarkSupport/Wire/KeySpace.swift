@@ -8,6 +8,7 @@ package struct KeySpace: Sendable, Equatable {
     package static let keyCountMax = 100_000_000
     package static let depthMax = 32
     static let directoryCountMax = 100_000
+    static let usualNameByteCount = 9
 
     /// The existing znode that contains the keys, or empty for the root. It does not count towards `depth`.
     var parent = ""
@@ -19,6 +20,8 @@ package struct KeySpace: Sendable, Equatable {
     package var depth: Int
     /// If true, the server appends a ten-digit sequence number to each name.
     var isSequential = false
+    /// The length of a key's name, which leading zeros fill.
+    var nameByteCount = usualNameByteCount
     /// The number of keys per directory. Request templates and `PathComposer` support only the default.
     var childCount = directoryKeyCount
 
@@ -59,7 +62,8 @@ package struct KeySpace: Sendable, Equatable {
     /// Returns the path of a key. `directory` overrides the key's default directory.
     package func path(_ key: Int, directory: Int? = nil) -> String {
         let digits = String(key)
-        let name = (isSequential ? "k00" : "k") + String(repeating: "0", count: max(0, 8 - digits.count)) + digits
+        let zeros = String(repeating: "0", count: max(0, nameByteCount - 1 - digits.count))
+        let name = (isSequential ? "k00" : "k") + zeros + digits
         if depth == 1 { return "\(parent)/\(root)-\(name)" }
         if depth == 2 { return "\(parent)/\(root)/\(name)" }
         return "\(directoryPath(directory ?? key / childCount))/\(name)"
