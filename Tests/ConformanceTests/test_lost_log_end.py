@@ -1,6 +1,7 @@
 """A standalone server refuses a log that has lost its synced end, and a member recovers the writes from its peers."""
 
 import itertools
+import os
 import re
 import shutil
 import time
@@ -105,6 +106,20 @@ def test_a_repair_loses_nothing_if_the_store_has_the_writes(tmp_path):
         assert "LOST" not in aviaryctl("repair", server.data)
         assert has_all(server.start(), KEPT + LOST)
         assert last_zxid < create(server, ["/later"]) < last_zxid + 10
+
+
+def test_a_snapshot_replaces_the_lost_beginning_of_the_log(tmp_path):
+    with Aviary(tmp_path) as server:
+        with Wire(server.start().port) as wire:
+            wire.connect()
+            assert not any(wire.create(path, os.urandom(500_000)).error for path in LOST)
+        assert server.figure("snapshot_slot") == 0 and server.stop() == 0
+        (server.data / "log" / f"log-{1:016x}").unlink()
+        server.start()
+        wait_until(lambda: server.figure("snapshot_slot") > 0, 60, "a snapshot is written")
+        assert server.stop() == 0
+        shutil.rmtree(server.data / "store")
+        assert has_all(server.start(), LOST)
 
 
 @pytest.mark.parametrize("is_log_first", [False, True])

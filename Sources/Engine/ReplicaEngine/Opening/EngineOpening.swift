@@ -348,10 +348,9 @@ struct EngineOpening {
         engine.setObserver(observer)
         engine.shared.withLock { engine.membership.tracker.adopt($0, recovered: recovered) }
         engine.shared.withLock { engine.maintenance.jobs.history.deletions?.note($0) }
-        // A log that does not start at the first slot cannot rebuild a lost store without a snapshot.
-        if recovered.baseSlot > .none, parts.snapshotSlot == .none {
-            engine.maintenance.scheduler.request(.snapshot, after: recovered.baseSlot)
-        }
+        // A lost store can be rebuilt only if a snapshot reaches the start of the log.
+        let logStart = max(recovered.baseSlot, min(log.extent.start, appliedSlot))
+        if logStart > parts.snapshotSlot { engine.maintenance.scheduler.request(.snapshot, after: logStart) }
         let archiver = SnapshotArchiver(
             identity: directory.identityCopyPath, snapshots: directory.snapshots,
             lastSlot: max(recovered.highestSlot, appliedSlot),
