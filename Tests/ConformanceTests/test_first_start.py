@@ -39,6 +39,7 @@ def wait_until_all_wait(cluster):
     first = cluster[1]
     first.wait_until_listening()
     wait_until(lambda: "no configured server has a cluster" in first.word(b"mntr"), 30, "all have connected")
+    first.wait_for_output("all voters have connected, but none has a cluster")
     assert all("cluster none" in (server.data / "identity").read_text() for server in cluster)
 
 

@@ -97,7 +97,7 @@ def test_a_sole_voter_with_a_truncated_log_is_not_told_to_start_empty(tmp_path):
         server.kill()
         server.segment = min(server.data.glob("log/log-*"))
         os.truncate(server.segment, offset(server, PATHS[15]))
-        assert "empty directory" not in aviaryctl("repair", server.data, status=LOSSY)
+        assert "only myid" not in aviaryctl("repair", server.data, status=LOSSY)
         aviaryctl("repair", server.data, "--lossy")
         assert [path for path in znodes(server.data) if path in PATHS] == PATHS[:15]
 

@@ -461,6 +461,14 @@ package final class ClusterMember {
     }
 
     private func logMissingVoters() {
+        if formation.findsNoCluster {
+            logger.info(
+                """
+                all voters have connected, but none has a cluster yet, and --join or db.autocreate=false forbids this \
+                server to create one; if the wait continues, mount the data volumes, or for a new cluster, restart one \
+                voter with --initialize
+                """)
+        }
         let missing = formation.missingVoters
         guard !missing.isEmpty else { return }
         let reason = terms.isJoining ? "this server joins their cluster" : "a first start needs all of them"

@@ -188,10 +188,10 @@ package struct DirectoryRepair {
         guard isLossy else {
             plan.obstacles.append(
                 """
-                \(reason): put back a copy of the file, or restore a backup; --lossy continues without the lost \
-                records, and 
-                """
-                    + "--lossy --dry-run lists them first")
+                \(reason): put back a copy of the file, or restore a backup; if an intact store, a snapshot or the \
+                beginning of the log remains, --lossy continues without the lost records, and --lossy --dry-run \
+                lists them first
+                """)
             return
         }
         // A repair that was killed has left its store behind.

@@ -41,8 +41,8 @@ struct LogRepair {
             if error.isAccessFailure { throw error }
             return plan.obstacles.append(
                 "\(error): this server may have lost promises that it made; if the other voters have a quorum, move this "
-                    + "directory aside and start it with an empty directory, and it copies all data from its peers; otherwise keep "
-                    + "it, because it may hold the only copy")
+                    + "directory aside and start it with one that has only myid, and it copies all data from its peers; "
+                    + "otherwise keep it, because it may hold the only copy")
         }
         let found = log.recovered
         if found.report.damages.contains(where: \.isRepairableInPlace) { plan.add(.restoreHeaders) }

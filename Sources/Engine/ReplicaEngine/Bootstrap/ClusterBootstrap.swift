@@ -119,6 +119,9 @@ package struct ClusterBootstrap: Hashable, Sendable {
         return configured.voters.filter { $0 != own.replica && !isReady($0) }
     }
 
+    /// Whether this replica may only join a cluster, and all voters have reported that they have none.
+    package var findsNoCluster: Bool { isJoining && phase == .waiting && missingVoters.isEmpty }
+
     /// The reason why this directory does not match the configuration, if any. Check it before opening the engine.
     package var ownRefusal: BootstrapRefusal? {
         guard case .founded(let record) = phase, !isListed, !record.fits(configured) else { return nil }
