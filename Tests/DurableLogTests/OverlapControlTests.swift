@@ -6,12 +6,16 @@ import Testing
 /// Clients, a controller and a disk, in virtual time.
 private struct DiskModel {
     var sync: UInt64 = 10_000_000
+    /// The sync times vary by `sync` divided by this.
+    var jitterDivisor: UInt64 = 10
     /// The least time between the completions of two syncs.
     var spacing: UInt64 = 0
     var clientCount = 400
     /// The mean time until a client's next write.
     var turnaround: UInt64 = 1_000_000_000
     var areClientsRegular = false
+    /// Until this time, the clients pause for up to two syncs, which scatters them.
+    var scatteredUntil: UInt64 = 0
 
     private struct Group {
         var start: UInt64
@@ -23,8 +27,10 @@ private struct DiskModel {
     /// Returns the latencies in syncs, and the share of groups that overlapped.
     func run() -> (median: Double, high: Double, overlapping: Double) {
         var random = SplitMix64(seed: 5)
+        var now: UInt64 = 0
         func pause() -> UInt64 {
-            areClientsRegular
+            if now < scatteredUntil { return random.next() % (2 * sync) }
+            return areClientsRegular
                 ? turnaround * 7 / 10 + random.next() % (turnaround * 6 / 10) : random.next() % (2 * turnaround)
         }
         var controller = GroupCommitController()
@@ -32,7 +38,6 @@ private struct DiskModel {
         var pending: [UInt64] = []
         var flight: [Group] = []
         var latencies: [UInt64] = []
-        var now: UInt64 = 0
         var groupCount = 0
         var overlapCount = 0
         while groupCount < 4_000 {
@@ -44,7 +49,8 @@ private struct DiskModel {
                     }
             }
             if wait == 0 {
-                let end = max(now + sync * 19 / 20 + random.next() % (sync / 10), (flight.last?.end ?? 0) + spacing)
+                let jitter = sync / jitterDivisor
+                let end = max(now + sync - jitter / 2 + random.next() % jitter, (flight.last?.end ?? 0) + spacing)
                 flight.append(
                     Group(start: now, end: end, arrivals: exchange(&pending, with: []), isOverlapping: !flight.isEmpty))
                 continue
@@ -100,6 +106,14 @@ struct OverlapControlTests {
     func cohort(clientCount: Int) {
         let result = DiskModel(clientCount: clientCount, turnaround: 300_000, areClientsRegular: true).run()
         #expect(result.overlapping < 0.03 && result.median < 1.1)
+    }
+
+    @Test("scattered clients become one cohort when they get busy", arguments: 10..<30 as Range<UInt64>)
+    func scattered(syncCount: UInt64) {
+        var model = DiskModel(jitterDivisor: 1_000, clientCount: 8, turnaround: 300_000, areClientsRegular: true)
+        model.scatteredUntil = syncCount * model.sync
+        let result = model.run()
+        #expect(result.overlapping < 0.05 && result.median < 1.1)
     }
 
     @Test("overlap resumes soon after the disk has become slower")

@@ -125,9 +125,11 @@ package struct GroupCommitController: Sendable, Equatable {
             fixedEnd = end
             return end - min(end, now)
         }
-        guard missingCount > 0, pendingByteCount < Self.fullByteCount, syncNanoseconds >= Self.fastSyncNanoseconds,
-            areClientsPrompt
-        else { return 0 }
+        return pendingByteCount < Self.fullByteCount ? cohortWaitNanoseconds(now: now) : 0
+    }
+
+    private func cohortWaitNanoseconds(now: UInt64) -> UInt64 {
+        guard missingCount > 0, syncNanoseconds >= Self.fastSyncNanoseconds, areClientsPrompt else { return 0 }
         let end = releasedAt + min(syncNanoseconds / 2, 2 * turnaroundNanoseconds)
         return end - min(end, now)
     }
@@ -136,7 +138,8 @@ package struct GroupCommitController: Sendable, Equatable {
     func overlapWaitNanoseconds(after start: UInt64, now: UInt64) -> UInt64? {
         guard overlaps else { return nil }
         let end = start + gapNanoseconds
-        return end - min(end, now)
+        // Otherwise a single prompt client could just miss each group, and keep its cohort split.
+        return max(end - min(end, now), cohortWaitNanoseconds(now: now))
     }
 
     /// Whether released clients reliably return long before the next release. Independent writes take that whole interval to
