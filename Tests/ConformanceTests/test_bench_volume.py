@@ -61,7 +61,7 @@ def test_a_round_on_a_volume_counts_its_bytes_and_notices_other_load(tmp_path):
             document = run_bench(tmp_path, line)
         finally:
             load.kill()
-    assert figures(document, "bytes-per-write")["set/4x1", "aviaryd"] > 100
+    assert figures(document, "written each")["set/4x1", "aviaryd"] > 100
     assert "noisy machine" in json.dumps(document["findings"])
 
 

@@ -33,7 +33,8 @@ def test_no_write_is_quicker_than_the_slow_disk(bench):
 @pytest.mark.alone
 def test_the_writers_of_a_slow_disk_share_one_sync(bench):
     """In two cohorts, each waiting for the other's sync, eight writers take a quarter of a sync each."""
-    rounds = "--rounds 1 --seconds 2 --warm-up-seconds 1 --repeats 0"
+    # After the pause before a round, the writers need some syncs to form one cohort.
+    rounds = "--rounds 1 --seconds 5 --warm-up-seconds 1 --repeats 0"
     run = bench(f"slow-disk --delay-microseconds 40000 --writers 8 --wait-percents 0 {rounds}")
     assert figures(run, "syncs each")["disk +40.0 ms, set/8x1", "aviaryd"] < 0.2
 
