@@ -97,14 +97,15 @@ package struct FirstStartSurveyor {
         if try names(in: directory).isEmpty { return }
         let log: RecoveredLog
         do throws(LogError) {
-            log = try LogAudit(fileSystem: fileSystem, directory: directory, policy: .alone).recovered
+            // This policy reads past a corrupt group, whose successor repeats the highest slot and promise.
+            log = try LogAudit(fileSystem: fileSystem, directory: directory, policy: .cluster).recovered
         } catch {
             // The directory holds no segments. Other files are irrelevant here.
             if case .missing = error { return }
             throw EngineError(log: error)
         }
         let memberCount = MembershipCodec.decode(log.membership)?.members.count ?? 0
-        let isOfMember = memberCount > 1 && log.identity.incarnation != incarnation
+        let isOfMember = (memberCount > 1 || log.isMembershipUncertain) && log.identity.incarnation != incarnation
         guard log.highestSlot > .none || log.promised > .none || isOfMember else { return }
         if let message { throw EngineError(.damaged, message) }
         throw EngineError(
