@@ -25,10 +25,11 @@ struct LastGroups: Sendable {
     /// Makes the disk match the data that recovery read. Trusts the page cache if the file system has no direct I/O.
     func settle(_ fileSystem: any FileSystem) throws(FileError) {
         let end = min(bytes.upperBound + UInt64(Layout.blockByteCount), segment.segmentByteCount)
-        let known = SegmentWindow(try fileSystem.open(path, []), byteCount: end)
+        let piece = min(Int(end - bytes.lowerBound), SegmentWindow.usualByteCount)
+        let known = SegmentWindow(try fileSystem.open(path, []), byteCount: end, pieceByteCount: piece)
         let onDisk: SegmentWindow
         do throws(FileError) {
-            onDisk = SegmentWindow(try fileSystem.open(path, .direct), byteCount: end)
+            onDisk = SegmentWindow(try fileSystem.open(path, .direct), byteCount: end, pieceByteCount: piece)
             _ = try onDisk.load(bytes.lowerBound, Layout.blockByteCount)
         } catch {
             guard error.errno == .invalidArgument else { throw error }
