@@ -12,24 +12,41 @@ struct UnusedLogTests {
     private let scratch: ScratchDirectory
     private let fileSystem = RealFileSystem()
     private var logPath: FilePath { scratch.path.appending("log") }
+    private var segment: FilePath { logPath.appending("log-0000000000000001") }
 
-    init() throws { scratch = try ScratchDirectory("unused-log") }
+    init() throws {
+        scratch = try ScratchDirectory("unused-log")
+        try fileSystem.createDirectory(logPath)
+    }
 
-    /// Writes a log with one corrupt group, and returns its incarnation.
-    private func writeCorruptLog(hasPromise: Bool) throws -> Incarnation {
-        let membership = Array("the membership that will be corrupt".utf8)
-        let (log, recovered) = try DurableLog.open(
-            fileSystem: fileSystem, directory: logPath, options: LogOptions(), identity: nil, firstSlotNeeded: .none,
+    private func open(_ policy: RecoveryPolicy) throws -> (DurableLog, RecoveredLog) {
+        var options = LogOptions()
+        options.policy = policy
+        return try DurableLog.open(
+            fileSystem: fileSystem, directory: logPath, options: options, identity: nil, firstSlotNeeded: .none,
             onProgress: {})
+    }
+
+    /// Writes a log, and returns its incarnation and the offset of its membership.
+    private func writeLog(hasPromise: Bool = false) throws -> (incarnation: Incarnation, offset: Int) {
+        let membership = Array("the membership that will be corrupt".utf8)
+        let (log, recovered) = try open(.alone)
         _ = try log.append(membership: membership.span.bytes)
         if hasPromise { _ = try log.append(promise: Ballot(round: 1, replica: ReplicaID(rawValue: 1))) }
         log.close()
-        let segment = logPath.appending("log-0000000000000001")
         let bytes = try fileSystem.open(segment, []).read(byteCountMax: 1 << 16, at: 0)
-        let group = try #require(bytes.firstRange(of: membership)).lowerBound / 4_096 * 4_096
-        let zeros = [UInt8](repeating: 0, count: 4_096)
-        try fileSystem.open(segment, .write).write(zeros.span.bytes, at: UInt64(group))
-        return recovered.identity.incarnation
+        return (recovered.identity.incarnation, try #require(bytes.firstRange(of: membership)).lowerBound)
+    }
+
+    private func zero(from offset: Int, byteCount: Int) throws {
+        let zeros = [UInt8](repeating: 0, count: byteCount)
+        try fileSystem.open(segment, .write).write(zeros.span.bytes, at: UInt64(offset))
+    }
+
+    private func writeCorruptLog(hasPromise: Bool = false, blockCount: Int = 1) throws -> Incarnation {
+        let (incarnation, offset) = try writeLog(hasPromise: hasPromise)
+        try zero(from: offset / 4_096 * 4_096, byteCount: blockCount * 4_096)
+        return incarnation
     }
 
     private func survey(as incarnation: Incarnation?) throws {
@@ -39,8 +56,24 @@ struct UnusedLogTests {
 
     @Test("is unused although its membership is corrupt, but only for the replica that created it")
     func corruptMembership() throws {
-        try survey(as: writeCorruptLog(hasPromise: false))
+        try survey(as: writeCorruptLog())
         #expect(throws: EngineError.self) { try survey(as: nil) }
+    }
+
+    @Test("may be another member's if that has lost its membership and has continued in a new segment")
+    func lostMembership() throws {
+        _ = try writeCorruptLog(blockCount: 4)
+        try open(.cluster).0.close()
+        #expect(throws: EngineError.self) { try survey(as: nil) }
+    }
+
+    @Test("is unused if its membership was torn before it was synced")
+    func tornMembership() throws {
+        try zero(from: writeLog().offset, byteCount: 4 * 4_096)
+        for name in try fileSystem.list(logPath) where name.hasPrefix("durable-position") {
+            try fileSystem.remove(logPath.appending(name))
+        }
+        try survey(as: nil)
     }
 
     @Test("is in use if its corrupt group had a promise")

@@ -105,7 +105,9 @@ package struct FirstStartSurveyor {
             throw EngineError(log: error)
         }
         let memberCount = MembershipCodec.decode(log.membership)?.members.count ?? 0
-        let isOfMember = (memberCount > 1 || log.isMembershipUncertain) && log.identity.incarnation != incarnation
+        let mayHideMembers =
+            memberCount == 0 && log.report.damages.contains { $0.wasDurable && !$0.isRepairableInPlace }
+        let isOfMember = (memberCount > 1 || mayHideMembers) && log.identity.incarnation != incarnation
         guard log.highestSlot > .none || log.promised > .none || isOfMember else { return }
         if let message { throw EngineError(.damaged, message) }
         throw EngineError(

@@ -5,7 +5,7 @@ internal import Synchronization
 struct WriterLanes {
     /// A bit for each lane that is writing.
     private var busy: UInt8 = 0
-    /// Whether the due records already wait for a timer or for a sync, so that more records change nothing.
+    /// Whether the due records already wait for a timer or for a sync, so that more records need no signal.
     private var isWaiting = false
 
     /// Records what a lane does next.
