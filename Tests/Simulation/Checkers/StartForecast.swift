@@ -11,8 +11,9 @@ struct StartForecast {
 
     /// Returns nil before the directory's first start.
     init?(_ replica: SimulatedReplica, commandVersionMax: UInt16) {
-        guard
-            let directory = try? DataDirectory("/data", logDirectory: nil, fileSystem: replica.disk, access: .unlocked),
+        // Without the locks, the survey would assume a running server, and ignore an unfinished last group.
+        let disk = MemoryFileSystem(image: replica.disk.image)
+        guard let directory = try? DataDirectory("/data", logDirectory: nil, fileSystem: disk, access: .tool),
             case .founded(let identity)? = try? directory.readState()
         else { return nil }
         let surveyor = DirectorySurveyor(directory, of: identity, store: ClosedModelStore(replica: replica) {})

@@ -21,6 +21,7 @@ final class Tenant {
     struct TTLZnode {
         var path: String
         var slot: Slot
+        var zxid: Zxid
         var requested: SimulatedTime
         var created: SimulatedTime
         /// Whether its TTL follows elapsed time. Before command version 6, it follows the wall clock.
@@ -180,7 +181,7 @@ final class Tenant {
             guard case .createWithTTL(let number) = request, result.error == .ok else { continue }
             world.counters.ttlZnodes += 1
             ttlZnodes[number] = TTLZnode(
-                path: "/t/ttl-\(number)", slot: applied.slot, requested: time, created: world.now,
+                path: "/t/ttl-\(number)", slot: applied.slot, zxid: result.zxid, requested: time, created: world.now,
                 isTimed: applied.version >= CommandVersion.terms)
         }
     }
@@ -189,7 +190,8 @@ final class Tenant {
     func ttlZnodes(in engine: ReplicaEngine) -> [TTLZnode] {
         ttlZnodes.compactMap { znode in
             guard var znode, znode.slot <= engine.appliedSlot else { return nil }
-            znode.exists = exists(znode.path, in: engine)
+            // A partly applied slot can have created the path again, before `check` has its results.
+            znode.exists = creation(of: znode.path, in: engine) == znode.zxid.wireValue
             return znode
         }
     }
@@ -197,8 +199,10 @@ final class Tenant {
     /// Whether the leader has deleted every TTL znode.
     func isSettled(in engine: ReplicaEngine) -> Bool { !ttlZnodes(in: engine).contains { $0.isTimed && $0.exists } }
 
-    private func exists(_ path: String, in engine: ReplicaEngine) -> Bool {
+    private func exists(_ path: String, in engine: ReplicaEngine) -> Bool { creation(of: path, in: engine) != nil }
+
+    private func creation(of path: String, in engine: ReplicaEngine) -> Int64? {
         let bytes = Array(path.utf8)
-        return engine.read { tree in unsafe (try? tree.znode(at: bytes.span.bytes)) != nil }
+        return engine.read { tree in unsafe (try? tree.znode(at: bytes.span.bytes))?.stat.czxid }
     }
 }
