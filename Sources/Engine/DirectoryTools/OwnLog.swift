@@ -77,13 +77,11 @@ final class OwnLog: ProposalSource {
                         "the gap is from \($0); "
                     }
                     ?? window.map { "the oldest restorable point in time is \($0.start); " } ?? ""
-                var error = EngineError(
+                throw EngineError(
                     .directoryNotUsable,
                     "\(directory.name): the history lacks slots \(slot.rawValue) to \(skipped.upperBound.rawValue), which this "
-                        + "server received as a snapshot; \(extent)choose another point in time, or use another server's history"
-                )
-                error.isAccessFailure = false
-                throw error
+                        + "server received as a snapshot; \(extent)choose another point in time, or use another server's history",
+                    isAccessFailure: false)
             }
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to

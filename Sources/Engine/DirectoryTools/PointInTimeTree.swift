@@ -25,7 +25,6 @@ package struct PointInTimeTree {
     var acceptsTimeAfterEnd = false
     /// Whether the caller has just verified the directory's store.
     var isStoreVerified = false
-    private let fileSystem = RealFileSystem()
 
     /// - Parameters:
     ///   - base: a snapshot of the same cluster to start from, or nil to use the directory's own data.
@@ -182,18 +181,15 @@ package struct PointInTimeTree {
     private func candidates(_ reasons: inout [String]) throws(EngineError) -> [FilePath] {
         var (sure, doubtful): ([(Slot, FilePath)], [(Slot, FilePath)]) = ([], [])
         for (slot, path) in directory.snapshots {
-            do throws(SnapshotError) {
-                let header = try SnapshotReader(path, fileSystem: fileSystem).header
-                if header.cluster != directory.state.cluster {
-                    reasons.append("\(path) belongs to another cluster")
-                } else if !moment.precedes(header.zxid, header.time) {
+            do throws(EngineError) {
+                let header = try directory.withSnapshot(path) { $0.header }
+                if !moment.precedes(header.zxid, header.time) {
                     sure.append((slot, path))
                 } else if case .time = moment {
                     doubtful.append((slot, path))
                 }
             } catch {
-                let failure = EngineError(snapshot: error)
-                if failure.isAccessFailure { throw failure }
+                if error.isAccessFailure { throw error }
                 reasons.append("\(error)")
             }
         }
@@ -223,14 +219,10 @@ package struct PointInTimeTree {
         _ path: FilePath, into scratch: ScratchDirectory, _ onStep: (String) -> Void
     ) throws(EngineError) -> StoppedTree {
         onStep("reading \(path)")
-        let reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
-            try SnapshotReader(path, fileSystem: fileSystem)
-        }
-        guard reader.header.cluster == directory.state.cluster else {
-            throw EngineError(.directoryNotUsable, "\(path) belongs to another cluster")
-        }
-        try EngineError.ofStore { () throws(StoreError) in
-            _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
+        try directory.withSnapshot(path) { reader throws(EngineError) in
+            try EngineError.ofStore { () throws(StoreError) in
+                _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
+            }
         }
         return try open(scratch)
     }

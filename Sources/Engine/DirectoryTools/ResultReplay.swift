@@ -27,6 +27,8 @@ final class ResultReplay {
     private let scratch: FilePath
     /// The origins that were not tried yet, in ascending order.
     private var origins: [(slot: Slot, origin: Origin)] = []
+    private var listed: Set<FilePath> = []
+    private let logStart: Slot
     private var tree: StoppedTree?
     private var recent: [Slot: (ballot: Ballot, results: Results)] = [:]
     private var older: [Slot: (ballot: Ballot, results: Results)] = [:]
@@ -41,16 +43,24 @@ final class ResultReplay {
     ///   - store: the directory's own tree at its checkpoint, if it can be read.
     ///   - scratch: the path prefix of a temporary store.
     init(_ directory: StoppedDirectory, store: StoppedTree?, log: StoppedLog, scratch: FilePath) {
-        let logStart = log.segments.first?.highestSlotBefore ?? .none
+        logStart = log.segments.first?.highestSlotBefore ?? .none
         journal = RecordedResults(JournalFolder(directory.directory, directory.state.identity.incarnation))
         lastCertainSlot = max(store?.checkpointSlot ?? .none, directory.snapshots.map(\.slot).max() ?? .none)
         reader = log.makeReader()
         self.directory = directory
         self.scratch = scratch
-        origins = [(.none, .emptyTree)] + directory.snapshots.map { ($0.slot, .snapshot($0.path)) }
+        origins = [(.none, .emptyTree)]
+        addSnapshots()
         if let store { origins.append((store.checkpointSlot, .store(store))) }
-        origins = origins.filter { $0.slot >= logStart }.sorted { $0.slot < $1.slot }
+        sortOrigins()
     }
+
+    /// Adds the snapshots that were not listed before. A running server replaces them during the replay.
+    private func addSnapshots() {
+        origins += directory.snapshots.filter { listed.insert($0.path).inserted }.map { ($0.slot, .snapshot($0.path)) }
+    }
+
+    private func sortOrigins() { origins = origins.filter { $0.slot >= logStart }.sorted { $0.slot < $1.slot } }
 
     /// Returns nil if no earlier state leads to the record, or if it is not known to be chosen.
     func results(of record: StoppedLog.WrittenRecord) throws(EngineError) -> [ResultRun]? {
@@ -64,6 +74,10 @@ final class ResultReplay {
             guard let index = origins.lastIndex(where: { $0.slot < record.slot }) else { break }
             let origin = origins.remove(at: index).origin
             tree = try EngineError.unlessCorrupt { () throws(EngineError) in try open(origin) }
+            if tree == nil {
+                addSnapshots()
+                sortOrigins()
+            }
         }
         guard let found = recent[record.slot] ?? older[record.slot] else { return nil }
         return record.isChosen || found.ballot == record.ballot ? found.results : nil
@@ -97,13 +111,9 @@ final class ResultReplay {
         switch origin {
         case .store(let tree): return tree
         case .snapshot(let path):
-            let header = try EngineError.ofSnapshots { () throws(SnapshotError) in
-                try SnapshotReader(path, fileSystem: RealFileSystem()).header
+            return try directory.withSnapshot(path) { _ throws(EngineError) in
+                try StoppedTree(directory, from: path, in: try ScratchDirectory(scratch))
             }
-            guard header.cluster == directory.state.cluster else {
-                throw EngineError(.damaged, "\(path) belongs to another cluster")
-            }
-            return try StoppedTree(directory, from: path, in: try ScratchDirectory(scratch))
         case .emptyTree:
             let place = try ScratchDirectory(scratch)
             let store = try StoppedTree.openStore(in: place.path, isReadOnly: false)

@@ -288,6 +288,25 @@ package final class StoppedDirectory {
         return try body()
     }
 
+    /// Opens a snapshot for `body`. If a running server removes the file meanwhile, the caller may continue with another one,
+    /// as after corruption. The server keeps a snapshot for as long as it keeps the log after it.
+    func withSnapshot<Value>(_ path: FilePath, _ body: (SnapshotReader) throws(EngineError) -> Value)
+        throws(EngineError) -> Value
+    {
+        do throws(EngineError) {
+            let reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
+                try SnapshotReader(path, fileSystem: RealFileSystem())
+            }
+            guard reader.header.cluster == state.cluster else {
+                throw EngineError(.directoryNotUsable, "\(path) belongs to another cluster", isAccessFailure: false)
+            }
+            return try body(reader)
+        } catch {
+            guard isRunning, (try? directory.fileSystem.exists(path)) == false else { throw error }
+            throw EngineError(.directoryNotUsable, "\(path) does not exist", isAccessFailure: false)
+        }
+    }
+
     /// Throws if a running server has retired this segment, whose file it may have overwritten while it was read.
     func requireRetained(_ segment: StoppedLog.Segment) throws(EngineError) {
         guard isRunning, segment.isRetired(in: directory.fileSystem) else { return }

@@ -41,6 +41,12 @@ package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable 
             !isDiskError && [.directoryInUse, .directoryNotUsable, .misconfigured, .diskFull].contains(kind)
     }
 
+    package init(_ kind: Kind, _ description: String, isAccessFailure: Bool) {
+        self.kind = kind
+        self.description = description
+        self.isAccessFailure = isAccessFailure
+    }
+
     /// Returns the result of `body`, or nil if the data that it reads is corrupt. Rethrows an access failure.
     package static func unlessCorrupt<Value>(_ body: () throws(EngineError) -> Value) throws(EngineError) -> Value? {
         do throws(EngineError) {
