@@ -13,7 +13,7 @@ from support.contents import Contents
 from support.control import aviaryctl, aviaryctl_json
 from support.disk import SmallDisk
 from support.server import Aviary, four_letter_word, wait_until
-from support.wire import EPHEMERAL, Closed, Wire, multi_create, multi_delete, multi_set
+from support.wire import EPHEMERAL, EPHEMERAL_SEQUENTIAL, Closed, Wire, multi_create, multi_delete, multi_set
 
 DISK_BYTES = 360 << 20
 BALLAST = [f"/ballast{number}" for number in range(50_000)]
@@ -162,9 +162,14 @@ def test_pipelined_creates_leave_locks_their_allowance(server, has_ttl):
             is_refused = all([wire.receive().error for _ in range(2000)])
             refusals = refusals + 1 if is_refused else 0
             time.sleep(0.5 * refusals)
-        wait_until(lambda: wire.create("/lock", flags=EPHEMERAL).error == 0, 30, "a lock")
-        errors = [wire.create(f"/lock{number}", bytes(3000), flags=EPHEMERAL).error for number in range(3000)]
-        assert errors[:100] == [0] * 100 and errors[-1] == -1
+
+        def lock():
+            return wire.create("/lock", bytes(3000), flags=EPHEMERAL_SEQUENTIAL).error
+
+        # The jobs may still be catching up with the burst, but a spent allowance would not return.
+        for _ in range(100):
+            wait_until(lambda: lock() == 0, 30, "a lock")
+        assert any(lock() == -1 for _ in range(10_000))
 
 
 def test_a_small_volume_recycles_its_log(server):

@@ -34,6 +34,18 @@ struct DiskSpaceTests {
         }
     }
 
+    @Test("an unfinished compaction leaves small writes their room, as long as it can finish")
+    mutating func compaction() {
+        space.newestSnapshotByteCount = nil
+        space.deltaByteCount = 0
+        space.freeByteCount = 90 * mebibyte
+        #expect(space.room(for: .small) == -14 * mebibyte)
+        space.compaction = (gainByteCount: 30 * mebibyte, runByteCount: 30 * mebibyte)
+        #expect(space.room(for: .small) == 16 * mebibyte && space.room(for: .overwrite) < 0)
+        space.compaction = (gainByteCount: 500 * mebibyte, runByteCount: 60 * mebibyte)
+        #expect(space.room(for: .small) == -6 * mebibyte)
+    }
+
     @Test("a disk is filling within a tenth of its size from the reserve, and a log volume within two segments")
     func filling() {
         func isFilling(free: Int, logFree: Int) -> Bool {

@@ -21,6 +21,8 @@ struct DiskSpace {
     var releasableByteCount = 0
     /// Nil if there is no snapshot.
     var newestSnapshotByteCount: Int?
+    /// What an unfinished compaction will free, and the runs that it duplicates until then. Nil if there is none.
+    var compaction: (gainByteCount: Int, runByteCount: Int)?
     /// Whether an overwrite has exceeded its room since the previous measurement.
     var hasRefusedOverwrite = false
 
@@ -80,12 +82,22 @@ struct DiskSpace {
         // Only a delete may take the room of the snapshot that frees the log. A write can make the log take a whole segment of
         // the same volume, of which the margins below cover a quarter.
         let rollover = logFreeByteCount == nil ? segmentByteCount / 4 * 3 : 0
-        let besideSnapshot = min(available - overdueLogByteCount - nextSnapshotByteCount - rollover, logAvailable)
+        func beside(_ byteCount: Int) -> Int {
+            min(available - overdueLogByteCount - byteCount - rollover, logAvailable)
+        }
         return switch writeClass {
         case .growth: isLow ? -1 : headroom + segmentByteCount / 4
-        case .overwrite: besideSnapshot - segmentByteCount / 2
-        case .small: besideSnapshot - segmentByteCount / 4
+        case .overwrite: beside(nextSnapshotByteCount) - segmentByteCount / 2
+        case .small: beside(wayOutByteCount) - segmentByteCount / 4
         }
+    }
+
+    /// The space that the next snapshot needs, or else that for finishing the compaction first. A compaction borrows the
+    /// snapshot's room, which must not stop locks.
+    private var wayOutByteCount: Int {
+        guard let compaction else { return nextSnapshotByteCount }
+        let toFinish = compaction.runByteCount + byteCount(for: .compaction)
+        return min(nextSnapshotByteCount, max(toFinish, nextSnapshotByteCount - compaction.gainByteCount))
     }
 
     var refusesOverwrites: Bool { hasRefusedOverwrite || room(for: .overwrite) < 0 }
