@@ -1,6 +1,7 @@
 import Aviary
 import CoreTypes
 import Foundation
+import ReplicaDirectory
 import SystemPackage
 import TestSupport
 import Testing
@@ -38,6 +39,20 @@ struct RemovedSnapshotTests {
                 unlink(String(step.trimmingPrefix("reading ")))
             }
             #expect(tree.tree.lastZxid.wireValue == zxid && directory.snapshots.count == 1)
+        }
+    }
+
+    @Test("a full temporary directory is not mistaken for a removal")
+    func fullDisk() async throws {
+        try await withStore { directory, _, _ in
+            let path = directory.snapshots[0].path
+            let error = #expect(throws: EngineError.self) {
+                try directory.withSnapshot(path) { _ throws(EngineError) in
+                    unlink(path.string)
+                    throw EngineError(.diskFull, "the scratch store is full")
+                }
+            }
+            #expect(error?.kind == .diskFull)
         }
     }
 

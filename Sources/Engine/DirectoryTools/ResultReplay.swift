@@ -63,6 +63,8 @@ final class ResultReplay {
     private func sortOrigins() { origins = origins.filter { $0.slot >= logStart }.sorted { $0.slot < $1.slot } }
 
     /// Returns nil if no earlier state leads to the record, or if it is not known to be chosen.
+    ///
+    /// - Throws: also if a running server has removed the last such state.
     func results(of record: StoppedLog.WrittenRecord) throws(EngineError) -> [ResultRun]? {
         if record.slot <= lastCertainSlot, let runs = journal.runs(of: record.slot) {
             bytes.removeAll()
@@ -70,11 +72,17 @@ final class ResultReplay {
             let chosen = try EngineError.ofLog { () throws(LogError) in try reader.read(record.slot, into: bytes) }
             if let chosen, chosen.state == .whole { return chosen.ballot == record.ballot ? runs : nil }
         }
+        var removed: FilePath?
         while try advance(to: record.slot) == false {
-            guard let index = origins.lastIndex(where: { $0.slot < record.slot }) else { break }
+            guard let index = origins.lastIndex(where: { $0.slot < record.slot }) else {
+                guard let removed else { break }
+                throw EngineError(
+                    .directoryInUse, "the server removed \(removed) before it was read; run the command again")
+            }
             let origin = origins.remove(at: index).origin
             tree = try EngineError.unlessCorrupt { () throws(EngineError) in try open(origin) }
-            if tree == nil {
+            if tree == nil, case .snapshot(let path) = origin, directory.isRemoved(path) {
+                removed = path
                 addSnapshots()
                 sortOrigins()
             }

@@ -289,7 +289,7 @@ package final class StoppedDirectory {
     }
 
     /// Opens a snapshot for `body`. If a running server removes the file meanwhile, the caller may continue with another one,
-    /// as after corruption. The server keeps a snapshot for as long as it keeps the log after it.
+    /// as after corruption.
     func withSnapshot<Value>(_ path: FilePath, _ body: (SnapshotReader) throws(EngineError) -> Value)
         throws(EngineError) -> Value
     {
@@ -302,10 +302,13 @@ package final class StoppedDirectory {
             }
             return try body(reader)
         } catch {
-            guard isRunning, (try? directory.fileSystem.exists(path)) == false else { throw error }
+            guard error.kind != .diskFull, isRemoved(path) else { throw error }
             throw EngineError(.directoryNotUsable, "\(path) does not exist", isAccessFailure: false)
         }
     }
+
+    /// Whether a running server has removed a snapshot.
+    func isRemoved(_ path: FilePath) -> Bool { isRunning && (try? directory.fileSystem.exists(path)) == false }
 
     /// Throws if a running server has retired this segment, whose file it may have overwritten while it was read.
     func requireRetained(_ segment: StoppedLog.Segment) throws(EngineError) {

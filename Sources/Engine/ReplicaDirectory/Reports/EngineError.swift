@@ -47,7 +47,7 @@ package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable 
         self.isAccessFailure = isAccessFailure
     }
 
-    /// Returns the result of `body`, or nil if the data that it reads is corrupt. Rethrows an access failure.
+    /// Returns the result of `body`, or nil if the data that it reads is unusable. Rethrows an access failure.
     package static func unlessCorrupt<Value>(_ body: () throws(EngineError) -> Value) throws(EngineError) -> Value? {
         do throws(EngineError) {
             return try body()
