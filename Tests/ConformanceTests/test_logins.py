@@ -197,6 +197,25 @@ def test_users_of_the_server(server, users, tmp_path):
     assert errors("user", b"app:with:colon", "/no") == [-115]
 
 
+def test_a_changed_user_loses_its_connections(server, users, jaas):
+    server.settings |= {JAAS: jaas, "enforce.auth.schemes": "user,sasl"}
+    aviaryctl("user", "add", users, "kept", input="with:colon\n")
+    server.start()
+    with contextlib.ExitStack() as stack:
+        removed, demoted, kept, changed_sasl, kept_sasl = wires = [stack.enter_context(Wire(server.port)) for _ in range(5)]
+        for wire in wires:
+            wire.connect(40_000)
+        for wire, name in ((removed, b"app"), (demoted, b"root"), (kept, b"kept")):
+            assert wire.auth("user", name + b":with:colon").error == 0
+        assert log_in(changed_sasl, "root", "above").error == log_in(kept_sasl, "app", "geheim-ü").error == 0
+        aviaryctl("user", "remove", users, "app")
+        users.write_text(users.read_text().replace("root:super", "root:user"))
+        jaas.write_text(jaas.read_text().replace("above", "beyond"))
+        assert [wire.is_closed(15) for wire in (removed, demoted, changed_sasl)] == [True] * 3
+        assert kept.exists("/").error == kept_sasl.exists("/").error == 0
+    server.wait_for_output("the user was changed or removed")
+
+
 def test_a_required_certificate(server, keys):
     keys.secure(server, {"ssl.clientAuth": "want", "enforce.auth.enabled": "true", "enforce.auth.schemes": "x509"}).start()
     for port, context, error in ((server.port, None, -124), (server.secure_port, keys.context(), -124), (server.secure_port, keys.context(keys.app), 0)):

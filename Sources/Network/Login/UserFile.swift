@@ -51,6 +51,7 @@ package final class UserFile: Sendable {
 
     /// The users, in the order of the file.
     package let users: [User]
+    package let usersByName: [String: User]
     /// Caches verified passwords as HMACs under a per-process key, so a thousand reconnecting clients cost one slow
     /// hash.
     private let remembered = Mutex<[String: [UInt8]]>([:])
@@ -70,6 +71,7 @@ package final class UserFile: Sendable {
             users.append(user)
         }
         self.users = users
+        usersByName = Dictionary(uniqueKeysWithValues: users.map { ($0.name, $0) })
     }
 
     private static func trimmed(_ line: Substring) -> Substring {
@@ -78,7 +80,7 @@ package final class UserFile: Sendable {
         return line
     }
 
-    package subscript(name: String) -> User? { users.first { $0.name == name } }
+    package subscript(name: String) -> User? { usersByName[name] }
 
     /// Returns the user if `verify` has accepted this password before. It is fast.
     package func recall(_ name: String, password: [UInt8]) -> User? {

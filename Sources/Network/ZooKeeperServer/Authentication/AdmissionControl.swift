@@ -28,9 +28,12 @@ final class AdmissionControl {
     private let completionTarget: CompletionTarget
     private var reloading: RepeatedTask?
     private var lookAt: Int64 = 0
+    /// The accounts at the last look, and whether all connections were compared with them.
+    private var accounts: (seen: Accounts, areEnforced: Bool)
 
     init(_ settings: SecuritySettings, _ protection: Protection, eventLoop: any EventLoop) {
         self.protection = protection
+        accounts = (Accounts(protection), areEnforced: true)
         unauthenticated = UnauthenticatedConnections(
             countMax: settings.unauthenticatedCountMax, perAddressMax: settings.unauthenticatedPerAddressMax)
         completionTarget = CompletionTarget(eventLoop)
@@ -64,8 +67,18 @@ final class AdmissionControl {
         lookAt = server.now + 1_000_000_000
         failures.forget(at: server.now)
         protection.handshakes.forget(at: server.now)
+        enforceAccounts(server)
         protection.jaas?.scheduleReload(logger: server.logger)
         protection.users?.scheduleReload(logger: server.logger)
+    }
+
+    /// Closes the connections whose accounts were changed or removed. A change must last for two looks, because a file can be
+    /// read while it is rewritten.
+    private func enforceAccounts(_ server: ZooKeeperServer) {
+        let present = Accounts(protection)
+        guard present == accounts.seen else { return accounts = (present, areEnforced: false) }
+        guard !exchange(&accounts.areEnforced, with: true) else { return }
+        for login in server.sockets.all.map(\.login) { login.requireAccounts(in: present) }
     }
 
     // MARK: Unauthenticated connections
@@ -152,6 +165,8 @@ final class AdmissionControl {
         guard let check = running.take() else { return }
         check.login.server.gateway.noteTime()
         check.login.checked(check.header, outcome)
+        // The check may have used a file that was replaced meanwhile.
+        if !check.login.accounts.allSatisfy(accounts.seen.contains) { accounts.areEnforced = false }
         beginNext(check.login.server)
     }
 }

@@ -33,6 +33,7 @@ final class ConnectionLogin {
     private(set) var isEncrypted = false
     private(set) var isInHandshake = false
     private(set) var certificate: X509Certificate?
+    private(set) var accounts: [Account] = []
     private var exchange: (any SASLExchange)?
 
     init(_ connection: Connection, _ server: ZooKeeperServer) { (self.connection, self.server) = (connection, server) }
@@ -190,6 +191,7 @@ final class ConnectionLogin {
             guard become(.init("user", user.name), isSuper: user.isSuper) else {
                 return replies.refuse(header, with: .authFailed)
             }
+            remember(.user(user))
             server.audit?.note(login: connection, scheme: "user", user: user.name, hasSucceeded: true)
             accept(header)
         case .sasl(let step, let exchange):
@@ -198,6 +200,7 @@ final class ConnectionLogin {
                 guard become(.init("sasl", name), isSuper: isSuper) else {
                     return replies.refuse(header, with: .authFailed)
                 }
+                if let digest = exchange as? DigestMD5 { remember(.sasl(name: name, password: digest.passwords[name])) }
                 server.audit?.note(login: connection, scheme: "sasl", user: name, hasSucceeded: true)
                 noteIdentities()
             } else {
@@ -222,6 +225,14 @@ final class ConnectionLogin {
     private func become(_ identity: ClientIdentities.Identity, isSuper: Bool = false) -> Bool {
         connection.identities.add(identity)
             && (!isSuper && !security.superUsers.contains(identity) || connection.identities.add(.init("super", "")))
+    }
+
+    private func remember(_ account: Account) { if !accounts.contains(account) { accounts.append(account) } }
+
+    /// Closes the connection if one of its accounts was changed or removed. Its session stays.
+    func requireAccounts(in present: Accounts) {
+        guard let account = accounts.first(where: { !present.contains($0) }) else { return }
+        reject("the user was changed or removed; the client must authenticate again", holder: account.name)
     }
 
     private func noteIdentities() {
