@@ -40,9 +40,9 @@ struct DiskSpaceTests {
         space.deltaByteCount = 0
         space.freeByteCount = 90 * mebibyte
         #expect(space.room(for: .small) == -14 * mebibyte)
-        space.compaction = (gainByteCount: 30 * mebibyte, runByteCount: 30 * mebibyte)
+        space.compaction = (gainByteCount: 30 * mebibyte, unmergedByteCount: 30 * mebibyte)
         #expect(space.room(for: .small) == 16 * mebibyte && space.room(for: .overwrite) < 0)
-        space.compaction = (gainByteCount: 500 * mebibyte, runByteCount: 60 * mebibyte)
+        space.compaction = (gainByteCount: 500 * mebibyte, unmergedByteCount: 60 * mebibyte)
         #expect(space.room(for: .small) == -6 * mebibyte)
     }
 

@@ -88,6 +88,24 @@ struct RunTests {
         #expect(try directory.tableNames().count == last.store.tables.files.count)
     }
 
+    @Test("know by how much a compaction enlarges the store before it drops them")
+    func growth() throws {
+        let directory = try ScratchDirectory("runs-growth")
+        let driver = try makeStoreWithRuns(directory.path, tableByteCount: 200_000)
+        // Two of these do not fit in a page, so the files are much larger than the rows.
+        for number in 100..<700 {
+            try driver.create("/dir/z\(number)+", data: [UInt8](repeating: 1, count: 2_100))
+            if number % 200 == 99 { try driver.checkpoint() }
+        }
+        let start = driver.store.shape
+        var largest = start.usedByteCount
+        while try driver.store.perform(.compact).compaction == nil {
+            largest = max(largest, driver.store.shape.usedByteCount)
+        }
+        #expect(start.unmergedByteCount > 600 * 2_100 && driver.store.shape.unmergedByteCount == 0)
+        #expect(largest - start.usedByteCount <= start.unmergedByteCount / 10 * 11)
+    }
+
     private func change(_ driver: StoreDriver, _ random: inout SplitMix64) throws {
         let path = "/p\(Int.random(in: 0..<8, using: &random))/\(Int.random(in: 0..<60, using: &random))"
         let size =

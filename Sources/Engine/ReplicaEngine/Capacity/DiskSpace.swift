@@ -21,8 +21,8 @@ struct DiskSpace {
     var releasableByteCount = 0
     /// Nil if there is no snapshot.
     var newestSnapshotByteCount: Int?
-    /// What an unfinished compaction will free, and the runs that it duplicates until then. Nil if there is none.
-    var compaction: (gainByteCount: Int, runByteCount: Int)?
+    /// What an unfinished compaction will free, and what it has yet to copy from the runs. Nil if there is none.
+    var compaction: (gainByteCount: Int, unmergedByteCount: Int)?
     /// Whether an overwrite has exceeded its room since the previous measurement.
     var hasRefusedOverwrite = false
 
@@ -79,8 +79,8 @@ struct DiskSpace {
     func room(for writeClass: WriteClass) -> Int {
         let available = freeByteCount + historyByteCount - 2 * deltaByteCount
         let logAvailable = logFreeByteCount.map { $0 + logHistoryByteCount } ?? Self.unlimited
-        // Only a delete may take the room of the snapshot that frees the log. A write can make the log take a whole segment of
-        // the same volume, of which the margins below cover a quarter.
+        // Only a delete may take the room of the jobs that free the log. A write can make the log take a whole segment of the
+        // same volume, of which the margins below cover a quarter.
         let rollover = logFreeByteCount == nil ? segmentByteCount / 4 * 3 : 0
         func beside(_ byteCount: Int) -> Int {
             min(available - overdueLogByteCount - byteCount - rollover, logAvailable)
@@ -96,7 +96,7 @@ struct DiskSpace {
     /// snapshot's room, which must not stop locks.
     private var wayOutByteCount: Int {
         guard let compaction else { return nextSnapshotByteCount }
-        let toFinish = compaction.runByteCount + byteCount(for: .compaction)
+        let toFinish = compaction.unmergedByteCount + byteCount(for: .compaction)
         return min(nextSnapshotByteCount, max(toFinish, nextSnapshotByteCount - compaction.gainByteCount))
     }
 
@@ -116,7 +116,10 @@ struct DiskSpace {
         let ofSnapshot =
             (logFreeByteCount == nil ? releasableByteCount : 0) + max((newestSnapshotByteCount ?? 0) - copyByteCount, 0)
         let gain = max(obsoleteByteCount, 0) + ofSnapshot + deltaByteCount
-        let helps = [headroom, room(for: .overwrite), room(for: .small)].contains { -gain <= $0 && $0 < gain }
+        // That sum includes the compaction's gain.
+        var present = self
+        present.compaction = nil
+        let helps = [headroom, room(for: .overwrite), present.room(for: .small)].contains { -gain <= $0 && $0 < gain }
         return helps && freeByteCount + historyByteCount >= byteCount(for: job) ? byteCount(for: job) : 0
     }
 

@@ -135,7 +135,7 @@ final class CapacityKeeper {
             releasableByteCount: extent.byteCount(after: scheduler.snapshotSlot, through: slots.applied),
             newestSnapshotByteCount: history.snapshots.first?.byteCount)
         if scheduler[.compaction].isRunning || scheduler[.compaction].lastFailure?.isOutOfSpace == true {
-            space.compaction = (shape.usedByteCount - shape.packedByteCount, shape.backlog.byteCount)
+            space.compaction = (shape.usedByteCount - shape.packedByteCount, shape.unmergedByteCount)
         }
         if options.logDirectory != nil {
             // Volumes with the same free space are one, or share a pool. It can change between the measurements.

@@ -103,6 +103,13 @@ extension Manifest {
     /// The size of the partitions' files.
     var baseByteCount: Int { partitions.reduce(0) { $0 + $1.table.geometry.byteCount } }
 
+    /// See `StoreShape.unmergedByteCount`.
+    var unmergedByteCount: Int {
+        let pendingByteCount = partitions.reduce(0) { $0 + $1.pendingByteCount }
+        let share = Double(pendingByteCount) / Double(max(runs.reduce(0) { $0 + $1.rowByteCount }, 1))
+        return Int(min(share, 1) * Double(runs.reduce(0) { $0 + $1.geometry.byteCount }))
+    }
+
     /// Estimates the size of the files once all runs are merged. A pending row either replaces a row or adds one, and the
     /// tree's own totals decide between those bounds.
     func packedByteCount(_ meta: MetaRow?) -> Int {

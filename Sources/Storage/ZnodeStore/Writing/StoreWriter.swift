@@ -45,6 +45,7 @@ final class StoreWriter: @unchecked Sendable {
         var shape = StoreShape()
         shape.usedByteCount = tables.byteCount
         shape.packedByteCount = tables.manifest.packedByteCount(meta)
+        shape.unmergedByteCount = tables.manifest.unmergedByteCount
         shape.backlog = plan.backlog
         shape.retiredByteCount = retired.reduce(0) { $0 + $1.file.geometry.byteCount }
         shape.diskNanoseconds = folder.diskTimer.nanoseconds
