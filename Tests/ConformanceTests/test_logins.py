@@ -5,7 +5,7 @@ import time
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.exceptions import KazooException, NoAuthError
+from kazoo.exceptions import ConnectionLoss, KazooException, NoAuthError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.security import make_acl
 from puresasl.client import SASLClient
@@ -197,23 +197,46 @@ def test_users_of_the_server(server, users, tmp_path):
     assert errors("user", b"app:with:colon", "/no") == [-115]
 
 
-def test_a_changed_user_loses_its_connections(server, users, jaas):
+def test_a_removed_user_loses_its_connections(server, users, jaas):
     server.settings |= {JAAS: jaas, "enforce.auth.schemes": "user,sasl"}
     aviaryctl("user", "add", users, "kept", input="with:colon\n")
     server.start()
     with contextlib.ExitStack() as stack:
-        removed, demoted, kept, changed_sasl, kept_sasl = wires = [stack.enter_context(Wire(server.port)) for _ in range(5)]
+        removed, demoted, kept, removed_sasl, kept_sasl = wires = [stack.enter_context(Wire(server.port)) for _ in range(5)]
         for wire in wires:
             wire.connect(40_000)
         for wire, name in ((removed, b"app"), (demoted, b"root"), (kept, b"kept")):
             assert wire.auth("user", name + b":with:colon").error == 0
-        assert log_in(changed_sasl, "root", "above").error == log_in(kept_sasl, "app", "geheim-ü").error == 0
-        aviaryctl("user", "remove", users, "app")
+        assert log_in(removed_sasl, "root", "above").error == log_in(kept_sasl, "app", "geheim-ü").error == 0
+        aviaryctl("user", "add", users, "kept", input="another\n")
+        jaas.write_text(jaas.read_text().replace("user_root", "user_other").replace("geheim", "another"))
         users.write_text(users.read_text().replace("root:super", "root:user"))
-        jaas.write_text(jaas.read_text().replace("above", "beyond"))
-        assert [wire.is_closed(15) for wire in (removed, demoted, changed_sasl)] == [True] * 3
+        assert [wire.is_closed(15) for wire in (demoted, removed_sasl)] == [True, True]
+        jaas.write_text("")
+        server.wait_for_output("SASL authentication is disabled")
+        aviaryctl("user", "remove", users, "app")
+        assert removed.is_closed(15)
         assert kept.exists("/").error == kept_sasl.exists("/").error == 0
-    server.wait_for_output("the user was changed or removed")
+    server.wait_for_output("the user was removed")
+
+
+def test_a_restored_user_regains_its_identity(server, users):
+    del server.settings["enforce.auth.enabled"], server.settings["enforce.auth.schemes"]
+    with kazoo(server.start(), auth_data=[("digest", "app:with:colon")]) as app:
+
+        def may_read():
+            with contextlib.suppress(ConnectionLoss):
+                try:
+                    return app.get("/own") is not None
+                except NoAuthError:
+                    return False
+
+        app.create("/own", acl=[make_acl("auth", "", all=True)], ephemeral=True)
+        saved = users.read_text()
+        users.write_text("")
+        wait_until(lambda: may_read() is False, 30, "the identity is gone")
+        users.write_text(saved)
+        wait_until(may_read, 30, "the identity is back")
 
 
 def test_a_required_certificate(server, keys):

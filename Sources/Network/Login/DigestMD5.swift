@@ -4,7 +4,7 @@ internal import Cryptography
 package struct DigestMD5: SASLExchange {
     private static let tokenByteCountMax = 4_096
 
-    package let passwords: [String: String]
+    private let passwords: [String: String]
     private let realm: String
     private let service: String
     private let nonce: String

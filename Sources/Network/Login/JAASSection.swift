@@ -9,6 +9,8 @@ package struct JAASSection: Sendable, CustomReflectable {
     /// Keyed by user name.
     package var passwords: [String: String] = [:]
     private(set) var kerberos: Kerberos.Service?
+    /// Whether the file has the section.
+    package private(set) var exists = false
 
     package var isEmpty: Bool { passwords.isEmpty && kerberos == nil }
 
@@ -20,6 +22,7 @@ package struct JAASSection: Sendable, CustomReflectable {
         var words = JAASWords(text, file: file)
         while !(try words.isAtEnd()) {
             let isWanted = try words.word() == name
+            exists = exists || isWanted
             try words.expect("{")
             while !(try words.takes("}")) {
                 let module = try words.word()

@@ -55,7 +55,7 @@ struct UserCommand: ParsableCommand {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Remove a user. Connections that are already authenticated stay open.")
+            abstract: "Remove a user. The servers close its connections.")
 
         @Argument(help: "The users file.") var file: String
         @Argument(help: "The user name.") var name: String

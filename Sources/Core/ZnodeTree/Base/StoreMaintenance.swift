@@ -27,7 +27,7 @@ package struct StoreShape: Sendable {
     package var usedByteCount = 0
     /// The estimated size after a compaction.
     package var packedByteCount = 0
-    /// The part of the runs' files that the partitions lack. The store can grow by this much until the runs are dropped.
+    /// The estimated part of the runs' files that the partitions lack. The store grows by about this much until the runs are dropped.
     package var unmergedByteCount = 0
     package var backlog = MergeBacklog()
     /// The tables that were replaced, but are not freed yet.

@@ -28,12 +28,16 @@ final class AdmissionControl {
     private let completionTarget: CompletionTarget
     private var reloading: RepeatedTask?
     private var lookAt: Int64 = 0
-    /// The accounts at the last look, and whether all connections were compared with them.
-    private var accounts: (seen: Accounts, areEnforced: Bool)
+    /// The accounts at the last look, and whether the next look must check the connections.
+    private var accounts: Accounts
+    private var haveAccountsChanged = false
+    /// All names that the users file has had since the start.
+    private(set) var userNames: Set<String>
 
     init(_ settings: SecuritySettings, _ protection: Protection, eventLoop: any EventLoop) {
         self.protection = protection
-        accounts = (Accounts(protection), areEnforced: true)
+        accounts = Accounts(protection)
+        userNames = Set(accounts.users.keys)
         unauthenticated = UnauthenticatedConnections(
             countMax: settings.unauthenticatedCountMax, perAddressMax: settings.unauthenticatedPerAddressMax)
         completionTarget = CompletionTarget(eventLoop)
@@ -72,13 +76,18 @@ final class AdmissionControl {
         protection.users?.scheduleReload(logger: server.logger)
     }
 
-    /// Closes the connections whose accounts were changed or removed. A change must last for two looks, because a file can be
-    /// read while it is rewritten.
+    /// Closes the connections whose accounts are missing at two consecutive looks. One look can find a file that is being rewritten.
     private func enforceAccounts(_ server: ZooKeeperServer) {
-        let present = Accounts(protection)
-        guard present == accounts.seen else { return accounts = (present, areEnforced: false) }
-        guard !exchange(&accounts.areEnforced, with: true) else { return }
-        for login in server.sockets.all.map(\.login) { login.requireAccounts(in: present) }
+        let previous = exchange(&accounts, with: Accounts(protection))
+        let isDue = exchange(&haveAccountsChanged, with: accounts != previous)
+        if haveAccountsChanged { userNames.formUnion(accounts.users.keys) }
+        guard isDue else { return }
+        for login in server.sockets.all.map(\.login) {
+            guard let lost = login.accounts.first(where: { !previous.contains($0) && !accounts.contains($0) }) else {
+                continue
+            }
+            login.reject("the user was removed, restored, or given another role", holder: lost.name)
+        }
     }
 
     // MARK: Unauthenticated connections
@@ -166,7 +175,7 @@ final class AdmissionControl {
         check.login.server.gateway.noteTime()
         check.login.checked(check.header, outcome)
         // The check may have used a file that was replaced meanwhile.
-        if !check.login.accounts.allSatisfy(accounts.seen.contains) { accounts.areEnforced = false }
+        if !check.login.accounts.allSatisfy(accounts.contains) { haveAccountsChanged = true }
         beginNext(check.login.server)
     }
 }

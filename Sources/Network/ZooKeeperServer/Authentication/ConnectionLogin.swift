@@ -139,6 +139,9 @@ final class ConnectionLogin {
             }
         }
         if server.authenticator.prove(scheme: scheme, credentials: credentials, to: &connection.identities) {
+            if scheme.elementsEqual("digest".utf8), server.admissionControl.userNames.contains(name) {
+                remember(.formerUser(name))
+            }
             return accept(header)
         }
         noteFailure(
@@ -191,7 +194,7 @@ final class ConnectionLogin {
             guard become(.init("user", user.name), isSuper: user.isSuper) else {
                 return replies.refuse(header, with: .authFailed)
             }
-            remember(.user(user))
+            remember(.user(user.name, isSuper: user.isSuper))
             server.audit?.note(login: connection, scheme: "user", user: user.name, hasSucceeded: true)
             accept(header)
         case .sasl(let step, let exchange):
@@ -200,7 +203,7 @@ final class ConnectionLogin {
                 guard become(.init("sasl", name), isSuper: isSuper) else {
                     return replies.refuse(header, with: .authFailed)
                 }
-                if let digest = exchange as? DigestMD5 { remember(.sasl(name: name, password: digest.passwords[name])) }
+                if exchange is DigestMD5 { remember(.sasl(name)) }
                 server.audit?.note(login: connection, scheme: "sasl", user: name, hasSucceeded: true)
                 noteIdentities()
             } else {
@@ -228,12 +231,6 @@ final class ConnectionLogin {
     }
 
     private func remember(_ account: Account) { if !accounts.contains(account) { accounts.append(account) } }
-
-    /// Closes the connection if one of its accounts was changed or removed. Its session stays.
-    func requireAccounts(in present: Accounts) {
-        guard let account = accounts.first(where: { !present.contains($0) }) else { return }
-        reject("the user was changed or removed; the client must authenticate again", holder: account.name)
-    }
 
     private func noteIdentities() {
         // If the configuration requires the `digest` scheme, a `user` identity also satisfies it: a user of the users
