@@ -129,13 +129,19 @@ package final class MemoryFileSystem: FileSystem {
         }
     }
 
-    /// Renames within one directory; EXDEV for anything else.
+    /// A crash can keep either half of a move to another directory. Only a file can make such a move.
     package func rename(_ source: FilePath, to target: FilePath) throws(FileError) {
         try perform(RecordedCall(operation: .rename, path: source)) { state throws(Errno) in
             guard let entry = state.image.liveNames[source] else { throw Errno.noSuchFileOrDirectory }
             let directory = state.parent(of: source)
-            guard state.parent(of: target) == directory else { throw Errno.improperLink }
-            state.image.change(directory: directory, removed: source, added: target, entry: entry)
+            let destination = state.parent(of: target)
+            guard destination != directory else {
+                return state.image.change(directory: directory, removed: source, added: target, entry: entry)
+            }
+            guard entry != .directory else { throw Errno.improperLink }
+            guard state.image.liveNames[destination] == .directory else { throw Errno.noSuchFileOrDirectory }
+            state.image.change(directory: destination, removed: nil, added: target, entry: entry)
+            state.image.change(directory: directory, removed: source, added: nil, entry: entry)
         }
     }
 
