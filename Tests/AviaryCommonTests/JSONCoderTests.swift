@@ -117,6 +117,22 @@ struct JSONCoderTests {
         #expect(try JSONDocument.decode([String: Int].self, from: text) == members)
     }
 
+    @Test("on more types of keys than a document remembers")
+    func manyKeyTypes() throws {
+        struct Leaf: Codable { var number: Int }
+        struct Pair<Half: Codable>: Codable { var first: Half, second: Half }
+        typealias Deep<Half: Codable> = Pair<Pair<Pair<Half>>>
+        var count = 0
+        func text(depth: Int) -> String {
+            count += 1
+            return depth == 0
+                ? #"{"number":\#(count)}"#
+                : #"{"first":\#(text(depth: depth - 1)),"second":\#(text(depth: depth - 1))}"#
+        }
+        let tree = Array(text(depth: 9).utf8)
+        #expect(try JSONOutput.encode(JSONDocument.decode(Deep<Deep<Deep<Leaf>>>.self, from: tree)) == tree)
+    }
+
     @Test("on the nesting limit", arguments: [512, 513, 100_000])
     func depth(count: Int) {
         struct Nothing: Codable { init(from decoder: any Decoder) {} }

@@ -8,6 +8,7 @@ final class JSONDocument {
     @exclusivity(unchecked) private var scanner = JSONScanner()
     /// The members of the objects that a linear search does not suit, by the object's index.
     @exclusivity(unchecked) private var memberTables: [Int: [String: Int]] = [:]
+    @exclusivity(unchecked) var containerMakers = JSONContainerMakers()
     private let rootPath: [any CodingKey]
     /// Set to find out which members a type decodes.
     let lookups: MemberLookups?
@@ -103,9 +104,14 @@ final class JSONDocument {
         let bytes = contents(of: token)
         if token.isPlain { return String(decoding: bytes, as: UTF8.self) }
         if !bytes.contains(where: { $0 == UInt8(ascii: "\\") || $0 < 0x20 }) {
-            return String(validating: bytes, as: UTF8.self)
+            return Self.validated(bytes.span)
         }
-        return Self.unescaped(bytes).flatMap { String(validating: $0, as: UTF8.self) }
+        return Self.unescaped(bytes).flatMap { Self.validated($0.span) }
+    }
+
+    /// Unlike `String(validating:as:)`, this is not generic.
+    private static func validated(_ bytes: Span<UInt8>) -> String? {
+        do { return String(copying: try UTF8Span(validating: bytes)) } catch { return nil }
     }
 
     /// A string without its quotes.

@@ -9,7 +9,7 @@ struct JSONValueDecoder: Decoder, SingleValueDecodingContainer {
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
         guard document.tokens[index].kind == .object else { throw document.mismatch([String: Any].self, at: index) }
         try document.prepareMembers(of: index)
-        return KeyedDecodingContainer(Members(document: document, index: index))
+        return document.containerMakers.maker(for: type).container(document: document, index: index)
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
@@ -39,7 +39,51 @@ struct JSONValueDecoder: Decoder, SingleValueDecodingContainer {
     func decode(_: UInt128.Type) throws -> UInt128 { try document.integer(at: index) }
 }
 
-private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
+/// Remembers the container type for each type of keys. Otherwise the Swift runtime would search for it and for its
+/// conformance at each object, and each search writes to a counter that all threads share.
+struct JSONContainerMakers {
+    private var entries = InlineArray<8, (key: ObjectIdentifier, maker: AnyClass)?>(repeating: nil)
+
+    @inline(__always)
+    fileprivate mutating func maker<Key: CodingKey>(for key: Key.Type) -> ContainerMaker<Key>.Type {
+        for place in entries.indices {
+            guard let entry = entries[place] else { break }
+            // A checked cast would be another search.
+            if entry.key == ObjectIdentifier(key) {
+                return unsafeBitCast(entry.maker, to: ContainerMaker<Key>.Type.self)
+            }
+        }
+        return add(key)
+    }
+
+    @inline(never)
+    private mutating func add<Key: CodingKey>(_ key: Key.Type) -> ContainerMaker<Key>.Type {
+        let maker = TypedMaker<Members<Key>>.self
+        if let place = entries.indices.first(where: { entries[$0] == nil }) {
+            entries[place] = (ObjectIdentifier(key), maker)
+        }
+        return maker
+    }
+}
+
+private class ContainerMaker<Key: CodingKey> {
+    class func container(document: JSONDocument, index: Int) -> KeyedDecodingContainer<Key> {
+        KeyedDecodingContainer(Members(document: document, index: index))
+    }
+}
+
+/// Makes the same containers as its superclass, but its metadata holds their type and its conformance.
+private final class TypedMaker<Container: ObjectContainer>: ContainerMaker<Container.Key> {
+    override class func container(document: JSONDocument, index: Int) -> KeyedDecodingContainer<Container.Key> {
+        KeyedDecodingContainer(Container(document: document, index: index))
+    }
+}
+
+private protocol ObjectContainer: KeyedDecodingContainerProtocol {
+    init(document: JSONDocument, index: Int)
+}
+
+private struct Members<Key: CodingKey>: ObjectContainer {
     let document: JSONDocument
     let index: Int
 
