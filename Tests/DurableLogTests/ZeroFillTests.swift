@@ -42,9 +42,20 @@ struct ZeroFillTests {
     @Test("ignores a few large groups")
     func shortBurst() {
         var policy = ZeroFillPolicy()
-        policy.update(groupCount: 4, writtenByteCount: 4 << 20)
+        policy.update(.init(groupCount: 4, byteCount: 4 << 20))
         #expect(policy.fillsSegments)
-        policy.update(groupCount: 2_004, writtenByteCount: 12 << 20)
+        policy.update(.init(groupCount: 2_004, byteCount: 12 << 20))
+        #expect(policy.fillsSegments)
+    }
+
+    @Test("continues under large groups while their syncs take less than an eighth of the time")
+    func idleDisk() {
+        var policy = ZeroFillPolicy()
+        policy.update(.init(groupCount: 8, byteCount: 8 << 20, syncNanoseconds: 99, nanoseconds: 800))
+        #expect(policy.fillsSegments)
+        policy.update(.init(groupCount: 16, byteCount: 16 << 20, syncNanoseconds: 199, nanoseconds: 1_600))
+        #expect(!policy.fillsSegments)
+        policy.update(.init(groupCount: 24, byteCount: 24 << 20, syncNanoseconds: 200, nanoseconds: 2_400))
         #expect(policy.fillsSegments)
     }
 }

@@ -47,6 +47,7 @@ final class SegmentPreparer: @unchecked Sendable {
     /// Whether a prepared segment was removed to free space, and none has been prepared since.
     private var hasFreedSegment = false
     private var zeroFill = ZeroFillPolicy()
+    private let start = MonotonicClock.nanoseconds
 
     init(_ shared: LogShared, random: any RandomNumberGenerator) {
         self.shared = shared
@@ -214,10 +215,17 @@ final class SegmentPreparer: @unchecked Sendable {
         }
     }
 
+    /// Requires the lock. No time passes in a log that is stepped manually, so its disk never counts as idle.
+    private var load: ZeroFillPolicy.Sample {
+        ZeroFillPolicy.Sample(
+            groupCount: shared.counters.groupCount, byteCount: shared.counters.writtenByteCount,
+            syncNanoseconds: shared.counters.syncTime.sumNanoseconds,
+            nanoseconds: shared.options.runsOwnThreads ? MonotonicClock.nanoseconds - start : 0)
+    }
+
     private func prepare() throws(FileError) {
         if hasFreedSegment { try requireFreeSpace() }
-        let (groupCount, byteCount) = shared.locked { (shared.counters.groupCount, shared.counters.writtenByteCount) }
-        zeroFill.update(groupCount: groupCount, writtenByteCount: byteCount)
+        zeroFill.update(shared.locked { load })
         if named == nil { named = try makeNext() }
         try syncDirectory()
         guard let (segment, isRecycled) = named else { return }
