@@ -81,4 +81,13 @@ struct UnusedLogTests {
         let incarnation = try writeCorruptLog(hasPromise: true)
         #expect(throws: EngineError.self) { try survey(as: incarnation) }
     }
+
+    @Test("is in use if it has lost every group, and its durable position has a promise", arguments: [false, true])
+    func lostGroups(hasPromise: Bool) throws {
+        let incarnation = try writeLog(hasPromise: hasPromise).incarnation
+        try zero(from: 4_096, byteCount: 1 << 16)
+        guard hasPromise else { return try survey(as: incarnation) }
+        let error = #expect(throws: EngineError.self) { try survey(as: incarnation) }
+        #expect(error?.description.contains(segment.string) == true)
+    }
 }

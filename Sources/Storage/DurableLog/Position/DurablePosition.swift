@@ -24,6 +24,9 @@ struct DurablePosition: Equatable, Sendable {
     /// See `RecoveredLog.reachedSlot`.
     var reachedSlot: Slot { max(highestSlot, baseSlot) }
 
+    /// Whether the log has held a promise or a slot, unlike that of an interrupted first start.
+    var showsUse: Bool { promised > .none || highestSlot > .none }
+
     /// Whether a log that ends with `last` includes this position.
     func isReached(by last: ScannedGroup) -> Bool {
         last.header.ordinal > group || last.header.ordinal == group && last.chainValue == chain

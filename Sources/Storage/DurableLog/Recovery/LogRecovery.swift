@@ -81,14 +81,14 @@ struct LogRecovery {
         boundEarlierSlots(start, scans)
         if segments[start].header.ordinal == 1 { expected = 1 }
         try walk(scans)
-        if previous == nil, lowest != 1, !isCut {
-            // The log does not start with segment 1. A segment is retired only after a later one holds a durable group,
-            // so a group must exist. None was found, which means corruption.
+        if previous == nil, lowest != 1 || recorded?.showsUse == true, !isCut {
+            // No group was found, although one must exist. Either the durable position records it, or a segment was retired,
+            // which happens only after a later one holds a durable group.
             let first = segments[start]
             throw .damaged(
                 LogDamage(
-                    path: first.path, offset: Layout.firstGroupOffset, part: .groups(first: 1, last: 1),
-                    wasDurable: true))
+                    path: first.path, offset: Layout.firstGroupOffset,
+                    part: .groups(first: 1, last: max(recordedGroup, 1)), wasDurable: true))
         }
         try decideEnd()
         finish(segments, start, scans)
